@@ -260,6 +260,9 @@ type Recovered struct {
 	// MissingPayloads lists the effects whose protected payloads were still kept at the log's last
 	// entry, and are neither in the store nor in the backup.
 	MissingPayloads []events.EffectID `json:"missing_payloads,omitzero"`
+	// NeedsRaisedLimit is true if the log has room for new effects only with the log_bytes in
+	// effectd.yaml, which a confirmation loads if [PlaceOptions.Rules] is "files".
+	NeedsRaisedLimit bool `json:"needs_raised_limit,omitzero"`
 }
 
 // A ServerReport is the result of [CheckServers].

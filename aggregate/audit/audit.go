@@ -63,10 +63,7 @@ func (a *Audit) State() *aggregate.State { return a.state }
 // Report returns the findings so far. The report's State field is not a copy, so it changes when
 // the next entry is checked.
 func (a *Audit) Report() Report {
-	r := a.report
-	r.Rules = append([]Rule(nil), a.report.Rules...)
-	a.reportTruncation(&r)
-	a.reportUnreachedHead(&r)
+	r := a.listFindings()
 	if a.isPartial {
 		return r
 	}
@@ -79,6 +76,17 @@ func (a *Audit) Report() Report {
 			r.Open++
 		}
 	}
+	return r
+}
+
+// FirstFinding returns [Report.First]. Unlike [Audit.Report], it does not read every record.
+func (a *Audit) FirstFinding() *Finding { return a.listFindings().First }
+
+func (a *Audit) listFindings() Report {
+	r := a.report
+	r.Rules = append([]Rule(nil), a.report.Rules...)
+	a.reportTruncation(&r)
+	a.reportUnreachedHead(&r)
 	return r
 }
 

@@ -19,17 +19,17 @@ import (
 
 // Adopt implements embedded.Adopt.
 func Adopt(ctx context.Context, opts site.Options) (r Recovered, err error) {
-	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream"})
+	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream"}, 0)
 }
 
 // AdoptWithLoss implements embedded.AdoptWithLoss.
 func AdoptWithLoss(ctx context.Context, opts site.Options) (r Recovered, err error) {
-	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream", AcceptLoss: true})
+	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream", AcceptLoss: true}, 0)
 }
 
 // adopt makes a stopped node trust the log on an external server. If o.Entries is not nil, adopt
 // first writes those entries to the server.
-func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
+func adopt(ctx context.Context, o RecoverOptions, backupEnd uint64) (r Recovered, err error) {
 	n, err := requestOffline(ctx, o.Options)
 	if err != nil {
 		return r, err
@@ -39,6 +39,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if err != nil {
 		return r, err
 	}
+	f.backupDir, f.backupEnd = o.Beside, backupEnd
 	if err = n.dial(ctx); err != nil {
 		return r, err
 	}
@@ -51,6 +52,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, fmt.Errorf("recover: %w", err)
 	}
 	defer func() {
+		err = f.explainServerStorage(err)
 		if err != nil && !errors.Is(err, ErrPartlyRestored) {
 			err = f.recordServerConflicts(ctx, js, err)
 		}
@@ -60,8 +62,7 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		return r, incompleteError{f.anchorErr}
 	}
 	if o.Entries = f.extendSourceWithArchive(o.Entries); o.Entries != nil {
-		var last uint64
-		last, err = f.checkCopy(ctx, o)
+		err = f.auditCopy(ctx, o.Entries)
 		if errors.Is(err, ErrIncomplete) && !errors.Is(err, ErrOutdatedAnchor) && f.anchor.Seq > 0 {
 			if conflicts, store := f.compareServerLog(ctx, js); store != "" && len(conflicts) == 0 {
 				return r, ErrAlreadyRestored
@@ -71,7 +72,10 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 			return r, ErrLeaderRunning
 		}
 		if err == nil {
-			err = f.upload(ctx, js, o, last)
+			err = f.checkCopyFits(ctx, js)
+		}
+		if err == nil {
+			err = f.upload(ctx, js, o, f.last)
 		}
 		if err != nil {
 			return r, fmt.Errorf("recover from %s: %w", f.from, err)
@@ -88,7 +92,6 @@ func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if err := f.readOtherSide(ctx); err != nil {
 		return r, err
 	}
-	f.backupDir = o.Beside
 	f.fetchPayloadKey(ctx)
 	end, awaited, err := f.restoreOnServer(ctx, js, replicas, isLive)
 	if err != nil {
@@ -134,6 +137,7 @@ func (rec *recovery) restoreOnServer(ctx context.Context, js jetstream.JetStream
 	if err != nil {
 		return end, nil, fmt.Errorf("recover: %w", err)
 	}
+	rec.noteLogSize(int64(status.Bytes))
 	head, store := rec.audit.State().Head(), status.Fingerprint(rec.node.dir.Home.LedgerID())
 	isBegun := notes.Restore != nil && notes.Restore.Store == store
 	if head.Fingerprint == store && !isBegun && (isLive || !rec.isDisputed()) && (!rec.acceptLoss || rec.hasRecordedLoss(isLive)) {
@@ -224,6 +228,9 @@ func markRefilled(r *marks.Restore) { r.Refilled = true }
 // entries would be written at sequence numbers that the archive already uses.
 func (rec *recovery) checkServerLog(ctx context.Context, js jetstream.JetStream, isLive bool) error {
 	last, err := rec.log.Last(ctx)
+	if err == nil {
+		err = rec.compareAudited(ctx, last)
+	}
 	for err == nil && rec.last < last {
 		if err = rec.checkNextBatch(ctx); err != nil {
 			return fmt.Errorf("check entry %d of %d on the server: %w", rec.last+1, last, err)
@@ -249,6 +256,22 @@ func (rec *recovery) checkServerLog(ctx context.Context, js jetstream.JetStream,
 	err = rec.readArchiveAfter(ctx, last, sha, func(s events.Stored) error { return rec.appendRestoredEntry(ctx, rec.log, s) })
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrPartlyRestored, err)
+	}
+	return nil
+}
+
+// compareAudited checks that the log on the server begins with the entries of the copy that has been
+// audited, which spares a second audit of them. The reader checks the hash chain.
+func (rec *recovery) compareAudited(ctx context.Context, serverEnd uint64) error {
+	err := site.ForEachEntry(ctx, rec.log, 1, rec.last, func(s events.Stored) (bool, error) {
+		rec.node.dir.Options.Progress("check", s.Seq, max(s.Seq, serverEnd))
+		if s.Seq == rec.last && s.SHA256 != rec.sha256 {
+			return false, trust.NewDistrustError(s.Seq, "the entry differs from the one in the "+rec.from)
+		}
+		return true, ctx.Err()
+	})
+	if err != nil {
+		return fmt.Errorf("check the entries on the server: %w", err)
 	}
 	return nil
 }

@@ -153,7 +153,7 @@ func (b *bootstrapAttempt) join(ctx context.Context) error {
 	o := JoinOptions{Data: b.Data, Archive: b.config.Archive.Dir, Progress: b.Progress}
 	setup := home.SetupOptions{Config: b.Config, Unattended: true}
 	r, err := joinLog(ctx, b.server.conns, o, setup, func(h *home.Home, head aggregate.Head) error {
-		return errors.Join(b.inheritBackup(ctx, h), b.noteReplacedNodes(h, head), b.copyAnchor(h, false))
+		return errors.Join(b.inheritBackup(ctx, h), b.noteReplacedNodes(h, head), inheritLimits(h, head), b.copyAnchor(h, false))
 	})
 	if err == nil {
 		b.Logger.Info("joined the ledger on the NATS server", "ledger", r.LedgerID)
@@ -173,6 +173,16 @@ func (b *bootstrapAttempt) inheritBackup(ctx context.Context, h *home.Home) erro
 		return nil
 	}
 	return marks.Memory{Backup: notes.Backup}.Save(h.Dir())
+}
+
+// inheritLimits gives a new node the defaults of a restored node that shares its effectd.yaml. It does
+// so only if the file then matches the log, so that an older file still matches its own revision.
+func inheritLimits(h *home.Home, head aggregate.Head) error {
+	c, err := h.LoadConfig()
+	if err != nil || !c.NamesLimits() || c.WithDefaultLimits(head.Limits).LedgerLimits() != head.Limits {
+		return err
+	}
+	return h.SetDefaultLimits(c, head.Limits)
 }
 
 // noteReplacedNodes records the stopped nodes that had this node's name with another data directory,
@@ -225,6 +235,9 @@ func (b *bootstrapAttempt) restore(ctx context.Context, end backupstore.End) err
 	if err == nil {
 		b.Logger.Warn("restored the ledger from its backup; if it replaces the original, review it, and run effectd ledger confirm-place --take-backup; "+home.TakeBackupWarning,
 			"ledger", r.LedgerID, "backup", b.backup, "last_good", r.LastGood)
+		if r.NeedsRaisedLimit {
+			b.Logger.Warn("the log has room for new effects only with the log_bytes in effectd.yaml, so add --rules files to confirm-place")
+		}
 		if missing := r.MissingPayloads; len(missing) > 0 {
 			b.Logger.Warn("the backup lacks protected payloads, so their effects cannot be sent, and their results cannot be read",
 				"count", len(missing), "first_effects", missing[:min(len(missing), 10)])

@@ -14,6 +14,7 @@ const (
 	maxUnackedMessages = 256
 	maxUnackedBytes    = 4 << 20
 	bulkAckTimeout     = time.Minute
+	diskCheckBytes     = 256 << 10
 )
 
 // A bulkPublisher stores messages without a round trip for each. Every refusal is an error, because
@@ -23,11 +24,21 @@ type bulkPublisher struct {
 	js           jetstream.JetStream
 	unacked      []jetstream.PubAckFuture
 	unackedBytes int
+	// storeDir is the directory of an embedded server, whose disk is checked after each diskCheckBytes.
+	storeDir       string
+	uncheckedBytes int
 }
 
 func (p *bulkPublisher) publish(ctx context.Context, m *nats.Msg) error {
 	for len(p.unacked) >= maxUnackedMessages || p.unackedBytes >= maxUnackedBytes {
 		if err := p.awaitOldest(ctx); err != nil {
+			return err
+		}
+	}
+	p.uncheckedBytes += len(m.Data)
+	if p.storeDir != "" && p.uncheckedBytes >= diskCheckBytes {
+		p.uncheckedBytes = 0
+		if err := checkDisk(p.storeDir, p.unackedBytes+len(m.Data)); err != nil {
 			return err
 		}
 	}
@@ -64,6 +75,9 @@ func (p *bulkPublisher) awaitOldest(ctx context.Context) (err error) {
 		err = context.Cause(ctx)
 	}
 	if err != nil {
+		if p.storeDir != "" { // another process may have filled the disk
+			err = errors.Join(err, checkDisk(p.storeDir, 0))
+		}
 		return fmt.Errorf("store %s: %w", oldest.Msg().Subject, err)
 	}
 	p.unacked[0], p.unacked = nil, p.unacked[1:]

@@ -61,11 +61,15 @@ type Recovered struct {
 	AlreadySent int    `json:"already_sent,omitzero"`
 	MissingKey  string `json:"missing_key,omitzero"`
 
-	MissingPayloads []events.EffectID `json:"missing_payloads,omitzero"`
+	MissingPayloads  []events.EffectID `json:"missing_payloads,omitzero"`
+	NeedsRaisedLimit bool              `json:"needs_raised_limit,omitzero"`
 }
 
 // Recover implements embedded.Recover.
-func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
+func Recover(ctx context.Context, o RecoverOptions) (Recovered, error) { return recoverLog(ctx, o, 0) }
+
+// recoverLog is [Recover]. If the copy is a continuous backup, backupEnd is its last entry.
+func recoverLog(ctx context.Context, o RecoverOptions, backupEnd uint64) (r Recovered, err error) {
 	if o.AcceptLoss {
 		if err := restoreHome(ctx, o); err != nil {
 			return r, fmt.Errorf("recover: %w", err)
@@ -77,7 +81,7 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 		}
 	}
 	if o.NATSURL != "" {
-		return adopt(ctx, o)
+		return adopt(ctx, o, backupEnd)
 	}
 	n, err := requestOffline(ctx, o.Options)
 	if err != nil {
@@ -88,14 +92,18 @@ func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if err != nil {
 		return r, err
 	}
-	if rec.dirs, err = prepareStoreDirs(n.dir.Home, mark.Fingerprint, rec.staleStreams()...); err != nil {
+	rec.backupDir, rec.backupEnd = o.Beside, backupEnd
+	rec.dirs, err = prepareStoreDirs(n.dir.Home, mark.Fingerprint, rec.staleStreams()...)
+	if rec.dirs == nil {
 		return r, fmt.Errorf("recover: %w", err)
 	}
-	rec.backupDir = o.Beside
+	if err != nil {
+		return r, rec.abandonStore(ctx, o.Entries, fmt.Errorf("recover: %w", err))
+	}
 	rec.fetchPayloadKey(ctx)
 	end, err := rec.run(ctx, o.Entries)
 	if err != nil {
-		return r, errors.Join(err, rec.dirs.abandon())
+		return r, rec.abandonStore(ctx, o.Entries, err)
 	}
 	if err := rec.requireLossConfirmation(end); err != nil {
 		return r, errors.Join(err, rec.dirs.abandon())
@@ -177,6 +185,11 @@ type recovery struct {
 	otherSends int
 	otherKeys  fork.KeysByOperation
 
+	backupEnd        uint64         // the last entry of the source, if that is a continuous backup
+	entries          *bulkPublisher // fills the log of a new embedded store
+	logBytes         int64          // what the audited entries take in a stream
+	needsRaisedLimit bool
+
 	payloadHistory  payloadHistory
 	payloads        *payloadChoice // nil until the payloads have been chosen
 	missingPayloads []events.EffectID
@@ -185,10 +198,6 @@ type recovery struct {
 // run copies the entries from source into the new store, and then appends an entry that records the
 // recovery.
 func (rec *recovery) run(ctx context.Context, source func(context.Context, func(events.Stored) error) error) (m anchor.Mark, err error) {
-	cfg := rec.node.dir.Config
-	if rec.migrated != nil { // never lower a stream's size limit
-		cfg.Limits.LogBytes = max(cfg.Limits.LogBytes, home.Size(rec.migrated.MaxBytes))
-	}
 	server, err := natsserver.Start(ctx, natsserver.Options{StoreDir: rec.dirs.next, Unsynced: true, Logger: rec.node.dir.Options.Logger})
 	if err != nil {
 		return m, err
@@ -203,18 +212,24 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 	if err != nil {
 		return m, err
 	}
-	if rec.log, err = eventlog.Create(ctx, js, site.WithArchive(eventlog.Config{LedgerID: rec.node.dir.Home.LedgerID(), MaxBytes: int64(cfg.Limits.LogBytes), Compression: site.StoreCompression(cfg.Compression)}, rec.node.dir.Config)); err != nil {
+	if err := rec.createStoreLog(ctx, js); err != nil {
 		return m, fmt.Errorf("recover: %w", err)
 	}
 	if err := rec.createAuxStreams(ctx, js, 1, false); err != nil {
 		return m, err
 	}
 	server.BoundCaches()
-	if err := source(ctx, func(s events.Stored) error { return rec.add(ctx, s) }); err != nil {
+	if err := rec.addAll(ctx, source); err != nil {
 		return m, fmt.Errorf("recover from %s: %w", rec.from, err)
+	}
+	if err := rec.entries.flush(ctx); err != nil {
+		return m, fmt.Errorf("recover: %w", err)
 	}
 	if err := rec.extend(ctx); err != nil {
 		return m, err
+	}
+	if err := rec.entries.flush(ctx); err != nil {
+		return m, fmt.Errorf("recover: %w", err)
 	}
 	if err := rec.validate(ctx); err != nil {
 		return m, err
@@ -225,6 +240,9 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 	if err := rec.concludeAlone(); err != nil {
 		return m, err
 	}
+	if err := rec.checkStoreLogFits(ctx); err != nil {
+		return m, fmt.Errorf("recover: %w", err)
+	}
 	if err := rec.restorePayloads(ctx, js, false); err != nil {
 		return m, err
 	}
@@ -233,6 +251,9 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 	}
 	if m, err = rec.recordRecovery(ctx); err != nil {
 		return m, err
+	}
+	if err := rec.limitStoreLog(ctx, js); err != nil {
+		return m, fmt.Errorf("recover: %w", err)
 	}
 	return m, rec.dirs.writeMarker(m.Fingerprint)
 }
@@ -271,6 +292,11 @@ func (rec *recovery) createAuxStreams(ctx context.Context, js jetstream.JetStrea
 
 // add audits the next entry, and appends it to the new store.
 func (rec *recovery) add(ctx context.Context, s events.Stored) error {
+	return rec.addWith(ctx, s, func() { rec.audit.Entry(s) })
+}
+
+// addWith is like [recovery.add], with a function that passes the entry to the audit.
+func (rec *recovery) addWith(ctx context.Context, s events.Stored, auditEntry func()) error {
 	switch {
 	case s.LedgerID != rec.node.dir.Home.LedgerID():
 		return trust.NewDistrustError(s.Seq, "the entry belongs to another ledger")
@@ -278,13 +304,13 @@ func (rec *recovery) add(ctx context.Context, s events.Stored) error {
 		return trust.NewDistrustError(rec.last+1, "missing")
 	}
 	rec.observe(&s)
-	rec.audit.Entry(s)
+	auditEntry()
 	rec.payloadHistory.observe(&s, rec.audit.State())
 	if err := rec.audit.Unread(); err != nil {
 		return err
 	}
 	if rec.dirs != nil {
-		if err := rec.appendRestoredEntry(ctx, rec.log, s); err != nil {
+		if err := rec.storeEntry(ctx, s); err != nil {
 			return err
 		}
 	}
@@ -292,6 +318,7 @@ func (rec *recovery) add(ctx context.Context, s events.Stored) error {
 		rec.servedSeq, rec.servedAt = s.Seq, s.Time
 	}
 	rec.time = s.Time
+	rec.logBytes += storedEntrySize(s.Seq, s.Body)
 	rec.last, rec.sha256, rec.lastGood = s.Seq, s.SHA256, events.Position{Seq: s.Seq, Index: len(s.Events) - 1}
 	return nil
 }
@@ -384,7 +411,7 @@ func (rec *recovery) validate(ctx context.Context) error {
 		return incompleteError{trust.NewDistrustError(rec.last+1, "the archive is newer than the anchor, and the log always "+
 			"extends beyond the archive, so the latest entries must be missing from every recovery source")}
 	}
-	if first := rec.audit.Report().First; first != nil && (rec.acceptLoss || first.Position.Seq > rec.anchor.Seq) {
+	if first := rec.audit.FirstFinding(); first != nil && (rec.acceptLoss || first.Position.Seq > rec.anchor.Seq) {
 		return trust.NewDistrustError(first.Position.Seq, fmt.Sprintf("%s: %s", first.Code, first.Message))
 	}
 	return nil
@@ -453,5 +480,6 @@ func (rec *recovery) listCommands(store events.Digest, writer events.Incarnation
 func (rec *recovery) result(m anchor.Mark) Recovered {
 	restored, _ := rec.node.dir.Home.Restoration() // the recovery has just read it
 	return Recovered{LedgerID: string(m.LedgerID), Data: rec.node.dir.Home.Dir(), From: rec.from, LastGood: rec.lastGood, Own: rec.salvaged, Fresh: rec.recreated, DeniedRequests: rec.deniedRequests, Store: m.Fingerprint, Unconfirmed: rec.historyMissing,
-		AlreadySent: rec.otherSends, MissingKey: rec.findMissingKey(), MissingPayloads: rec.missingPayloads, BackupWithheld: restored != nil}
+		AlreadySent: rec.otherSends, MissingKey: rec.findMissingKey(), BackupWithheld: restored != nil,
+		MissingPayloads: rec.missingPayloads, NeedsRaisedLimit: rec.needsRaisedLimit}
 }

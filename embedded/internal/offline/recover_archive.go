@@ -110,17 +110,32 @@ func (rec *recovery) checkAnchorIsCurrent() error {
 	return nil
 }
 
-// appendRestoredEntry appends an entry to a log that is being restored. If the entry records that a
-// segment was archived, appendRestoredEntry purges that segment's entries from the stream, so that
-// the new stream does not need more space than the original did. Once a segment fails verification,
-// no more entries are purged.
+// appendRestoredEntry appends an entry to a log that is being restored on an external server.
 func (rec *recovery) appendRestoredEntry(ctx context.Context, log *eventlog.Stream, s events.Stored) error {
-	dir := rec.node.dir.Config.Archive.Dir
-	if err := log.Append(ctx, s); err != nil || dir == "" || rec.keepsAll {
+	if err := log.Append(ctx, s); err != nil {
 		return err
 	}
-	segment, found := eventlog.ArchivedIn(s.Body)
-	if !found {
+	if segment, found := findArchived(&s); found {
+		return rec.purgeArchived(ctx, log, segment)
+	}
+	return nil
+}
+
+// findArchived returns the last segment whose archiving an entry records.
+func findArchived(s *events.Stored) (segment events.Archived, found bool) {
+	for i := range s.Events {
+		if d, isArchived := s.Events[i].Data.(events.Archived); isArchived {
+			segment, found = d, true
+		}
+	}
+	return segment, found
+}
+
+// purgeArchived purges a segment's entries from a stream that is being restored, so that it does not
+// need more space than the original did. Once a segment fails verification, no more entries are purged.
+func (rec *recovery) purgeArchived(ctx context.Context, log *eventlog.Stream, segment events.Archived) error {
+	dir := rec.node.dir.Config.Archive.Dir
+	if dir == "" || rec.keepsAll {
 		return nil
 	}
 	status, err := log.Status(ctx)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/trust"
@@ -87,13 +88,68 @@ func (rec *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint
 	defer func() { err = errors.Join(err, scratch.Close()) }()
 	trial := *rec
 	trial.audit = a
-	if err := o.Entries(ctx, func(s events.Stored) error { return trial.add(ctx, s) }); err != nil {
-		return 0, err
+	err = trial.auditCopy(ctx, o.Entries)
+	return trial.last, err
+}
+
+// auditCopy is like [recovery.checkCopy], but the recovery then continues after the copy's last entry.
+func (rec *recovery) auditCopy(ctx context.Context, source entrySource) error {
+	if err := rec.addAll(ctx, source); err != nil {
+		return err
 	}
-	if err := trial.checkAnchorIsCurrent(); err != nil {
-		return 0, err
+	if err := rec.checkAnchorIsCurrent(); err != nil {
+		return err
 	}
-	return trial.last, trial.validate(ctx)
+	return rec.validate(ctx)
+}
+
+// checkCopyFits returns an error if an audited copy is known to exceed the size limits, while the server
+// has nothing of it yet.
+func (rec *recovery) checkCopyFits(ctx context.Context, js jetstream.JetStream) error {
+	if _, err := js.Stream(ctx, wire.LogStream); !errors.Is(err, jetstream.ErrStreamNotFound) {
+		return nil // the upload reports any other error
+	}
+	if room := rec.logRoom(); !room.mayPurge() {
+		if err := room.check(rec.logBytes + recoveryEntryBytes); err != nil {
+			return err
+		}
+	}
+	if rec.backupDir == "" {
+		return nil
+	}
+	store, err := backupstore.Open(rec.backupDir)
+	if err != nil {
+		return err
+	}
+	choice, err := rec.choosePayloads(ctx, store)
+	if err != nil {
+		return err
+	}
+	return rec.checkPayloadsFit(choice.bytes(), int64(rec.node.dir.Config.PayloadBytes))
+}
+
+// recoveryEntryBytes is more than the size of the entries that record a recovery.
+const recoveryEntryBytes = 8 << 10
+
+// uploadLimit returns the size limit of the log's stream on an external server. If effectd.yaml names
+// none, it is no larger than the copy needs, because the log's own limit may stem from another disk.
+func (rec *recovery) uploadLimit() int64 {
+	return max(int64(rec.node.dir.Config.Limits.LogBytes), min(rec.logRoom().limit(), withHeadroom(rec.logBytes)))
+}
+
+// explainFullLog returns the error for a log that has refused an entry for lack of space, while the
+// given number of bytes remained to be uploaded.
+func (rec *recovery) explainFullLog(ctx context.Context, log *eventlog.Stream, remaining int64, failure error) error {
+	status, err := log.Status(ctx)
+	if err != nil || remaining <= 0 { // a migration has not audited the copy
+		return failure
+	}
+	needed := int64(status.Bytes) + remaining + recoveryEntryBytes
+	if err := rec.logRoom().check(needed); err != nil {
+		return err
+	}
+	return fmt.Errorf("%w; the log needs up to %s, which limits.log_bytes allows, so raise the storage limits of the NATS servers "+
+		"and of the ledger's account", failure, formatSize(needed))
 }
 
 // upload writes a copy of the log, up to the given sequence number, to an external server. It
@@ -101,8 +157,9 @@ func (rec *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint
 // appends the remaining entries.
 func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o RecoverOptions, last uint64) (err error) {
 	cfg := rec.node.dir.Config
-	log, err := createLog(ctx, js, site.WithArchive(eventlog.Config{LedgerID: rec.node.dir.Home.LedgerID(), Replicas: cfg.Replicas,
-		MaxBytes: int64(cfg.Limits.LogBytes), Compression: site.StoreCompression(cfg.Compression)}, cfg))
+	config := newLogConfig(rec.node.dir.Home.LedgerID(), cfg.Replicas, cfg)
+	config.MaxBytes = rec.uploadLimit()
+	log, err := createLog(ctx, js, config)
 	if errors.Is(err, eventlog.ErrUntrusted) {
 		return newStreamExistsError(err)
 	}
@@ -114,7 +171,14 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 	if err != nil {
 		return err
 	}
-	return o.Entries(ctx, func(s events.Stored) error {
+	// The owner may have raised the limit since an earlier attempt created the stream.
+	if err := log.Grow(ctx, config.MaxBytes); err != nil {
+		rec.node.dir.Options.Logger.Warn("cannot raise the log's size limit", "error", err)
+	}
+	remaining := rec.logBytes
+	return readAhead(ctx, o.Entries, func(s events.Stored) events.Stored { return s }, func(s events.Stored) error {
+		rec.reportProgress("upload", s.Seq)
+		defer func() { remaining -= storedEntrySize(s.Seq, s.Body) }()
 		switch {
 		case s.Seq == min(stored, last):
 			found, err := eventlog.Seen(ctx, log, s.Seq)
@@ -135,7 +199,11 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 					return err
 				}
 			}
-			if err := rec.appendRestoredEntry(ctx, log, s); err != nil {
+			err := rec.appendRestoredEntry(ctx, log, s)
+			if errors.Is(err, eventlog.ErrFull) {
+				err = rec.explainFullLog(ctx, log, remaining, err)
+			}
+			if err != nil {
 				return fmt.Errorf("%w: %w", ErrPartlyRestored, err)
 			}
 		}

@@ -52,7 +52,7 @@ func (rec *recovery) restorePayloads(ctx context.Context, js jetstream.JetStream
 	if err := rec.makeRoomForPayloads(ctx, js, fill); err != nil {
 		return err
 	}
-	if err := fill.run(ctx, store, func(done, total uint64) { rec.node.dir.Options.Progress("payloads", done, total) }); err != nil {
+	if err := fill.run(ctx, store, rec.newPublisher(js), func(done, total uint64) { rec.node.dir.Options.Progress("payloads", done, total) }); err != nil {
 		return err
 	}
 	rec.missingPayloads = fill.listMissing()
@@ -145,7 +145,7 @@ func (f *payloadFill) hasErased(p *chosenPayload) bool {
 }
 
 // run changes the stream. Afterward, f.lacking has only the payloads that the backup lacks too.
-func (f *payloadFill) run(ctx context.Context, store backupstore.Store, progress func(done, total uint64)) error {
+func (f *payloadFill) run(ctx context.Context, store backupstore.Store, publisher *bulkPublisher, progress func(done, total uint64)) error {
 	for _, seq := range f.shredded {
 		if err := f.stream.SecureDeleteMsg(ctx, seq); err != nil {
 			return fmt.Errorf("erase a shredded payload: %w", err)
@@ -155,7 +155,6 @@ func (f *payloadFill) run(ctx context.Context, store backupstore.Store, progress
 	if total == 0 && len(f.older) == 0 {
 		return nil
 	}
-	publisher := &bulkPublisher{js: f.js}
 	err := store.Payloads(ctx, func(m archive.Message) error {
 		if p := f.older[m.Subject]; p != nil && p.copy == copyOf(m) {
 			delete(f.older, m.Subject)

@@ -56,7 +56,7 @@ var ErrRestoreUnfinished = errors.New("the keys and configuration files were res
 // Restore implements embedded.Restore.
 func Restore(ctx context.Context, opts site.Options, location string) (r Restored, err error) {
 	opts = site.WithDefaults(opts)
-	h, rules, err := r.restoreFiles(ctx, opts, location, opts.NATSURL != "")
+	h, survey, err := r.restoreFiles(ctx, opts, location, opts.NATSURL != "")
 	if err != nil {
 		return r, err
 	}
@@ -66,13 +66,16 @@ func Restore(ctx context.Context, opts site.Options, location string) (r Restore
 		}
 	}
 	r.NKeyFile = opts.NKeyFile
+	if err := checkSurvey(ctx, h, survey, location, opts.NATSURL != ""); err != nil {
+		return r, fmt.Errorf("%w: %w", ErrRestoreUnfinished, err)
+	}
 	if r.Recovered, err = RecoverFromBackup(ctx, RecoverOptions{Options: opts, AcceptLoss: true}, location); err != nil {
 		return r, fmt.Errorf("%w: %w", ErrRestoreUnfinished, err)
 	}
 	if err := h.UpdateRestoration(func(r *home.Restoration) { r.Finished, r.Server = true, opts.NATSURL }); err != nil {
 		return r, err
 	}
-	r.listMissing(h, rules)
+	r.listMissing(h, survey.loggedRules)
 	return r, nil
 }
 
@@ -87,11 +90,11 @@ func RestoreFiles(ctx context.Context, opts site.Options, location string) error
 	return err
 }
 
-func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location string, isExternal bool) (*home.Home, *loggedRules, error) {
+func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location string, isExternal bool) (*home.Home, *backupSurvey, error) {
 	if err := home.CheckRestorable(opts.Data, isExternal); err != nil {
 		return nil, nil, err
 	}
-	store, err := openExistingBackup(ctx, location)
+	store, _, err := openExistingBackup(ctx, location)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -102,10 +105,11 @@ func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location
 	if err := store.CheckComplete(ctx); errors.Is(err, backupstore.ErrDamaged) { // the rest is still worth restoring
 		r.Damage = err.Error()
 	}
-	rules := &loggedRules{contracts: map[operationVersion]events.OperationRegistered{}}
-	if err := backupstore.Entries(ctx, store, rules.add); err != nil {
+	survey, err := surveyBackup(ctx, store, func(done, total uint64) { opts.Progress("read", done, total) })
+	if err != nil {
 		return nil, nil, fmt.Errorf("read the backup in %s: %w", location, err)
 	}
+	rules := survey.loggedRules
 	switch {
 	case rules.access.Revision == 0 || rules.policy.Revision == 0:
 		return nil, nil, fmt.Errorf("the backup in %s ends before the ledger's first users and policy", location)
@@ -132,12 +136,12 @@ func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location
 		}
 		return atomicfile.Write(site.NeedsBackupFile(h), nil, 0o600)
 	})
-	return h, rules, err
+	return h, survey, err
 }
 
 // RecoverFromBackup is like [Recover], with the backup at a location as the copy of the log.
 func RecoverFromBackup(ctx context.Context, o RecoverOptions, location string) (r Recovered, err error) {
-	store, err := openExistingBackup(ctx, location)
+	store, end, err := openExistingBackup(ctx, location)
 	if err != nil {
 		return r, err
 	}
@@ -145,15 +149,16 @@ func RecoverFromBackup(ctx context.Context, o RecoverOptions, location string) (
 	o.Entries = func(ctx context.Context, use func(events.Stored) error) error {
 		return backupstore.Entries(ctx, store, use)
 	}
-	return Recover(ctx, o)
+	return recoverLog(ctx, o, end.Seq)
 }
 
-func openExistingBackup(ctx context.Context, location string) (backupstore.Store, error) {
+func openExistingBackup(ctx context.Context, location string) (backupstore.Store, backupstore.End, error) {
 	store, err := backupstore.Open(location)
-	if err == nil {
-		_, err = store.End(ctx)
+	if err != nil {
+		return nil, backupstore.End{}, err
 	}
-	return store, err
+	end, err := store.End(ctx)
+	return store, end, err
 }
 
 // readKeyring returns the keyring of a backup. It returns nil if the keyring or the root key is
@@ -244,12 +249,18 @@ type loggedRules struct {
 	retired   []home.Retired
 	keys      []events.KeyChanged
 	archive   string
+	limits    events.Limits
 }
 
+// add reads an entry. Each type that it handles must be among the [ruleEvents].
 func (l *loggedRules) add(s events.Stored) error {
 	l.ledger = cmp.Or(l.ledger, s.LedgerID)
 	for i := range s.Events {
 		switch ev := &s.Events[i]; d := ev.Data.(type) {
+		case events.LedgerOpened:
+			l.limits = d.Limits
+		case events.LimitsChanged:
+			l.limits = d.Limits
 		case events.AccessChanged:
 			l.access = d
 		case events.PolicyChanged:

@@ -3,9 +3,12 @@ package cli
 import (
 	"io"
 	"sync"
+	"time"
 
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
+
+	"github.com/effectd/effectd/events/duration"
 )
 
 // A Progress displays one progress bar per long-running job, but only if the output is a terminal.
@@ -29,9 +32,16 @@ func (p *Progress) UpdateBar(label string, done, total uint64) {
 	}
 	bar := p.bars[label]
 	if bar == nil {
+		began := time.Now()
+		left := func(s decor.Statistics) string {
+			if elapsed := time.Since(began); elapsed >= time.Second && s.Current > 0 && s.Current < s.Total {
+				return ", " + FormatTimeLeft(elapsed, uint64(s.Current), uint64(s.Total))
+			}
+			return ""
+		}
 		bar = p.all.AddBar(0, mpb.BarRemoveOnComplete(),
 			mpb.PrependDecorators(decor.Name(label+" ")),
-			mpb.AppendDecorators(decor.CountersNoUnit("%d of %d")))
+			mpb.AppendDecorators(decor.CountersNoUnit("%d of %d"), decor.Any(left)))
 		p.bars[label] = bar
 	}
 	bar.SetTotal(int64(total), false)
@@ -40,6 +50,15 @@ func (p *Progress) UpdateBar(label string, done, total uint64) {
 		bar.SetTotal(int64(total), true)
 		delete(p.bars, label)
 	}
+}
+
+// FormatTimeLeft estimates the rest of a job from its rate so far. `done` must be above zero.
+func FormatTimeLeft(elapsed time.Duration, done, total uint64) string {
+	left, unit := time.Duration(float64(elapsed)*float64(total-done)/float64(done)), time.Second
+	if left > 2*time.Minute {
+		unit = time.Minute
+	}
+	return "about " + duration.Format(max(left.Round(unit), time.Second)) + " left"
 }
 
 // Close removes the remaining bars.

@@ -42,6 +42,7 @@ func (m bootstrapMode) prepare(e *cli.Env, o embedded.Options) error {
 	if !m.isOn {
 		return nil
 	}
+	o.Progress = logProgress(o.Logger)
 	var last string
 	var logged time.Time
 	return embedded.Bootstrap(e.Ctx, embedded.BootstrapOptions{Options: o, Create: m.mayCreate, Waiting: func(reason error) {

@@ -137,7 +137,7 @@ func (c *RecoverCmd) recover(e *cli.Env, bars *cli.Progress) (r embedded.Recover
 		return r, clierr.Usage("specify a source to recover from: --backup, --export, --mirror or --nats", "effectd recover --help")
 	}
 	log := slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: slog.LevelError}))
-	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings(), Logger: log, Progress: bars.UpdateBar}
+	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings(), Logger: log, Progress: showProgress(e, bars)}
 	if opts.RootKeys, err = home.ReadRootKeys(e.Getenv); err != nil {
 		return r, err
 	}
@@ -170,7 +170,7 @@ func (c *RecoverCmd) recover(e *cli.Env, bars *cli.Progress) (r embedded.Recover
 		exportDir = filepath.Dir(c.Export)
 	}
 	return embedded.Recover(e.Ctx, embedded.RecoverOptions{Options: opts, From: from, AcceptLoss: c.AcceptLoss, Beside: exportDir, Entries: func(ctx context.Context, use func(events.Stored) error) error {
-		err := copied.EachAgain(ctx, 1, func(done, total uint64) { bars.UpdateBar("recover", done, total) }, use)
+		err := copied.EachAgain(ctx, 1, func(done, total uint64) { opts.Progress("recover", done, total) }, use)
 		if archive.IsTorn(err) && isBackupLog(c.Export) {
 			return nil // the node was killed while it appended this line, which is not part of the backup
 		}
@@ -266,6 +266,10 @@ func printRecovered(p *cli.Page, r *embedded.Recovered, by *RecoverCmd) {
 		p.Line(takeBackupWarning)
 		confirm += " --take-backup"
 	}
+	if r.Unconfirmed && r.NeedsRaisedLimit {
+		p.Line(raisedLimitNote)
+		confirm += " --rules files"
+	}
 	if by.isBesideNode {
 		p.Line("The node restarts automatically; see effectd ledger status --data " + display.ShellWord(r.Data))
 		if r.Unconfirmed {
@@ -292,6 +296,9 @@ func printRecovered(p *cli.Page, r *embedded.Recovered, by *RecoverCmd) {
 	}
 	p.Line("The ledger is complete. Start the node: " + next)
 }
+
+const raisedLimitNote = "The log has room for new effects only with the log_bytes in effectd.yaml. --rules files loads that, and " +
+	"any other change that confirm-place --show lists."
 
 func isCopiedDirectory(data string) bool {
 	h, err := home.Open(data, "")

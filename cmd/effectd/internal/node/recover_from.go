@@ -82,7 +82,7 @@ func (c *RecoverCmd) restore(e *cli.Env, bars *cli.Progress) error {
 	}
 	log := slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: slog.LevelError}))
 	r, err := embedded.Restore(e.Ctx, embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings(),
-		RootKeys: rootKeys, Logger: log, Progress: bars.UpdateBar}, c.From)
+		RootKeys: rootKeys, Logger: log, Progress: showProgress(e, bars)}, c.From)
 	bars.Close()
 	switch {
 	case errors.Is(err, embedded.ErrServer):
@@ -155,6 +155,10 @@ func (c *RecoverCmd) printRestored(p *cli.Page, r *embedded.Restored) {
 	}
 	if len(keyless) > 0 && c.NATS != "" {
 		step("If you replaced a key, reload the NATS servers. Add the flags that you used before, such as --store, to: effectd nats-config" + data)
+	}
+	if r.NeedsRaisedLimit {
+		step(raisedLimitNote)
+		confirm += " --rules files"
 	}
 	step("Review the ledger, and enable writes: " + confirm + " --take-backup")
 	step("confirm-place lists the operations that refuse new effects. For each one, repeat confirm-place with --allow NAME --already-sent FILE. " + aggregate.SentKeysFile + ".")
