@@ -30,7 +30,9 @@ func (e *Endpoints) AcceptInOrder(ctx context.Context, c aggregate.Caller, reque
 	}
 	last := 0
 	if len(commands) > 1 {
-		e.storePayloads(ctx, commands)
+		for _, release := range e.storePayloads(ctx, commands) {
+			defer release()
+		}
 		o, refusal := e.do(ctx, c, sequence{commands[0], commands[1:]})
 		// If the entry was too large, the first request may still fit alone.
 		isTooLarge := o.State == nil && refusal.Code == wire.RecordTooLarge
@@ -79,8 +81,9 @@ func (r *QueuedRequest) hasStepOf(c aggregate.Prepare) bool {
 
 // storePayloads concurrently stores the protected payloads that the writer would ask for, because each
 // such question would end the sequence. A trial decision selects them, so that the payload of a repeated
-// or denied request is not stored. If storing fails, the writer asks for the payload as usual.
-func (e *Endpoints) storePayloads(ctx context.Context, commands []aggregate.Prepare) {
+// or denied request is not stored. If storing fails, the writer asks for the payload as usual. The caller
+// must release the payloads after the decision.
+func (e *Endpoints) storePayloads(ctx context.Context, commands []aggregate.Prepare) (releases []func()) {
 	var storing sync.WaitGroup
 	defer storing.Wait()
 	state := e.ledger.State()
@@ -93,19 +96,21 @@ func (e *Endpoints) storePayloads(ctx context.Context, commands []aggregate.Prep
 		trial := state.Branch()
 		d := trial.Decide(*cmd, aggregate.Input{At: now, Seq: state.Seq() + 1})
 		if d.Refusal != nil || trial.Unread() != nil {
-			return
+			break
 		}
 		if !d.Seal {
 			continue
 		}
+		next := *cmd
+		if d.SealAs != "" {
+			next.Sealing.PayloadSHA256 = d.SealAs
+		}
+		releases = append(releases, e.holdPayloadOf(&next))
 		storing.Go(func() {
-			next := *cmd
-			if d.SealAs != "" {
-				next.Sealing.PayloadSHA256 = d.SealAs
-			}
 			if sealing, refusal := e.payloads.Seal(context.WithoutCancel(ctx), next); refusal == nil {
 				cmd.Sealing = sealing
 			}
 		})
 	}
+	return releases
 }

@@ -16,7 +16,11 @@ func (e *Endpoints) retry(ctx context.Context, c aggregate.Caller, r wire.RetryR
 	}
 	cmd := aggregate.RetryByOperator{Caller: c, EffectID: r.EffectID, Replace: r.Replace, TaskID: r.TaskID}
 	cmd.UnchangedSince, _ = events.ParsePosition(r.UnchangedSince) // zero if it is absent
-	cmd.Payload, cmd.IsPayloadGone = e.openPayload(ctx, c, r.EffectID)
+	state := e.ledger.State()
+	if effect := state.Effect(r.EffectID); state.MaySee(c, effect) && effect.Prepared.PayloadRef != "" {
+		defer e.holdPayload(effect.Prepared.PayloadRef)()
+		cmd.Payload, cmd.IsPayloadGone = e.openPayload(ctx, effect)
+	}
 	for {
 		o, refusal := e.do(ctx, c, cmd)
 		switch {
@@ -29,16 +33,13 @@ func (e *Endpoints) retry(ctx context.Context, c aggregate.Caller, r wire.RetryR
 	}
 }
 
-// openPayload returns the protected payload of an effect that the caller may see. It returns nil if there is
-// none, or it cannot be read.
-func (e *Endpoints) openPayload(ctx context.Context, c aggregate.Caller, id events.EffectID) (_ *operation.Payload, isGone bool) {
+// openPayload returns an effect's protected payload, or nil if it cannot be read.
+func (e *Endpoints) openPayload(ctx context.Context, effect *aggregate.Effect) (_ *operation.Payload, isGone bool) {
 	store, canOpen := e.payloads.(interface {
 		Open(context.Context, *aggregate.Effect) (operation.Payload, error)
 		IsGone(context.Context, *aggregate.Effect) bool
 	})
-	s := e.ledger.State()
-	effect := s.Effect(id)
-	if !canOpen || !s.MaySee(c, effect) || effect.Prepared.PayloadRef == "" {
+	if !canOpen {
 		return nil, false
 	}
 	payload, err := store.Open(ctx, effect)

@@ -285,6 +285,7 @@ func (e *Endpoints) submitPrepare(ctx context.Context, cmd *aggregate.Prepare) (
 		if o.SealAs != "" {
 			cmd.Sealing.PayloadSHA256 = o.SealAs
 		}
+		defer e.holdPayloadOf(cmd)() // until the last round
 		if cmd.Sealing, refusal = e.payloads.Seal(context.WithoutCancel(ctx), *cmd); refusal != nil {
 			return o, refusal
 		}

@@ -16,7 +16,8 @@
 //	S4  The digest is computed with a secret key and differs between effects, so the log
 //	    reveals neither a payload's contents nor which payloads are equal. A repeated
 //	    request gets the same digest for as long as the key exists.
-//	S5  A payload is never removed while an unfinished effect may still need it.
+//	S5  A payload is never removed while an unfinished effect may still need it, and does
+//	    not expire while a request that has stored or read it is being decided.
 //	S6  The result of a protected effect is logged only as ciphertext, and cannot be decrypted
 //	    after the payload has been shredded.
 //	S7  Storing a response never blocks the caller. A response that cannot be stored is dropped.

@@ -34,7 +34,7 @@ type Store struct {
 	mu sync.Mutex
 	at *streamAndKey // nil until the stream and the key have been validated
 
-	orphans   orphanGuard
+	holds     payloadHolds
 	recent    recentCiphers
 	responses *Responses
 
@@ -111,7 +111,7 @@ func (s *Store) Off(ctx context.Context) string {
 
 // Seal performs the next step in sealing a protected payload, and returns the updated
 // [aggregate.Sealing]. The first call for a request computes the digests, and the second call
-// stores the payload.
+// stores the payload, which the caller must [Store.Hold].
 func (s *Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealing, *wire.Error) {
 	next, r := c.Sealing, &c.Request
 	at, err := s.attach(ctx)
@@ -160,7 +160,6 @@ func (s *Store) put(ctx context.Context, at *streamAndKey, subject string, paylo
 		// Check whether the payload was stored despite the error. The acknowledgement may have been
 		// lost, or the stream may have rejected the payload because it already has a copy
 		// (invariant S2).
-		s.orphans.protect(subject)
 		if _, e := at.read(ctx, subject); e == nil {
 			return nil, nil
 		} else if !errors.Is(e, ErrGone) {

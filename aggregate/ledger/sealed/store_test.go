@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"reflect"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -71,6 +72,16 @@ func (f *fixture) storePayload(causal, text string) (aggregate.Prepare, *wire.Er
 	return cmd, nil
 }
 
+// repeatRequest stores and holds a payload, as an endpoint does for a request that is being decided.
+func (f *fixture) repeatRequest(causal, text string) (release func()) {
+	f.t.Helper()
+	cmd, refusal := f.storePayload(causal, text)
+	if refusal != nil {
+		f.t.Fatal(refusal)
+	}
+	return f.Hold(wire.PayloadSubject(cmd.Tenant, cmd.Sealing.PayloadSHA256))
+}
+
 // submitLetter submits a request for the "letter" operation, and returns the admitted effect.
 func (f *fixture) submitLetter(causal string) *aggregate.Effect {
 	f.t.Helper()
@@ -106,12 +117,7 @@ func TestTidyRemovesOnlyUnneededPayloads(t *testing.T) {
 	}
 	// long enough to cover the difference between ledger time and server time
 	const long = 100 * 365 * 24 * time.Hour
-	repeatRequest := func() {
-		if _, refusal := b.storePayload("waits", "of a request that comes again"); refusal != nil {
-			t.Fatal(refusal)
-		}
-	}
-	repeatRequest()
+	release := sync.OnceFunc(b.repeatRequest("waits", "of a request that comes again"))
 	stored := events.InstantOf(time.Now())
 	for _, step := range []struct {
 		at         events.Instant
@@ -126,8 +132,8 @@ func TestTidyRemovesOnlyUnneededPayloads(t *testing.T) {
 		{stored.Add(2 * minOrphanAge), 0, 2, false, true},
 		{stored.Add(1000 * time.Hour), 0, 0, false, true},
 	} {
-		if step.keep == long {
-			repeatRequest()
+		if step.keep != long {
+			release()
 		}
 		gone, err := b.Tidy(t.Context(), step.keep, func(context.Context) (*aggregate.State, events.Instant, error) { return b.State, step.at, nil })
 		if err != nil || gone != step.gone {

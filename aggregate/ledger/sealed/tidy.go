@@ -35,7 +35,6 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now stateReader) (
 	}
 	s.tidyMu.Lock()
 	defer s.tidyMu.Unlock()
-	s.orphans.startTidyPass()
 	asking, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
 	stream, err := s.js.Stream(asking, wire.PayloadStream)
@@ -81,8 +80,8 @@ type judgedPayload struct {
 
 // judge decides which payloads are still needed, and returns the ledger time of that decision.
 func (t *tidyPass) judge(ctx context.Context, payloads []storedPayload) ([]judgedPayload, events.Instant, error) {
-	// Read the state only after listing the payloads. That way, a listed payload that is in use is
-	// either referenced by the state or too recent to be removed as an orphan.
+	// Read the state last. That way, a payload that is in use is either needed by the state, or not removable.
+	t.store.holds.startExamining(payloads)
 	state, instant, err := t.now(ctx)
 	if err != nil {
 		return nil, 0, err

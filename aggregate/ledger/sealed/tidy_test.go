@@ -175,7 +175,7 @@ func TestTidyDropsNoBlockWithNeededPayload(t *testing.T) {
 			}
 		}
 		if isRepeated {
-			f.storePayload("3", "hush")
+			f.repeatRequest("3", "hush")
 		}
 		f.wantTidy("the pass", 0, 3, 20)
 		if got := fmt.Sprint(drops.ranges); got != "[[1 2]]" {
@@ -264,4 +264,40 @@ func TestBatchHasEveryPayloadDespiteGaps(t *testing.T) {
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("batch = %v, %v, want %v", got, err, want)
 	}
+}
+
+// The request comes and goes after the scan has read the state, which therefore does not have its effect.
+func TestTidyKeepsPayloadThatWasHeldSinceItReadTheState(t *testing.T) {
+	t.Parallel()
+	drops := &recordedDrops{}
+	f := newPresentFixture(t, Config{Embedded: drops})
+	e := f.submitLetter("ended")
+	f.revoke(e)
+	gone, err := f.Tidy(t.Context(), 0, func(ctx context.Context) (*aggregate.State, events.Instant, error) {
+		f.Hold(e.Prepared.PayloadRef)()
+		return f.readState(ctx)
+	})
+	if gone != 0 || err != nil || len(drops.ranges) > 0 || len(f.holds.count) > 0 {
+		t.Errorf("removed %d (%v), dropped %v, still held %v; want none of each", gone, err, drops.ranges, f.holds.count)
+	}
+	f.wantTidy("the next pass", 0, 1, 10)
+}
+
+// A request must not find a payload that is about to vanish, and others must not wait for the disk.
+func TestHoldWaitsOnlyForRemovalOfItsPayload(t *testing.T) {
+	t.Parallel()
+	var s Store
+	s.holds.startExamining([]storedPayload{{ref: "expired"}})
+	held := make(chan struct{})
+	_, _ = s.holds.remove("expired", func() error {
+		s.Hold("new")()
+		go func() { s.Hold("expired"); close(held) }()
+		select {
+		case <-held:
+			t.Error("Hold returned during the removal, want it to wait")
+		case <-time.After(50 * time.Millisecond):
+		}
+		return nil
+	})
+	<-held
 }

@@ -3,7 +3,6 @@ package sealed
 import (
 	"context"
 	"errors"
-	"sync"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -24,14 +23,14 @@ func (c Config) expiryDeleter() deleter {
 // dropBlocks removes the embedded server's oldest blocks if they have only unneeded payloads. The
 // payloads must be consecutive. [tidyPass.removeEach] removes those that remain.
 func (t *tidyPass) dropBlocks(judged []judgedPayload) {
-	server, guard := t.store.config.Embedded, &t.store.orphans
+	server, holds := t.store.config.Embedded, &t.store.holds
 	if server == nil {
 		return
 	}
-	guard.mu.Lock()
-	defer guard.mu.Unlock()
+	holds.removal.Lock()
+	defer holds.removal.Unlock()
 	n := 0
-	for n < len(judged) && !judged[n].isNeeded && !guard.isProtected(judged[n].ref) {
+	for n < len(judged) && !judged[n].isNeeded && holds.isRemovable(judged[n].ref) {
 		n++
 	}
 	if n == 0 {
@@ -62,7 +61,7 @@ func (t *tidyPass) removeEach(ctx context.Context, judged []judgedPayload) error
 		if err != nil {
 			return err
 		}
-		removed, err := t.store.orphans.remove(j.ref, func() error { return t.store.config.expiryDeleter()(t.at.stream, ctx, j.seq) })
+		removed, err := t.store.holds.remove(j.ref, func() error { return t.store.config.expiryDeleter()(t.at.stream, ctx, j.seq) })
 		if err != nil {
 			return err
 		}
@@ -72,41 +71,4 @@ func (t *tidyPass) removeEach(ctx context.Context, judged []judgedPayload) error
 		}
 	}
 	return nil
-}
-
-// orphanGuard tracks unreferenced payloads that a repeated request is about to reuse, so that the
-// next call to [Store.Tidy] does not remove them.
-type orphanGuard struct {
-	mu          sync.Mutex
-	now, before map[string]bool
-}
-
-func (g *orphanGuard) protect(ref string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.now == nil {
-		g.now = map[string]bool{}
-	}
-	g.now[ref] = true
-}
-
-// isProtected must be called with the lock held.
-func (g *orphanGuard) isProtected(ref string) bool { return g.now[ref] || g.before[ref] }
-
-func (g *orphanGuard) startTidyPass() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.now, g.before = nil, g.now
-}
-
-// remove calls f to remove an unreferenced payload, unless a repeated request is about to reuse
-// that payload. It holds the lock while f runs, so a request that tries to reuse a payload during
-// that time has to wait.
-func (g *orphanGuard) remove(ref string, f func() error) (bool, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.isProtected(ref) {
-		return false, nil
-	}
-	return true, f()
 }
