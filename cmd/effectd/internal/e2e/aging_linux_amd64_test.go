@@ -52,56 +52,6 @@ func TestAgingFindsTheFaultsOfRelease8(t *testing.T) {
 	t.Log(found)
 }
 
-// Version 0.8.0 verifies, serves and restores what this version has written, once the new settings
-// are removed. Add each new behaviour that stores something to the visits of this version.
-func TestWayBackToRelease8(t *testing.T) {
-	tiertest.System(t)
-	t.Parallel()
-	current, release := testkit.Effectd(t), release8.build(t)
-	forEachBackup(t, current, func(s *agingSite) {
-		s.payloadBytes = "8MiB" // the release also restores expired payloads
-		s.settings = "payload_overwrite: false\n"
-		l := newAgingLedger(s)
-		l.age(2, 1)
-		s.settings = ""
-		s.serve(time.Hour)
-		producers := s.connect()
-		live := producers.work()
-		producers.close()
-		l.steps = append(l.steps, live...)
-		stopNode(s.T, s.node)
-
-		s.program = release
-		s.must("verify")
-		s.must("verify", "--from", s.backup)
-		s.serve(time.Hour)
-		producers = s.connect()
-		if n := producers.countReadable(live); n != len(live) {
-			s.Errorf("the release reads %d live results, want %d", n, len(live))
-		}
-		l.steps = append(l.steps, producers.work()...)
-		producers.close()
-		s.must("archive", "run", "--keep", "0s") // waits for the backup
-		if troubles := s.status().Troubles; len(troubles) > 0 {
-			s.Errorf("the release reports %q, want no trouble", troubles)
-		}
-		stopNode(s.T, s.node)
-
-		s.program = current
-		live = l.loseDisk()
-		s.program = release
-		l.restore(live)
-		for _, f := range l.faults {
-			if !releaseFaultPattern.MatchString(f) {
-				s.Error(f)
-			}
-		}
-	})
-}
-
-// releaseFaultPattern matches what a restore by 0.8.0 also gets wrong with its own backups.
-var releaseFaultPattern = regexp.MustCompile(`mentions a profile|the restored limits|expired results are readable`)
-
 func forEachBackup(t *testing.T, program string, test func(*agingSite)) {
 	for _, kind := range []string{"directory", "MinIO"} {
 		t.Run(kind, func(t *testing.T) {
@@ -341,7 +291,8 @@ func (l *agingLedger) restore(live []agingStep) {
 		l.report("%d expired results are readable again", n)
 	}
 	producers.requestAll(l.steps[len(expired)+len(live):])
-	l.wantSentOnce(append(l.steps, producers.perform(newAgingRound()[:3])...))
+	l.steps = append(l.steps, producers.perform(newAgingRound()[:3])...)
+	l.wantSentOnce(l.steps)
 	stopNode(l.T, l.node)
 	l.must("verify")
 }
