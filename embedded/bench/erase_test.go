@@ -163,6 +163,35 @@ func BenchmarkOnceWhileExpiring(b *testing.B) {
 	}
 }
 
+// BenchmarkOnceSideBySide is [BenchmarkOnceWhileExpiring] for a busy machine, with 64 in flight. Start a
+// process for each case at the same time, so that they measure under the same load. The "old" ledger has
+// had as many calls as the "expiring" one, but keeps its payloads.
+func BenchmarkOnceSideBySide(b *testing.B) {
+	defer debug.SetGCPercent(debug.SetGCPercent(400)) // as in the binary
+	const inFlight = 64
+	long, short := *eraseKeep*7/4, *eraseKeep/10
+	for _, name := range []string{"new", "old", "expiring"} {
+		b.Run(name, func(b *testing.B) {
+			var t onceTurns
+			for b.Loop() {
+				switch name {
+				case "new":
+					new(onceTurns).take(b, "", long-short-*eraseKeep, inFlight) // keeps the load constant for the others
+					t.take(b, "", short, inFlight)
+				case "old":
+					t.take(b, "", long, inFlight)
+				default:
+					t.take(b, fmt.Sprintf("payload_keep: %v\n", *eraseKeep), long, inFlight)
+				}
+			}
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(t.perSecond(), "calls/s")
+			b.ReportMetric(1/t.cpuPerCall(), "calls/cpu-s")
+			b.ReportMetric(float64(t.expired)/float64(t.calls), "expired/call")
+		})
+	}
+}
+
 // onceTurns adds up the measured parts of several turns.
 type onceTurns struct {
 	timedCalls

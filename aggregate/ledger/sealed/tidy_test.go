@@ -301,3 +301,67 @@ func TestHoldWaitsOnlyForRemovalOfItsPayload(t *testing.T) {
 	})
 	<-held
 }
+
+// fourPerBlock is a [blockStore] whose blocks have four payloads each. It deletes through the API.
+type fourPerBlock struct {
+	recordedDrops
+	f *fixture
+}
+
+func (b *fourPerBlock) DropOldestBlocks(name string, first, last uint64) (uint64, error) {
+	stream, err := b.f.js.Stream(b.f.t.Context(), name)
+	before := last/4*4 + 1
+	if err != nil || stream.CachedInfo().State.FirstSeq < first || before <= first {
+		return 0, err
+	}
+	for seq := first; seq < before && err == nil; seq++ {
+		err = stream.DeleteMsg(b.f.t.Context(), seq)
+	}
+	return before, err
+}
+
+func TestTidyLeavesPartOfABlockForOnePass(t *testing.T) {
+	t.Parallel()
+	type pass struct{ stored, revoked, gone int } // it first stores payloads, and revokes the oldest open effects
+	for name, c := range map[string]struct {
+		batch  int
+		passes []pass
+	}{
+		"steady, then idle":        {100, []pass{{6, 6, 4}, {5, 5, 4}, {0, 0, 3}}},
+		"several batches":          {7, []pass{{14, 14, 12}, {0, 0, 2}}},
+		"less than a block":        {100, []pass{{3, 3, 3}}},
+		"needed, but then expired": {100, []pass{{14, 5, 4}, {0, 5, 6}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			blocks := &fourPerBlock{}
+			f := newPresentFixture(t, Config{Embedded: blocks})
+			blocks.f, f.tidyBatch = f, c.batch
+			var open []*aggregate.Effect
+			for i, p := range c.passes {
+				for j := range p.stored {
+					open = append(open, f.submitLetter(fmt.Sprint(i, "-", j)))
+				}
+				for _, e := range open[:p.revoked] {
+					f.revoke(e)
+				}
+				open = open[p.revoked:]
+				f.wantTidy(fmt.Sprint("pass ", i), 0, p.gone, 100)
+			}
+		})
+	}
+}
+
+func TestSweepLeavesPayloadThatExpiresDuringThePass(t *testing.T) {
+	t.Parallel()
+	const keep = time.Hour
+	f := newPresentFixture(t, Config{})
+	f.revoke(f.submitLetter("ended"))
+	gone, err := f.Tidy(t.Context(), keep, func(ctx context.Context) (*aggregate.State, events.Instant, error) {
+		defer func() { f.At = f.At.Add(2 * keep) }()
+		return f.readState(ctx)
+	})
+	if gone != 0 || err != nil {
+		t.Fatalf("removed %d payloads (%v), want none", gone, err)
+	}
+	f.wantTidy("the next pass", keep, 1, 10)
+}

@@ -21,11 +21,11 @@ func (c Config) expiryDeleter() deleter {
 }
 
 // dropBlocks removes the embedded server's oldest blocks if they have only unneeded payloads. The
-// payloads must be consecutive. [tidyPass.removeEach] removes those that remain.
-func (t *tidyPass) dropBlocks(judged []judgedPayload) {
+// payloads must be consecutive. It returns how many of the first payloads it has removed.
+func (t *tidyPass) dropBlocks(judged []judgedPayload) (dropped int) {
 	server, holds := t.store.config.Embedded, &t.store.holds
 	if server == nil {
-		return
+		return 0
 	}
 	holds.removal.Lock()
 	defer holds.removal.Unlock()
@@ -34,16 +34,17 @@ func (t *tidyPass) dropBlocks(judged []judgedPayload) {
 		n++
 	}
 	if n == 0 {
-		return
+		return 0
 	}
 	before, err := server.DropOldestBlocks(wire.PayloadStream, judged[0].seq, judged[n-1].seq)
 	if err != nil {
 		t.store.log.Warn("cannot delete whole blocks of expired payloads; deleting each payload instead", "error", err)
 	}
-	for i := 0; i < n && judged[i].seq < before; i++ {
-		judged[i].isGone = true
-		t.gone++
+	for ; dropped < n && judged[dropped].seq < before; dropped++ {
+		judged[dropped].isGone = true
 	}
+	t.gone += dropped
+	return dropped
 }
 
 // removeEach removes the unneeded payloads that still exist.

@@ -42,6 +42,7 @@ const (
 type tidyProgress struct {
 	created       time.Time // of the stream
 	expiry, sweep uint64    // the sequence numbers at which the cursors continue
+	postponed     uint64    // the payloads from `expiry` through this one wait for the next pass
 	watched       map[uint64]watchedPayload
 
 	isSweepAtEnd bool
@@ -67,7 +68,7 @@ func (m recordMark) hasCollectedSince(earlier recordMark) bool {
 
 // follow starts over if the stream is new to this node, or has been replaced or rolled back.
 func (p *tidyProgress) follow(stream *jetstream.StreamInfo) {
-	if p.watched == nil || !stream.Created.Equal(p.created) || max(p.expiry, p.sweep) > stream.State.LastSeq+1 {
+	if p.watched == nil || !stream.Created.Equal(p.created) || max(p.expiry, p.sweep, p.postponed+1) > stream.State.LastSeq+1 {
 		*p = tidyProgress{created: stream.Created, expiry: 1, watched: map[uint64]watchedPayload{}, isSweepAtEnd: true, isSweepStale: true}
 	}
 }
@@ -109,19 +110,29 @@ func (t *tidyPass) examineWatched(ctx context.Context, instant events.Instant) e
 }
 
 // advanceExpiry examines the payloads that were stored before a time.
+//
+// After it has dropped whole blocks, it leaves the remaining payloads for the next batch or pass, which
+// can usually drop their block instead of rewriting it for each. A payload waits for only one pass.
 func (t *tidyPass) advanceExpiry(ctx context.Context, before events.Instant) error {
 	for p := t.progress; ; {
 		batch, err := t.readBatch(ctx, p.expiry, t.store.tidyBatch, before)
 		if err != nil || len(batch) == 0 {
 			return err
 		}
-		judged, at, err := t.examine(ctx, batch)
+		judged, at, err := t.judge(ctx, batch)
 		if err != nil {
 			return err
 		}
-		p.expiry = batch[len(batch)-1].seq + 1
+		if dropped := t.dropBlocks(judged); dropped > 0 && judged[dropped-1].seq >= p.postponed {
+			judged = judged[:dropped]
+		}
+		if err := t.removeEach(ctx, judged); err != nil {
+			return err
+		}
+		p.expiry = judged[len(judged)-1].seq + 1
 		t.watch(judged, at)
 		if len(batch) < t.store.tidyBatch {
+			p.postponed = batch[len(batch)-1].seq
 			return nil
 		}
 	}
@@ -135,7 +146,7 @@ func (t *tidyPass) advanceSweep(ctx context.Context, records recordMark) error {
 		p.sweep, p.isSweepAtEnd, p.isSweepStale = 0, false, false
 	}
 	limit := int(min(time.Duration(t.store.tidyBatch), max(minSwept, t.keep/keepPerSwept)))
-	batch, err := t.readBatch(ctx, max(p.sweep, p.expiry), limit, aggregate.Never)
+	batch, err := t.readBatch(ctx, max(p.sweep, p.expiry, p.postponed+1), limit, aggregate.Never)
 	if err != nil {
 		return err
 	}
@@ -143,8 +154,16 @@ func (t *tidyPass) advanceSweep(ctx context.Context, records recordMark) error {
 		p.isSweepAtEnd = true
 		return nil
 	}
-	judged, at, err := t.examine(ctx, batch)
+	judged, at, err := t.judge(ctx, batch)
 	if err != nil {
+		return err
+	}
+	// Those that have expired since the pass began are left to the expiry cursor, which can drop their block.
+	for i, j := range judged {
+		judged[i].isNeeded = j.isNeeded || j.isReferenced && !j.isRestamped
+	}
+	t.dropBlocks(judged)
+	if err := t.removeEach(ctx, judged); err != nil {
 		return err
 	}
 	p.sweep, p.isSweepAtEnd = batch[len(batch)-1].seq+1, len(batch) < limit
@@ -152,16 +171,6 @@ func (t *tidyPass) advanceSweep(ctx context.Context, records recordMark) error {
 	p.isSweepStale = p.isSweepStale || slices.ContainsFunc(judged, func(j judgedPayload) bool { return j.isRestamped && !j.isGone })
 	t.watch(judged, at)
 	return nil
-}
-
-// examine judges consecutive payloads, and removes the unneeded ones.
-func (t *tidyPass) examine(ctx context.Context, batch []storedPayload) ([]judgedPayload, events.Instant, error) {
-	judged, at, err := t.judge(ctx, batch)
-	if err != nil {
-		return nil, 0, err
-	}
-	t.dropBlocks(judged)
-	return judged, at, t.removeEach(ctx, judged)
 }
 
 // watch updates the watched payloads after an examination.
