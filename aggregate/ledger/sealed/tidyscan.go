@@ -81,10 +81,11 @@ func (t *tidyPass) run(ctx context.Context) error {
 	if err := t.examineWatched(ctx, instant); err != nil {
 		return err
 	}
-	if err := t.advanceExpiry(ctx, state.Head().Clock.WallTime(instant).Add(-t.keep)); err != nil {
+	before := state.Head().Clock.WallTime(instant).Add(-t.keep)
+	if err := t.advanceExpiry(ctx, before); err != nil {
 		return err
 	}
-	return t.advanceSweep(ctx, recordMark{state.EffectCount(), state.NextCollectable()})
+	return t.advanceSweep(ctx, before, recordMark{state.EffectCount(), state.NextCollectable()})
 }
 
 func (t *tidyPass) examineWatched(ctx context.Context, instant events.Instant) error {
@@ -139,7 +140,7 @@ func (t *tidyPass) advanceExpiry(ctx context.Context, before events.Instant) err
 }
 
 // advanceSweep examines one batch of the payloads that the expiry cursor has not reached.
-func (t *tidyPass) advanceSweep(ctx context.Context, records recordMark) error {
+func (t *tidyPass) advanceSweep(ctx context.Context, before events.Instant, records recordMark) error {
 	p := t.progress
 	p.isSweepStale, p.records = p.isSweepStale || records.hasCollectedSince(p.records), records
 	if p.isSweepAtEnd && p.isSweepStale {
@@ -160,7 +161,7 @@ func (t *tidyPass) advanceSweep(ctx context.Context, records recordMark) error {
 	}
 	// Those that have expired since the pass began are left to the expiry cursor, which can drop their block.
 	for i, j := range judged {
-		judged[i].isNeeded = j.isNeeded || j.isReferenced && !j.isRestamped
+		judged[i].isNeeded = j.isNeeded || j.isReferenced && !j.isRestamped && j.storedAt >= before
 	}
 	t.dropBlocks(judged)
 	if err := t.removeEach(ctx, judged); err != nil {
