@@ -154,7 +154,11 @@ func (n *subscriber) findingCondition(v *monitor.View, f monitor.Finding) condit
 		notice.Text = fmt.Sprintf("%s. Node %s reports this as the %s %q. To see the cause, run %q.", notice.Title, n.Node, level, f.Name(),
 			attention.SelectTenant(f.Tenant, "effectd ledger status"))
 	}
-	return condition{notice: notice, key: fmt.Sprintf("%s %s %s %s", level, f.Name(), f.Tenant, notice.Operation), after: pollInterval, every: attentionInterval}
+	after := pollInterval
+	if f.Name() == "attention_uncounted" { // a node that starts reads all stored denials first
+		after = aggregate.AttentionGrace
+	}
+	return condition{notice: notice, key: fmt.Sprintf("%s %s %s %s", level, f.Name(), f.Tenant, notice.Operation), after: after, every: attentionInterval}
 }
 
 // absenceConditions are repeated only daily, because a node that was removed stays in the status for a week.

@@ -29,6 +29,7 @@ func TestAttentionReportsWhatNoOtherKindDoes(t *testing.T) {
 		items    []attention.Item
 		problems []monitor.Problem
 		absent   []string
+		err      error
 		want     [2]int // after a minute, and an hour later
 	}{
 		"healthy":           {on: "attention"},
@@ -38,11 +39,12 @@ func TestAttentionReportsWhatNoOtherKindDoes(t *testing.T) {
 		"one outage":        {on: "attention", items: items("failing", "retrying"), want: [2]int{1, 2}},
 		"a node's warning":  {on: "attention", problems: []monitor.Problem{{Check: "backup", Message: "s3cr3t"}}, want: [2]int{1, 2}},
 		"a standby is dead": {on: "attention", absent: []string{"b"}, want: [2]int{1, 1}},
+		"a slow start":      {on: "attention", err: context.DeadlineExceeded, want: [2]int{0, 1}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w, posts, history := rehearsal.New(), 0, notificationHistory{}
 			v := monitor.View{State: w.State, Now: w.At, Leads: true, ClockTrusted: true, Problems: c.problems,
-				FindAttention: func(*aggregate.Caller) (attention.Report, error) { return attention.Report{Items: c.items}, nil }}
+				FindAttention: func(*aggregate.Caller) (attention.Report, error) { return attention.Report{Items: c.items}, c.err }}
 			s := New(Config{Receivers: []home.NotifyConfig{{On: c.on}}, View: func() monitor.View { return v },
 				Link: func(string) string { return "" }, AbsentNodes: func() []string { return c.absent }}).subscribers[0]
 			r := &conditionReporter{post: func(_ context.Context, n *Notice) error {
