@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -181,8 +182,13 @@ func (l *agingLedger) age(visits, rounds int) {
 
 func (l *agingLedger) awaitTurnover() {
 	l.must("archive", "run", "--keep", "0s")
+	operator, err := client.Open(l.Context(), client.Config{Data: l.path(l.data), User: "operator", TLS: l.clientTLS()})
+	l.check(err)
+	defer operator.Close()
 	eventually(l.T, "the payloads have expired", func() bool {
-		return decodeJSON[wire.UsageReply](l.T, l.must("ledger", "usage", "--json")).Payloads.Count == 0
+		usage, err := operator.Usage(l.Context())
+		l.check(err)
+		return usage.Payloads.Count == 0
 	})
 }
 
@@ -230,7 +236,12 @@ func (l *agingLedger) leaseOf(text string) *lease {
 // wantNoWarning checks that the status is clean, and that every notification was about a lease that
 // has been renewed since.
 func (l *agingLedger) wantNoWarning(notified int) {
-	for _, f := range l.status().Findings {
+	var findings []wire.Finding
+	eventually(l.T, "the node has read the denials since its start", func() bool {
+		findings = l.status().Findings
+		return !slices.ContainsFunc(findings, func(f wire.Finding) bool { return f.ID == "attention_uncounted" })
+	})
+	for _, f := range findings {
 		l.report("a healthy ledger has the finding %s: %s", f.ID, f.Message)
 	}
 	for _, n := range l.receiver.Sends()[notified:] {
