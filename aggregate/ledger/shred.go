@@ -43,8 +43,9 @@ func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.Effect
 		}
 		found, record.Effects = found || shredded, append(record.Effects, attempt.ID)
 	}
-	if found {
-		e.recordShred(ctx, record)
+	// A backup may still have a payload that is gone here, and a restore trusts only the log.
+	if found || refusal == nil && x.Prepared.PayloadRef != "" {
+		e.recordShred(ctx, state, record, !found)
 	}
 	if refusal != nil {
 		return nil, refusal
@@ -64,15 +65,48 @@ func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.Effect
 const shredRecordWait = 500 * time.Millisecond
 
 // recordShred records an erasure that has already happened. A log that is slow or unavailable does not
-// fail the request, and the node's own log still has the erasure.
-func (e *Endpoints) recordShred(ctx context.Context, c aggregate.RecordShred) {
+// fail the request, because a repeat adds the records that are missing.
+func (e *Endpoints) recordShred(ctx context.Context, state *aggregate.State, c aggregate.RecordShred, isRepeat bool) {
+	ctx, last := context.WithoutCancel(ctx), state.Head().Last
 	recorded := make(chan struct{})
 	go func() {
 		defer close(recorded)
-		_, _ = e.ledger.Do(context.WithoutCancel(ctx), c.Actor(), c)
+		if isRepeat {
+			c.Effects = e.withoutRecordedShreds(ctx, c.Effects, last)
+		}
+		if len(c.Effects) > 0 {
+			_, _ = e.ledger.Do(ctx, c.Actor(), c)
+		}
 	}()
 	select {
 	case <-recorded:
 	case <-time.After(shredRecordWait):
 	}
+}
+
+// An eventIndex is a [watcher] that also has the positions of each effect's events, as the projection does.
+type eventIndex interface {
+	AwaitPosition(ctx context.Context, at events.Position) error
+	Positions(id events.EffectID, after events.Position) ([]events.Position, error)
+	State() *aggregate.State
+}
+
+// eventIndexWait limits the wait for an index that lags behind the log.
+const eventIndexWait = 5 * time.Second
+
+// withoutRecordedShreds removes the effects for which the log, read at least up to `last`, has an
+// erasure since their last change. In doubt it keeps an effect, because a second record does no harm.
+func (e *Endpoints) withoutRecordedShreds(ctx context.Context, ids []events.EffectID, last events.Position) []events.EffectID {
+	ctx, cancel := context.WithTimeout(ctx, eventIndexWait)
+	defer cancel()
+	index, hasIndex := e.watcher.(eventIndex)
+	if !hasIndex || index.AwaitPosition(ctx, last) != nil {
+		return ids
+	}
+	return slices.DeleteFunc(ids, func(id events.EffectID) bool {
+		positions, err := index.Positions(id, events.Position{})
+		x := index.State().Reading().Effect(id) // read second, so that it reflects all those events
+		// Only an erasure leaves the effect's position as it is.
+		return err == nil && x != nil && slices.ContainsFunc(positions, x.Position.Less)
+	})
 }

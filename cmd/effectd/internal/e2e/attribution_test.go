@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -172,6 +173,40 @@ func TestShreddingIsLoggedWithoutItsReason(t *testing.T) {
 		t.Errorf("the log should have one erasure, without its reason:\n%s", log)
 	}
 	b.do("verify", "--passport", writeTempFile(t, "passport.json", b.do("export", "--effect", id).want(t, 0).out)).want(t, 0)
+	b.close(1)
+}
+
+func TestRepeatLogsShredThatTheLogMissed(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	b := &books{t: t, dir: newLedgerDir(t)}
+	b.addService("payload: protected", "")
+	node := serve(t, b.dir)
+	b.do("task", "open", "shop", "-b", "usd_cents=100000", "--holder", "producer").want(t, 0)
+	id := b.pay("a", "inv-1", 201)
+	stopNode(t, node)
+
+	moved := filepath.Join(t.TempDir(), "moved")
+	if err := os.Rename(b.dir, moved); err != nil {
+		t.Fatal(err)
+	}
+	b.dir = moved
+	node = serve(t, b.dir) // writes nothing until the place is confirmed
+	for _, says := range []string{"Shredded the data", "already been erased"} {
+		b.do("payload", "shred", id).want(t, 0).wantStdout(t, says).wantStderr(t, "has not recorded the erasure", "repeat this command")
+	}
+	stopNode(t, node)
+
+	b.do("ledger", "confirm-place").want(t, 0)
+	serve(t, b.dir)
+	b.do("payload", "shred", id).want(t, 0).wantStdout(t, "already been erased")
+	eventually(t, "the erasure is logged", func() bool { return strings.Contains(b.do("history", id).out, "erased by") })
+	if r := b.do("payload", "shred", id).want(t, 0); strings.Contains(r.err, "warning") {
+		t.Errorf("standard error = %q, want no warning", r.err)
+	}
+	if got := strings.Count(b.do("export").want(t, 0).out, `"payload-shredded"`); got != 1 {
+		t.Errorf("the log has %d erasures, want 1", got)
+	}
 	b.close(1)
 }
 

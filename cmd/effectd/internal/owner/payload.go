@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -64,5 +65,39 @@ func (c *payloadShredCmd) shred(ctx context.Context, e *cli.Env, l *client.Clien
 		p.Line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and its protected payload, if it had one.")
 		p.Line("If the payload was not protected, it remains in the log. The log can still be verified.")
 	})
+	warnIfShredIsUnrecorded(ctx, e, l, x)
 	return nil
+}
+
+// warnIfShredIsUnrecorded warns unless the log is known to have what a restore needs in order to leave
+// out the payload. x is the reply to the shred.
+func warnIfShredIsUnrecorded(ctx context.Context, e *cli.Env, l *client.Client, x wire.Effect) {
+	pages, err := connect.History(ctx, l, x.EffectID)
+	if err == nil && !lacksShredRecord(pages, x) {
+		return
+	}
+	cause, remedy := "the log has not recorded the erasure", "repeat this command once the ledger writes to its log"
+	if status, statusErr := l.Status(ctx); statusErr == nil && status.Format < 7 {
+		cause, remedy = "log formats before 7 cannot record the erasure", `run "effectd ledger upgrade", and repeat this command`
+	} else if err != nil {
+		cause = "the effect's history could not be read to check that the log has recorded the erasure"
+		remedy = `unless "effectd history" shows it, ` + remedy
+	}
+	e.Note("warning: %s. Without that record, a restore from a backup can bring back the protected payload of %s; %s", cause, x.EffectID, remedy)
+}
+
+// lacksShredRecord reports whether a history has a protected payload, and does not end with its erasure.
+// An earlier erasure counts only if the shred found nothing.
+func lacksShredRecord(pages []wire.History, x wire.Effect) bool {
+	isProtected, isRecorded := false, false
+	for _, page := range pages {
+		for _, item := range page.Items {
+			ev, _ := item.Open() // an event that cannot be decoded is no erasure
+			if d, ok := ev.Data.(events.Prepared); ok {
+				isProtected = d.PayloadRef != ""
+			}
+			isRecorded = ev.Type == events.TypePayloadShredded && (x.Repeat || x.Position.Less(item.Position))
+		}
+	}
+	return isProtected && !isRecorded
 }
