@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -68,7 +67,7 @@ func (b *bootstrapAttempt) create(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := addServiceProfile(h); err != nil {
+		if err := rulesync.AddServiceProfile(h); err != nil {
 			b.Logger.Warn("the ledger gets the profile \"local\", for 10,000 effects by default; set limits.profile to \"service\"", "file", h.ConfigFile(), "error", err)
 		}
 		if b.server == nil {
@@ -88,33 +87,6 @@ func (b *bootstrapAttempt) create(ctx context.Context) error {
 	}
 	b.Logger.Warn("created a new ledger; from now on, use --bootstrap instead of --bootstrap=create", "ledger", h.LedgerID())
 	return nil
-}
-
-// limitsBlock matches the key "limits" up to its first member, and captures the member's indentation.
-var limitsBlock = regexp.MustCompile(`(?m)^limits:(?:[ \t\r]*(?:#.*)?\n)+( +)`)
-
-// addServiceProfile gives the profile of init to an effectd.yaml that the owner has put in the data
-// directory, unless it names one.
-func addServiceProfile(h *home.Home) error {
-	c, err := h.LoadConfig()
-	wanted := c.WithDefaultProfile(home.ProfileService).Limits
-	if err != nil || h.HasOwnConfigDir() || c.Limits == wanted {
-		return err
-	}
-	saved, err := home.ReadText(h.ConfigFile())
-	if err != nil {
-		return err
-	}
-	for _, text := range []string{
-		limitsBlock.ReplaceAllString(string(saved), "${0}profile: service\n${1}"),
-		strings.Replace(string(saved), "limits: {", "limits: {profile: service, ", 1),
-		string(saved) + "\nlimits:\n  profile: service\n",
-	} {
-		if edited, err := home.ParseConfig(h.ConfigFile(), []byte(text)); err == nil && edited.Limits == wanted {
-			return atomicfile.Write(h.ConfigFile(), []byte(text), 0o600)
-		}
-	}
-	return errors.New("the file's layout cannot be edited")
 }
 
 // sizeLogForDisk gives a new ledger the log_bytes of init, unless the owner's effectd.yaml names another

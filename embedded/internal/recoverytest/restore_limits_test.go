@@ -67,6 +67,42 @@ func TestRestoreKeepsLimitsThatTheFileOmits(t *testing.T) {
 	}
 }
 
+// Version 0.8.0 takes the profile from effectd.yaml alone.
+func TestConfirmationAddsProfileToWritableFile(t *testing.T) {
+	t.Parallel()
+	backup := t.TempDir()
+	original := newEmptyNode(t, embedded.Options{Config: t.TempDir(), RootKeys: testRootKeys})
+	testnode.Must(t, os.WriteFile(filepath.Join(original.Opts.Config, "effectd.yaml"), []byte("backup: "+backup+"\n"), 0o600))
+	testnode.Must(t, bootstrapOnce(t.Context(), original.Opts, true))
+	original.Start()
+	want := original.Status().Limits
+	original.BackUp()
+	original.Stop()
+
+	for mode, profile := range map[os.FileMode]string{0o600: home.ProfileService, 0o400: home.ProfileLocal} {
+		r := newRestoreTarget(t, original, false)
+		r.mustRestore(backup)
+		file := filepath.Join(r.Dir, "effectd.yaml")
+		r.WriteFile("effectd.yaml", "# no limits\n")
+		testnode.Must(t, os.Chmod(file, mode))
+		if differences := r.confirm("").Differences; len(differences) > 0 {
+			t.Errorf("mode %o: differences = %+v, want none", mode, differences)
+		}
+		text, err := os.ReadFile(file)
+		testnode.Must(t, err)
+		if c, err := home.ParseConfig(file, text); err != nil || c.Limits.Profile != profile {
+			t.Errorf("mode %o: the file has the profile %q (%v), want %q", mode, c.Limits.Profile, err, profile)
+		}
+		r.copyUserKeys(original.Dir)
+		r.Start()
+		r.Reload()
+		if got := r.Status().Limits; got != want {
+			t.Errorf("mode %o: limits = %+v, want %+v", mode, got, want)
+		}
+		r.Stop()
+	}
+}
+
 func sendLargeCharge(r *testnode.Fixture, step string) {
 	r.Helper()
 	request := testnode.NewChargeRequest("large", step, 5)

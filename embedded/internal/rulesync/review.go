@@ -111,6 +111,7 @@ func (r *Review) Resolve(useFiles bool) error {
 	if err := r.home.SetDefaultLimits(r.settings, r.state.Head().Limits); err != nil {
 		return err
 	}
+	r.nameProfile()
 	err := r.home.Rebase(func(b *home.Basis) {
 		b.Config, b.Withheld = r.home.ConfigName(), nil
 		for _, record := range r.matching {
