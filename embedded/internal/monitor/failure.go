@@ -36,6 +36,9 @@ func (v *View) failures(r Reader) (all []Failure) {
 		advice = words.AfterFailingSends
 	}
 	for name, f := range s.Head().FailingAt(v.Now) {
+		if endsInSuccess(s, name, f) {
+			continue
+		}
 		switch share, hasFailed := s.Head().FailingIn(tenant, name); {
 		case r.isOwner:
 		case !hasFailed:
@@ -56,6 +59,26 @@ func (v *View) failures(r Reader) (all []Failure) {
 		return cmp.Or(cmp.Compare(a.Since, b.Since), cmp.Compare(a.Operation, b.Operation))
 	})
 	return all
+}
+
+// endsInSuccess reports whether the latest send of a run has succeeded. The state also counts a send that
+// a webhook settles before its response arrives. A success that follows an unknown outcome is no
+// evidence that sends work.
+func endsInSuccess(s *aggregate.State, name events.OperationName, f aggregate.Failing) bool {
+	hasSuccess := false
+	for _, share := range s.Head().FailingShares {
+		if share.Last != f.Last {
+			continue
+		}
+		switch e := s.Effect(share.Latest); {
+		case e == nil || e.Operation() != name:
+		case e.Unknown != nil || e.Settled == nil || e.Settled.Outcome != events.OutcomeSucceeded:
+			return false
+		default:
+			hasSuccess = true
+		}
+	}
+	return hasSuccess
 }
 
 // countUnknownSince counts an operation's effects that have become unknown since the given time, and

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 )
@@ -28,5 +29,29 @@ func TestFailedSendsAreDoubtedOnlyIfUnknown(t *testing.T) {
 		if got := findingsOf(*w.view(), rehearsal.Operator); !strings.Contains(got, want) {
 			t.Errorf("findings with %d unknown effects = %q, want %q", unknown, got, want)
 		}
+	}
+}
+
+func TestSuccessBeforeTheResponseIsNoFailedSend(t *testing.T) {
+	w := newMonitoredLedger(t)
+	w.apply(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.Charge(9).Text + `secrets: [HOOK]
+webhook:
+  verify: {scheme: stripe, secret: HOOK}
+  key: request.json.key
+  rules: [{when: request.json.paid, outcome: succeeded}]
+`)})
+	for i := range 4 {
+		id := w.apply(rehearsal.Submit(rehearsal.Producer, "charge", payload, "run", events.CausalID(fmt.Sprint(i))))
+		w.apply(w.Claim(id))
+		w.apply(aggregate.ReportWebhook{EffectID: id, Result: aggregate.Result{Outcome: events.OutcomeSucceeded}})
+	}
+	if got := findingsOf(*w.view(), rehearsal.Operator); strings.Contains(got, "sends") {
+		t.Errorf("findings = %q, want no failed sends", got)
+	}
+	for _, step := range []events.CausalID{"a", "b", "c"} {
+		w.send(step, events.OutcomeNoEffect, 429)
+	}
+	if got := findingsOf(*w.view(), rehearsal.Operator); !strings.Contains(got, "ended with an error") {
+		t.Errorf("findings = %q, want the failed sends that followed", got)
 	}
 }
