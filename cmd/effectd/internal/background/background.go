@@ -10,6 +10,8 @@
 //	    registered.
 //	B4  A node that is ready is not a descendant of its caller, because some MCP clients kill all
 //	    descendants of their servers.
+//	B5  Stop does not signal a node that is already stopping, because a second signal ends the node
+//	    at once. The node and Stop both record a stop, under a lock on the file that records it.
 package background
 
 import (
@@ -150,10 +152,14 @@ func (n Node) Stop(ctx context.Context) (wasRunning bool, err error) {
 	case info.PID <= 1:
 		return true, errors.New("the node runs in a container; stop the container instead")
 	}
-	if err := syscall.Kill(info.PID, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
-		return true, fmt.Errorf("stop process %d: %w", info.PID, err)
+	if err := n.signalOnce(ctx, info.PID); err != nil {
+		return true, err
 	}
-	return true, n.awaitExit(ctx, info.PID)
+	if err := n.awaitExit(ctx, info.PID); err != nil {
+		return true, err
+	}
+	ClearStopping(n.Home.Dir())
+	return true, nil
 }
 
 // awaitExit waits until the directory is unused, and explains a long wait.

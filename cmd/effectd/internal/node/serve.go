@@ -178,7 +178,7 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 		// Return unused memory to the OS, because startup needs several times more memory than
 		// normal operation.
 		go e.FreeMemory()
-		if err = superviseNode(e, node, reloads, manager); !errors.Is(err, embedded.ErrConfirmed) {
+		if err = superviseNode(e, c.Data, node, reloads, manager); !errors.Is(err, embedded.ErrConfirmed) {
 			return err
 		}
 		log.Info("restarting the node, to check again whether it may write")
@@ -187,7 +187,7 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 }
 
 // superviseNode handles reload requests until the command is canceled or the node stops.
-func superviseNode(e *cli.Env, node *embedded.Node, reloads <-chan os.Signal, manager *supervisor) error {
+func superviseNode(e *cli.Env, dir string, node *embedded.Node, reloads <-chan os.Signal, manager *supervisor) error {
 	ctx, log := e.Ctx, manager.log
 	for {
 		select {
@@ -200,6 +200,10 @@ func superviseNode(e *cli.Env, node *embedded.Node, reloads <-chan os.Signal, ma
 			return nil
 		case <-ctx.Done():
 			manager.notifyStopping()
+			defer background.ClearStopping(dir)
+			if err := background.MarkStopping(context.WithoutCancel(ctx), dir); err != nil {
+				log.Warn("cannot record the stop, so effectd stop would now make the node exit immediately", "error", err)
+			}
 			log.Info("shutting down; send the signal again to exit immediately")
 			e.ExitOnNextSignal()
 			return stopNode(context.WithoutCancel(ctx), node, log, reloads)

@@ -32,7 +32,7 @@ type Commands struct {
 	Guard  agent.GuardCmd `cmd:"" group:"start" users:"owner" help:"Stand between an agent and its MCP servers, so that writes are logged and each step runs at most once."`
 	Init   node.InitCmd   `cmd:"" group:"start" users:"owner" help:"Create a ledger in a data directory, or on an external NATS server."`
 	Serve  node.ServeCmd  `cmd:"" group:"start" users:"owner" help:"Run a node for the ledger in a data directory."`
-	Stop   agent.StopCmd  `cmd:"" group:"start" users:"owner" help:"Stop the node that guard or wrap has started in the background."`
+	Stop   agent.StopCmd  `cmd:"" group:"start" users:"owner" help:"Stop a data directory's node, and wait until it has exited."`
 	Doctor node.DoctorCmd `cmd:"" group:"start" users:"owner" help:"Check a data directory and its node, and suggest fixes."`
 
 	Once     effects.OnceCmd     `cmd:"" group:"effects" help:"Run a program at most once for a key."`
