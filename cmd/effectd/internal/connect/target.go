@@ -129,8 +129,12 @@ func (t Target) resolveLocalIdentity(role events.Role) (Identity, error) {
 		file, err = h.KeyFile(u.Tenant, u.Principal)
 	}
 	if errors.Is(err, home.ErrNoKeyFile) {
-		return Identity{}, clierr.Hint(err, "copy the user's key there, or connect with --nats URL --nkey FILE; if the key is lost, replace it: "+
-			"effectd user rotate %s --tenant %s --data %s", u.Principal, u.Tenant, display.ShellWord(h.Dir()))
+		first := ""
+		if node, err := Node(h); err == nil && node.Waits { // such a node changes no user
+			first = "first run effectd ledger confirm-place or stop the node, and then "
+		}
+		return Identity{}, clierr.Hint(err, "copy the user's key there, or connect with --nats URL --nkey FILE; if the key is lost, %sreplace it: "+
+			"effectd user rotate %s --tenant %s --data %s", first, u.Principal, u.Tenant, display.ShellWord(h.Dir()))
 	}
 	if err != nil {
 		return Identity{}, err

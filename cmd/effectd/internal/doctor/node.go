@@ -171,6 +171,12 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 	if err != nil {
 		return []Diagnosis{newFaultDiagnosis("node", err.Error(), "")}
 	}
+	if r, _ := h.Restoration(); r != nil && !r.Finished { // checkConfig reports an error
+		d := newFaultDiagnosis("ledger", "a restore from the backup is unfinished",
+			"fix the cause that the restore reported, and repeat the same command (serve with --bootstrap, or recover with --from)")
+		d.Unavailable = true
+		return []Diagnosis{d}
+	}
 	if gone, d := checkMoved(h); gone {
 		return []Diagnosis{d}
 	}
@@ -365,12 +371,19 @@ func checkTrust(s *wire.Status) Diagnosis {
 		return d
 	case !s.Dispatching && len(s.Troubles) > 0:
 		return newWarningDiagnosis("ledger", "trusted, but not dispatching effects", "see the faults below")
+	case !s.Dispatching && isStopping(s): // the node's own warning reports the stop
+		return newOKDiagnosis("ledger", "trusted, at position "+s.Position.String())
 	case !s.Dispatching:
 		return newWarningDiagnosis("ledger", "trusted, but not dispatching effects", "check the node's log")
 	case len(s.Pauses) > 0:
 		return newOKDiagnosis("ledger", "trusted, at position "+s.Position.String()+"; paused effects are not sent")
 	}
 	return newOKDiagnosis("ledger", "trusted, dispatching, at position "+s.Position.String())
+}
+
+// isStopping reports whether the node that gave the status is stopping.
+func isStopping(s *wire.Status) bool {
+	return slices.ContainsFunc(s.Findings, func(f wire.Finding) bool { return f.ID == "stopping" && cmp.Or(f.Node, s.Node) == s.Node })
 }
 
 // checkHeads checks that the leader is publishing signed heads of the log.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/embedded/payments"
 )
@@ -33,9 +34,12 @@ func TestCommandsWhileNodeIsStopping(t *testing.T) {
 	refused := submit("new").want(t, int(cli.ExitUnreachable))
 	refused.wantStderr(t, "the node is stopping")
 	for _, r := range []cmdResult{refused, run("ledger", "status").want(t, 0), run("doctor")} {
-		if text := r.out + r.err; !strings.Contains(text, "node is stopping") || strings.Contains(text, "effectd serve") {
+		if text := r.out + r.err; !strings.Contains(text, "node is stopping") || strings.Contains(text, "effectd serve") || strings.Contains(text, "not dispatching") {
 			t.Errorf("output = %q, want it to report the stop, and not to suggest a start", text)
 		}
+	}
+	if !background.IsStopping(dir) {
+		t.Error("IsStopping = false, want true, so that effectd stop sends no second signal")
 	}
 	run("pause", "--reason", "test").want(t, 0)
 	run("user", "remove-token", "operator", token.Token).want(t, 0)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
@@ -106,9 +107,11 @@ func (c *OnceCmd) Run(e *cli.Env) (err error) {
 			return err
 		}
 	}
+	// The call waits for a stopping node, so its last error may be from after the node's exit.
+	wasStopping := !c.Resolver().IsRemote() && background.IsStopping(c.Data)
 	l, err := c.awaitNode(e)
 	if err != nil {
-		return err
+		return explainStop(err, wasStopping)
 	}
 	defer l.Close()
 	e.Producer = l.User()
@@ -122,7 +125,7 @@ func (c *OnceCmd) Run(e *cli.Env) (err error) {
 	isGranted, err := call.Run(e.Ctx, client.WithClient(l), client.WithTask(c.Task), client.WithWait(c.Wait), client.WithSnapshot(&x),
 		once.WithWarnings(func(text string) { e.Note("warning: %s", cli.Sanitize(text)) }))
 	if err != nil && !isGranted {
-		return c.explainNotRun(e, err, &x)
+		return explainStop(c.explainNotRun(e, err, &x), wasStopping)
 	}
 	if e.JSON {
 		e.PrintJSON(&x)
@@ -135,6 +138,14 @@ func (c *OnceCmd) Run(e *cli.Env) (err error) {
 		c.noteRepeat(e, &x)
 	}
 	return err
+}
+
+// explainStop replaces the advice to start a node if the node was stopping.
+func explainStop(err error, wasStopping bool) error {
+	if !wasStopping || !errors.Is(err, client.ErrUnreachable) && !errors.Is(err, connect.ErrNotRunning) {
+		return err
+	}
+	return clierr.Hint(err, "the node was stopping, so the program was not run; repeat the command after the node has restarted")
 }
 
 // awaitNode dials until a local node has started, for at most $EFFECTD_NODE_WAIT.

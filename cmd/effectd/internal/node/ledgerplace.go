@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -151,12 +152,23 @@ func resumeWritesAndWait(e *cli.Env, h *home.Home, takeBackup bool) error {
 	ctx, cancel := context.WithTimeout(e.Ctx, nodectl.ReloadTimeout)
 	defer cancel()
 	for {
-		if node, readErr := connect.Node(h); err == nil && readErr == nil && !node.Waits && !(takeBackup && node.Restored) && isConfirmationInForce(h, node.External) {
+		now, readErr := connect.Node(h)
+		hasRestarted := err == nil && readErr == nil && !now.Waits && !(takeBackup && now.Restored)
+		if hasRestarted && isConfirmationInForce(h, now.External) {
 			return nil
+		}
+		// On an external server, another node may still remove the cause.
+		isBlocked := readErr == nil && now.Cause != "" && now.Cause != wire.CauseGap && now.Cause != wire.CauseCopy
+		if isBlocked && (hasRestarted && !now.External || ctx.Err() != nil) {
+			verdict := embedded.Verdict{Cause: now.Cause, Reason: now.Reason, Remedy: now.Remedy}
+			return clierr.Hint(fmt.Errorf("the location is confirmed, but the running node does not write: %s", now.Reason),
+				"%s", cmp.Or(cli.Sanitize(strings.Join(verdict.Choices(), "; ")), "see docs/operations/recovery.md"))
+		}
+		if ctx.Err() != nil {
+			return fmt.Errorf("the location is confirmed, but the running node has not resumed yet; check its log: %w", errors.Join(ctx.Err(), err))
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("the location is confirmed, but the running node has not resumed yet; check its log: %w", errors.Join(ctx.Err(), err))
 		case <-time.After(50 * time.Millisecond):
 		}
 		if err != nil { // The node was still starting up, so try to signal it again.

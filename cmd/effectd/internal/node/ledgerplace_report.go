@@ -40,7 +40,8 @@ func printConfirmPlaceResult(p *cli.Page, r *confirmPlaceResult, now time.Time) 
 	case r.BackupTaken:
 		p.Line("This ledger has taken the original's backup and archive. Stop the original, which can still send.")
 	case r.BackupWithheld:
-		p.Line("The original keeps its backup and archive. To replace it, add --take-backup, which stops the original.")
+		p.Line("Warning: this ledger has no backup. To take the original's, add --take-backup, which stops the original. " +
+			"A separate ledger needs its own \"backup\" in effectd.yaml.")
 	case r.SharedBackup != "":
 		p.Line("If this is a copy, writing to the backup in " + r.SharedBackup + " stops the original. A separate ledger needs its own backup.")
 	case r.HistoryMissing:

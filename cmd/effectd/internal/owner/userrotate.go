@@ -51,6 +51,9 @@ func (c *userRotateCmd) Run(e *cli.Env) error {
 	switch {
 	case err != nil && isUserListOutdated(h, node):
 		return newRollbackError(err, r.Undo())
+	case err != nil && node.Refused != "" && node.Waits:
+		return clierr.Hint(errors.Join(err, r.Undo()), "the user's key is unchanged; first run effectd ledger confirm-place, which needs no user's key, "+
+			"or stop the node; then repeat this command")
 	case err != nil && node.Refused != "":
 		return clierr.Hint(errors.Join(err, r.Undo()), "the user's key is unchanged; fix the error, then retry")
 	case err != nil:
