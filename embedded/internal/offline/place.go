@@ -14,7 +14,6 @@ import (
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector/anchor"
 )
 
@@ -229,10 +228,8 @@ func describeConfirmation(current home.Place, mismatch string, confirmation home
 		return r
 	}
 	r.SinceIsUncertain = confirmation.Since < end.Head().Clock.Latest().At || r.Since > site.Now().Wall
-	end.EachEffect(func(e *aggregate.Effect) bool {
-		if !e.State.Terminal() && e.State != wire.StateUnknown {
-			r.Unknown++
-		}
+	end.EachTotal(func(t *aggregate.Total) bool {
+		r.Unknown += int(t.Open() - t.Unknown)
 		return true
 	})
 	return r
