@@ -3,6 +3,7 @@ package bench
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/rand"
 	"flag"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -94,7 +96,7 @@ func (l restoreLoad) writeBackup(b *testing.B, backup string) {
 			for n := 0; n*l.inFlight+worker < l.effects; n++ {
 				request := requests.newRequest(worker, n)
 				request.Payload = events.Raw(fmt.Sprintf(`{"account":"acct-7f3a91","amount":%d,"memo":%q}`, chargeAmount, randomMemo(l.memoBytes)))
-				if _, err := clients[worker%len(clients)].Submit(b.Context(), request); err != nil {
+				if err := submitPatiently(b.Context(), clients[worker%len(clients)], request); err != nil {
 					return err
 				}
 			}
@@ -104,6 +106,16 @@ func (l restoreLoad) writeBackup(b *testing.B, backup string) {
 	stopOn(b, workers.Wait())
 	stopOn(b, g.node.Stop(b.Context()))
 	stopOn(b, os.Rename(unfinished, backup))
+}
+
+// submitPatiently repeats a request that fails, so that a stall on a busy machine does not waste a
+// long run. A repetition returns the same effect.
+func submitPatiently(ctx context.Context, c *client.Client, request wire.SubmitRequest) error {
+	for deadline := time.Now().Add(5 * replyTimeout); ; time.Sleep(time.Second) {
+		if _, err := c.Submit(ctx, request); err == nil || time.Now().After(deadline) {
+			return err
+		}
+	}
 }
 
 func randomMemo(size int) string {
