@@ -72,6 +72,19 @@ func (n *Node) describeStorageAbove(ratio float64) string {
 	return strings.Join(all, "; ")
 }
 
+// describeFullStorage describes the storage that has no room for a new effect, or returns "". A store
+// can refuse requests without being completely full.
+func (n *Node) describeFullStorage() string {
+	causes := n.monitor.Refusals.FullCauses()
+	if len(causes) == 0 {
+		return n.describeStorageAbove(1)
+	}
+	if usage := n.describeStorageAbove(lowStorageRatio); usage != "" {
+		causes = append(causes, usage)
+	}
+	return "a recent request was refused: " + strings.Join(causes, "; ")
+}
+
 // describeFullQueue describes the limits of the queue that now refuse a tenant's requests, or returns "".
 func (n *Node) describeFullQueue(tenant events.Tenant) string {
 	var all []string
@@ -107,7 +120,7 @@ func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, _ wire.Em
 	if failure != "" {
 		reply.Items = slices.Insert(reply.Items, 0, attention.FailedStore(failedAt, failure))
 	}
-	if usage := n.describeStorageAbove(1); usage != "" {
+	if usage := n.describeFullStorage(); usage != "" {
 		reply.Items = append(reply.Items, attention.FullStorage(s.Head().Time, usage))
 	}
 	if usage := n.describeFullQueue(c.Tenant); usage != "" {

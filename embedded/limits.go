@@ -163,6 +163,7 @@ func (c *capacityMonitor) readAuxStats(ctx context.Context, js jetstream.JetStre
 	if before := c.aux.Load(); before != nil {
 		b.behind, b.late, b.consumers = before.behind, before.late, before.consumers
 	}
+	c.applyRaisedPayloadLimit(ctx, js)
 	if s, err := js.Stream(ctx, wire.PayloadStream); err == nil {
 		i := s.CachedInfo()
 		b.oldestPayload = i.State.FirstTime
@@ -184,6 +185,17 @@ func (c *capacityMonitor) readAuxStats(ctx context.Context, js jetstream.JetStre
 	}
 	b.consumers = measureAuditConsumers(ctx, js, c.projection.State().Users(), b.consumers)
 	return b
+}
+
+// applyRaisedPayloadLimit opens the payload store if payload_bytes was raised. The store resizes its
+// stream when it is opened, which otherwise waits for the first protected payload.
+func (c *capacityMonitor) applyRaisedPayloadLimit(ctx context.Context, js jetstream.JetStream) {
+	if !c.ledger.HasWriter() || c.ledger.Distrusted() != "" || !c.ledger.State().Protects("") {
+		return
+	}
+	if s, err := js.Stream(ctx, wire.PayloadStream); err == nil && s.CachedInfo().Config.MaxBytes < int64(c.config.PayloadBytes) {
+		c.payloads.Off(ctx) // the next measurement tries again after a failure
+	}
 }
 
 // readQueueUsage returns the usage of the request queue's overall limit, and of the limit of each

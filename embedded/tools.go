@@ -138,7 +138,8 @@ func ForgetMark(data, mark string) (isPending func() bool, err error) {
 
 // EnableArchive creates the archive directory, replaces the log's stream with a copy that allows
 // purges, and records the fingerprints of the old and new streams in the log. If the stream already
-// allows purges, EnableArchive only creates the directory.
+// allows purges, EnableArchive only creates the directory. The configuration directory defaults to
+// the one that the node last loaded.
 //
 // All nodes must be stopped. If EnableArchive is interrupted, call it again to finish the migration
 // (invariant M13).

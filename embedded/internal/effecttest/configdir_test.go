@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/events/tiertest"
 )
@@ -115,4 +116,21 @@ func TestJoinedNodeReportsUnappliedPolicy(t *testing.T) {
 	standby.Opts.Config = mount.dir
 	standby.Restart()
 	awaitConfigProblem(leader, "policy.cedar: the file may be based on an outdated revision")
+}
+
+func TestEnableArchiveReadsTheLoadedConfigDir(t *testing.T) {
+	t.Parallel()
+	r := testnode.Start(t, testnode.NewService(t))
+	mount, archive := configMount{t, t.TempDir()}, filepath.Join(t.TempDir(), "archive")
+	files := filesOfRevision(r, 1, "")
+	files["effectd.yaml"] += "archive: {dir: " + archive + "}\n"
+	mount.update(files)
+	r.Opts.Config = mount.dir
+	r.Restart()
+	r.Stop()
+	withoutConfig := r.Opts
+	withoutConfig.Config = ""
+	if m, err := embedded.EnableArchive(t.Context(), withoutConfig); err != nil || m.Dir != archive {
+		t.Errorf("EnableArchive = %+v, %v; want the archive %s", m, err, archive)
+	}
 }

@@ -163,3 +163,31 @@ func TestFailingReceiverIsReported(t *testing.T) {
 	}
 	r.AwaitProblem("404 Not Found")
 }
+
+// The payload store refuses requests before it is completely full.
+func TestFullPayloadStoreNeedsAttentionUntilItsLimitIsRaised(t *testing.T) {
+	t.Parallel()
+	r := testnode.New(t, testnode.NewService(t), testnode.ProtectedPayloadEdits...)
+	r.WriteFile("effectd.yaml", "payload_bytes: 1MiB\n")
+	r.Opts.Console = "127.0.0.1:0"
+	r.Start()
+	r.OpenTask("shop", 1_000_000)
+	var err error
+	for n := 0; n < 20 && err == nil; n++ {
+		request := testnode.NewChargeRequest("r", fmt.Sprint(n), 1)
+		request.Payload = events.Raw(`{"account":"a","amount":1,"note":"` + strings.Repeat("n", 60<<10) + `"}`)
+		_, err = r.TrySubmit(request, wire.WaitTerminal)
+	}
+	testnode.WantRefusal(t, err, wire.CapacityExhausted)
+	r.AwaitProblem("payload store is full")
+	reply, err := r.UserClient("operator").Attention(t.Context())
+	if err != nil || len(reply.Items) != 1 || !strings.Contains(reply.Items[0].Message, "payload store is full") {
+		t.Errorf("attention = %+v, %v; want an item for the payload store", reply.Items, err)
+	}
+
+	r.WriteFile("effectd.yaml", "payload_bytes: 4MiB\n")
+	r.Restart()
+	testnode.Eventually(t, "the raised limit is reported", func() bool {
+		return strings.HasPrefix(r.Metric(`effectd_limit_ratio{limit="payload_bytes"}`), "0.2")
+	})
+}

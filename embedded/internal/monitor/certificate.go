@@ -61,9 +61,9 @@ func (v *View) describeExpiry(notAfter time.Time) string {
 }
 
 func (v *View) describeServedCertificate() (string, *Finding) {
-	f := &Finding{Alert: "EffectdCertificateEnds", Warning: true}
+	f := &Finding{Alert: "EffectdCertificateEnds", Warning: true, IsPlain: true}
 	if v.hasExpired(v.Certificate) {
-		f = &Finding{Alert: "EffectdCertificateEnded", Unready: true}
+		f = &Finding{Alert: "EffectdCertificateEnded", Unready: true, IsPlain: true}
 	}
 	summary := "this node's certificate" + v.describeExpiry(v.Certificate)
 	f.setMessage(summary, "renew it, and replace its files, which the node then loads by itself")
@@ -133,6 +133,10 @@ func (v *View) adviseOnClientCertificate(c Certificate) string {
 	case len(bound) == 0:
 		return advice + "; the permits of versions with credential_identity stay valid"
 	}
-	return advice + "; permits are bound to the old values, so " + consequence +
-		"; to avoid that, first register a new version of " + listOperations(bound) + " with credential_identity, and let the earlier effects finish"
+	advice += ". Permits are bound to the old values, so " + consequence
+	register := "register a new version of " + listOperations(bound) + " with credential_identity"
+	if v.hasExpired(c.NotAfter) { // the earlier effects can no longer finish
+		return advice + ". To avoid that at the next renewal, " + register
+	}
+	return advice + ". To avoid that, first " + register + ", and let the earlier effects finish"
 }

@@ -168,6 +168,7 @@ func TestCertificateWarnings(t *testing.T) {
 		{client(charge), 80 * day, 10 * day, ""},
 		{client(charge), 82 * day, 8 * day, "register a new version of operation charge with credential_identity"},
 		{client(charge), 82 * day, -day, "in secret CERT expired at"},
+		{client(charge), 82 * day, -day, "To avoid that at the next renewal, register"},
 		{client(charge), 3000 * day, 15 * day, ""},
 		{client(&named), 3000 * day, 13 * day, "the permits of versions with credential_identity stay valid"},
 		{client(rehearsal.Charge(7)), 82 * day, day, "only older versions use it, so retire them"},
@@ -196,6 +197,7 @@ func TestArchiveIsRecommendedOnlyWhileItFits(t *testing.T) {
 		return monitor.Forecast{Kind: kind, Left: day, Notice: 2 * day, Window: day}
 	}
 	later := monitor.Forecast{Kind: monitor.LogSpace, Left: 50 * day, Notice: 2 * day, Window: day}
+	unfounded := monitor.Forecast{Kind: monitor.LogSpace, Left: 2000 * day, Notice: time.Minute, Window: time.Minute}
 	for _, c := range []struct {
 		space      monitor.Space
 		logPercent int64
@@ -203,6 +205,7 @@ func TestArchiveIsRecommendedOnlyWhileItFits(t *testing.T) {
 		recommends bool
 	}{
 		{monitor.Space{ArchiveRoom: 1, Forecasts: []monitor.Forecast{later, soon(monitor.ArchiveSpace)}}, 50, "archive_space_ends", true},
+		{monitor.Space{ArchiveRoom: 1, Forecasts: []monitor.Forecast{unfounded, soon(monitor.ArchiveSpace)}}, 50, "", false},
 		{monitor.Space{ArchiveRoom: 1, Forecasts: []monitor.Forecast{soon(monitor.ArchiveSpace)}}, 50, "", false},
 		{monitor.Space{ArchiveRoom: 1, Forecasts: []monitor.Forecast{soon(monitor.LogSpace)}}, 50, "log_space_ends", true},
 		{monitor.Space{ArchiveRoom: -1, Forecasts: []monitor.Forecast{soon(monitor.LogSpace)}}, 50, "log_space_ends", false},
@@ -217,5 +220,16 @@ func TestArchiveIsRecommendedOnlyWhileItFits(t *testing.T) {
 		if got != c.want || strings.Contains(text, command) != c.recommends || got != "" && !strings.Contains(text, "at about") {
 			t.Errorf("%+v: findings = %q: %s", c, got, text)
 		}
+	}
+}
+
+func TestRefusingLogHasARemedyAndNoDate(t *testing.T) {
+	var refusals monitor.Refusals
+	refusals.Full("charge", wire.NewError(wire.CapacityExhausted, "the log is full"))
+	v := newMonitoredLedger(t).view()
+	v.Space = monitor.Space{IsArchivable: true, Forecasts: []monitor.Forecast{{Kind: monitor.LogSpace, Left: time.Second, Window: time.Minute}}}
+	v.Limits, v.Problems = []monitor.Limit{{Name: "log_bytes", Used: 99, Bound: 100}}, refusals.Problems()
+	if text := joinLines(v.Findings(monitor.Owner())); strings.Contains(text, "at about") || !strings.Contains(text, "effectd archive run --keep") {
+		t.Errorf("findings = %s, want archive run and no date", text)
 	}
 }

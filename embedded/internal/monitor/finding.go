@@ -22,12 +22,14 @@ type Finding struct {
 	ID        string                  // identifies a problem that has no alert
 	Alert     string                  // name of the corresponding alert, if any
 	Check     string                  // label of the `effectd_problem` metric, if the alert is based on it
+	Subject   string                  // distinguishes problems with the same name, such as two limits
 	Message   string                  // the problem and its remedy
 	Remedy    string                  // the command that the message advises, if any
 	Warning   bool                    // true if the problem has not interrupted service yet
 	Unready   bool                    // the problem makes this node unready
 	Dedicated bool                    // ledger.status has a dedicated field for the problem
 	Local     bool                    // only this node can observe the problem
+	IsPlain   bool                    // the message of a local problem cannot contain an error's text
 	Listed    bool                    // true if the console already lists the affected effects or operations
 	HasItem   bool                    // true if an item that needs attention is about the same work
 	Operation events.OperationName    // set if the problem is about the waiting work of one operation
@@ -283,9 +285,9 @@ func (v *View) limitFindings(reader Reader, include func(Limit) bool) (all []Fin
 		switch r := l.Ratio(); {
 		case !include(l):
 		case r >= 1:
-			all = append(all, Finding{Tenant: l.User.Tenant, Alert: "EffectdLimitReached", Unready: l.PerNode, Message: l.Consequence + ": " + l.Usage + v.adviseOnLimit(l, reader)})
+			all = append(all, Finding{Tenant: l.User.Tenant, Alert: "EffectdLimitReached", Subject: l.Name, Unready: l.PerNode, Message: l.Consequence + ": " + l.Usage + v.adviseOnLimit(l, reader)})
 		case r >= nearLimitRatio:
-			all = append(all, Finding{Tenant: l.User.Tenant, Alert: "EffectdNearLimit", Warning: true,
+			all = append(all, Finding{Tenant: l.User.Tenant, Alert: "EffectdNearLimit", Subject: l.Name, Warning: true,
 				Message: fmt.Sprintf("usage has reached %d%% of the limit at which %s: %s%s", int(100*r), l.Consequence, l.Usage, v.describeLimitEnd(l)+v.adviseOnLimit(l, reader))})
 		}
 	}

@@ -14,6 +14,8 @@ type Problem struct {
 	// Check identifies the failing activity, such as "append". It is used as a metric label, so it
 	// must come from a fixed set of values (invariant O2).
 	Check string
+	// Subject distinguishes problems of the same check. It is usually empty.
+	Subject string
 	// Message explains what caused the problem and what to do about it.
 	Message string
 	// Advice is the end of the message, after "; ", if that tells what to do.
@@ -79,7 +81,7 @@ func (p *Problems) Current() (all []Problem) {
 
 func (p Problem) toFinding() Finding {
 	if p.Warning {
-		return Finding{Alert: "EffectdWarning", Check: p.Check, Warning: true, Unready: p.Unready, Message: p.Message, Remedy: p.Remedy, advice: p.Advice}
+		return Finding{Alert: "EffectdWarning", Check: p.Check, Subject: p.Subject, Warning: true, Unready: p.Unready, Message: p.Message, Remedy: p.Remedy, advice: p.Advice}
 	}
-	return Finding{Alert: "EffectdTrouble", Check: p.Check, Unready: p.Unready, Message: p.Message, Remedy: p.Remedy, advice: p.Advice}
+	return Finding{Alert: "EffectdTrouble", Check: p.Check, Subject: p.Subject, Unready: p.Unready, Message: p.Message, Remedy: p.Remedy, advice: p.Advice}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -24,6 +25,8 @@ const (
 	// maxOperations limits the number of operation names that are tracked, because clients can send
 	// arbitrary names.
 	maxOperations = 32
+
+	capacityCheck = "capacity"
 )
 
 // Refusals tracks the replies to real requests, so that it can report a problem whenever requests
@@ -112,30 +115,43 @@ func (r *Refusals) Explain() {
 	r.Forget()
 }
 
-// Problems returns up to two problems: one if requests are being refused for lack of capacity, and
-// one if the ledger is failing to serve requests.
+// FullCauses returns the causes for which requests are being refused for lack of capacity.
+func (r *Refusals) FullCauses() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Sorted(maps.Keys(r.fullByCause()))
+}
+
+// fullByCause returns the latest streak for each cause. That is the first clause of the message,
+// because the rest can be about one request. The caller must hold the lock.
+func (r *Refusals) fullByCause() map[string]streak {
+	latest := map[string]streak{}
+	for _, s := range r.full {
+		cause, _, _ := strings.Cut(s.cause.Message, ";")
+		if s.isCurrent() && s.last.After(latest[cause].last) {
+			latest[cause] = s
+		}
+	}
+	return latest
+}
+
+// Problems returns a problem for each cause for which requests are being refused for lack of
+// capacity, and one if the ledger is failing to serve requests.
 func (r *Refusals) Problems() (all []Problem) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, s, ok := findFirstStreak(r.full, 1); ok {
-		all = append(all, Problem{Check: "capacity", Message: fmt.Sprintf(
+	full := r.fullByCause()
+	for _, cause := range slices.Sorted(maps.Keys(full)) {
+		s := full[cause]
+		all = append(all, Problem{Check: capacityCheck, Subject: cause, Message: fmt.Sprintf(
 			"a new request was refused with %s at %s: %s; to see which limit was reached, run effectd ledger usage", s.cause.Code, formatTime(s.last), s.cause.Message)})
 	}
-	if verb, s, ok := findFirstStreak(r.unserved, minUnservedRequests); ok {
-		all = append(all, Problem{Check: "requests", Message: fmt.Sprintf(
-			"the last %d %s requests failed, most recently with %s at %s (%s); see the node's log output for the cause",
-			s.count, verb, s.cause.Code, formatTime(s.last), s.cause.Message)})
-	}
-	return all
-}
-
-// findFirstStreak looks for streaks that have not expired and contain at least `length` refusals,
-// and returns the one whose key sorts first.
-func findFirstStreak[K ~string](streaks map[K]streak, length int) (K, streak, bool) {
-	for _, key := range slices.Sorted(maps.Keys(streaks)) {
-		if s := streaks[key]; s.isCurrent() && s.count >= length {
-			return key, s, true
+	for _, verb := range slices.Sorted(maps.Keys(r.unserved)) {
+		if s := r.unserved[verb]; s.isCurrent() && s.count >= minUnservedRequests {
+			return append(all, Problem{Check: "requests", Message: fmt.Sprintf(
+				"the last %d %s requests failed, most recently with %s at %s (%s); see the node's log output for the cause",
+				s.count, verb, s.cause.Code, formatTime(s.last), s.cause.Message)})
 		}
 	}
-	return "", streak{}, false
+	return all
 }

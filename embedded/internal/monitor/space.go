@@ -3,6 +3,7 @@ package monitor
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
 )
@@ -30,12 +31,31 @@ type Space struct {
 	ArchiveCommand string
 }
 
+// The log counts as going to fill if its date is within minLogHorizon, or within logHorizonWindows
+// times the window of its growth. So a short history says nothing about a date that is years away.
+const (
+	minLogHorizon     time.Duration = 30 * day
+	logHorizonWindows               = 1000
+)
+
+// forecasts returns the forecasts that are reported. While requests are refused for lack of capacity,
+// a store that is near its limit has none, because it may be too full for them already.
+func (v *View) forecasts() []Forecast {
+	logFills := slices.ContainsFunc(v.Space.Forecasts, func(f Forecast) bool {
+		return f.Kind == LogSpace && f.Left <= max(minLogHorizon, logHorizonWindows*f.Window)
+	})
+	isRefusing := slices.ContainsFunc(v.Problems, func(p Problem) bool { return p.Check == capacityCheck })
+	return slices.DeleteFunc(slices.Clone(v.Space.Forecasts), func(f Forecast) bool {
+		return f.Kind == ArchiveSpace && !logFills || isRefusing && v.isNearLimit(f)
+	})
+}
+
+func (v *View) isNearLimit(f Forecast) bool {
+	return slices.ContainsFunc(v.Limits, func(l Limit) bool { return l.Name == limitOfSpace[f.Kind] && l.Ratio() >= nearLimitRatio })
+}
+
 func (v *View) spaceEnds() (all []end) {
-	logFills := slices.ContainsFunc(v.Space.Forecasts, func(f Forecast) bool { return f.Kind == LogSpace })
-	for _, f := range v.Space.Forecasts {
-		if f.Kind == ArchiveSpace && !logFills {
-			continue
-		}
+	for _, f := range v.forecasts() {
 		all = append(all, end{kind: f.Kind, at: v.Now.Add(f.Left), notice: f.Notice, isEstimate: true,
 			describe: func() (string, *Finding) { return v.describeSpace(f) }})
 	}
@@ -60,13 +80,12 @@ func (v *View) describeSpace(f Forecast) (string, *Finding) {
 		title, summary, consequence = "The disk is going to fill", "the free disk space will fall below disk_reserve ", refused
 		advice = "free up disk space, or enlarge the disk"
 	default:
-		title, summary = "Archiving must be enabled soon", "the log is going to fill, and the space to enable archiving will run out "
+		title, summary = "Archiving must be enabled soon", "the log is growing, and the disk space to enable archiving will run out "
 		advice, remedy = "enlarge the disk, or "+v.Space.howToArchive(), v.Space.ArchiveCommand
 	}
 	summary += v.describeEstimate(f)
-	isNearLimit := slices.ContainsFunc(v.Limits, func(l Limit) bool { return l.Name == limitOfSpace[f.Kind] && l.Ratio() >= nearLimitRatio })
 	isLeftToLeader := !v.Leads && (f.Kind == LogSpace || f.Kind == PayloadSpace)
-	if isNearLimit || isLeftToLeader { // another warning has the date
+	if v.isNearLimit(f) || isLeftToLeader { // another warning has the date
 		return summary, nil
 	}
 	return summary, newEndWarning(title, summary+consequence, advice, remedy)
@@ -74,7 +93,7 @@ func (v *View) describeSpace(f Forecast) (string, *Finding) {
 
 // describeLimitEnd returns a clause about when a limit will be reached, or "" if it has no date.
 func (v *View) describeLimitEnd(l Limit) string {
-	for _, f := range v.Space.Forecasts {
+	for _, f := range v.forecasts() {
 		if limitOfSpace[f.Kind] == l.Name {
 			return "; the limit will be reached " + v.describeEstimate(f)
 		}
@@ -86,7 +105,7 @@ func (v *View) describeLimitEnd(l Limit) string {
 func (s Space) adviseOnArchive() string {
 	switch {
 	case s.IsArchivable:
-		return "; or lower archive.keep, and restart the node"
+		return "; or run effectd archive run --keep DURATION to free space at once, then lower archive.keep and restart the node"
 	case s.ArchiveRoom > 0:
 		return "; or " + s.howToArchive()
 	case s.ArchiveRoom < 0:

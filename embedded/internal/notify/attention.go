@@ -149,6 +149,9 @@ func (n *subscriber) findingCondition(v *monitor.View, f monitor.Finding) condit
 	switch {
 	case f.Notice != nil:
 		notice.Title, notice.Text, notice.Operation = f.Notice.Title, f.Notice.Text, f.Notice.Operation
+	case f.IsPlain:
+		notice.Title = cmp.Or(findingTitles[f.Name()], notice.Title)
+		notice.Text = fmt.Sprintf("%s. Node %s reports: %s", notice.Title, n.Node, f.Line())
 	case f.Local, f.Name() == "task_refuses" && !n.Details: // the message can have an error's text, or an amount (invariant N3)
 		notice.Title = cmp.Or(findingTitles[f.Name()], notice.Title)
 		notice.Text = fmt.Sprintf("%s. Node %s reports this as the %s %q. To see the cause, run %q.", notice.Title, n.Node, level, f.Name(),
@@ -158,7 +161,7 @@ func (n *subscriber) findingCondition(v *monitor.View, f monitor.Finding) condit
 	if f.Name() == "attention_uncounted" { // a node that starts reads all stored denials first
 		after = aggregate.AttentionGrace
 	}
-	return condition{notice: notice, key: fmt.Sprintf("%s %s %s %s", level, f.Name(), f.Tenant, notice.Operation), after: after, every: attentionInterval}
+	return condition{notice: notice, key: fmt.Sprintf("%s %s %s %s", level, f.Name(), f.Tenant, cmp.Or(f.Subject, string(notice.Operation))), after: after, every: attentionInterval}
 }
 
 // absenceConditions are repeated only daily, because a node that was removed stays in the status for a week.

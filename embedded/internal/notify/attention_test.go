@@ -2,6 +2,7 @@ package notify
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -87,5 +88,41 @@ func TestOtherKindsHaveTheRemedy(t *testing.T) {
 	}
 	if got := s.noticeForDropped(aggregate.DroppedSteps{Tenant: "main", Count: 1}); !strings.Contains(got.Text, item.Remedy) {
 		t.Errorf("dropped = %q, want %q", got.Text, item.Remedy)
+	}
+}
+
+func TestOneFullStoreDoesNotSuppressAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, posts, history := rehearsal.New(), 0, notificationHistory{}
+		v := monitor.View{State: w.State, Now: w.At, Leads: true, ClockTrusted: true}
+		s := New(Config{Receivers: []home.NotifyConfig{{On: "attention"}}, View: func() monitor.View { return v },
+			Link: func(string) string { return "" }}).subscribers[0]
+		r := &conditionReporter{post: func(context.Context, *Notice) error { posts++; return nil }}
+		var refusals monitor.Refusals
+		for i, limit := range []string{"payload_bytes", "log_bytes"} {
+			v.Limits = append(v.Limits, monitor.Limit{Name: limit, Used: 9, Bound: 10})
+			for n := range 12 {
+				refusals.Full(events.OperationName(limit), wire.NewError(wire.CapacityExhausted, fmt.Sprintf("%s is full; request %d", limit, n)))
+				v.Problems = refusals.Problems()
+				time.Sleep(pollInterval)
+				r.poll(t.Context(), s.currentConditions(), history)
+			}
+			if want := 2 * (i + 1); posts != want {
+				t.Errorf("%d notifications after %s has filled, want %d: %v", posts, limit, want, history)
+			}
+		}
+	})
+}
+
+// Commands cannot connect to a node whose certificate has expired.
+func TestServedCertificateIsNotifiedWithDateAndRemedy(t *testing.T) {
+	w := rehearsal.New()
+	s := New(Config{Receivers: []home.NotifyConfig{{On: "attention"}}, Link: func(string) string { return "" }}).subscribers[0]
+	for _, left := range []time.Duration{time.Hour, -time.Hour} {
+		v := monitor.View{State: w.State, Now: w.At, ClockTrusted: true, Certificate: w.At.Time().Add(left)}
+		text := s.findingCondition(&v, v.LocalFindings()[0]).notice.Text
+		if !strings.Contains(text, v.Certificate.UTC().Format(time.RFC3339)) || !strings.Contains(text, "renew it") || strings.Contains(text, "ledger status") {
+			t.Errorf("text = %q, want the date and the remedy", text)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
@@ -27,6 +28,9 @@ type Migration struct {
 
 // EnableArchive implements embedded.EnableArchive.
 func EnableArchive(ctx context.Context, opts site.Options) (m Migration, err error) {
+	if h, err := home.Open(opts.Data, opts.Config); err == nil && opts.Config == "" {
+		opts.Config = h.LoadedConfigDir()
+	}
 	n, err := openOffline(opts)
 	if err != nil {
 		return m, err
