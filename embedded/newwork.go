@@ -24,7 +24,7 @@ var servedWhileStopping = map[wire.Verb]bool{
 // refuseNewWork is middleware that refuses new work on a stopping node.
 func (rs *requestServer) refuseNewWork(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		if !rs.hasStoppedWork() || servedWhileStopping[r.Verb] || isPollOfSend(rs.ledger.State(), r) {
+		if !rs.hasStoppedWork() || servedWhileStopping[r.Verb] || concernsEarlierWork(rs.ledger.State(), r) {
 			return next(ctx, r)
 		}
 		if len(rs.ledger.State().Head().Nodes) > 1 && !rs.isStillLeader(ctx) {
@@ -36,9 +36,10 @@ func (rs *requestServer) refuseNewWork(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
-// isPollOfSend reports whether r repeats the submission of an effect that has been sent, which is
-// how clients wait for its result.
-func isPollOfSend(s *aggregate.State, r endpoint.Request) bool {
+// concernsEarlierWork reports whether r is a submission that a stopping node still serves. A correction
+// must stop the old request, or the next start would send that. A repeat for an effect that has been
+// sent is how clients wait for its result.
+func concernsEarlierWork(s *aggregate.State, r endpoint.Request) bool {
 	if r.Verb != wire.EffectSubmit {
 		return false
 	}
@@ -46,7 +47,10 @@ func isPollOfSend(s *aggregate.State, r endpoint.Request) bool {
 	if refusal != nil || request.RunID == nil || request.CausalID == nil {
 		return false
 	}
-	if request.Retry || request.RetryOf != "" || request.Replaces != "" {
+	if request.Replaces != "" {
+		return true
+	}
+	if request.Retry || request.RetryOf != "" {
 		return false
 	}
 	s = s.Reading()

@@ -85,6 +85,37 @@ func TestStoppingNodeServesResults(t *testing.T) {
 	}
 }
 
+// If a stopping node refused a correction, its next start would send the old amount.
+func TestStoppingNodeAppliesCorrections(t *testing.T) {
+	t.Parallel()
+	s := testnode.NewService(t)
+	r := testnode.New(t, s)
+	r.Opts.ShutdownBudget = testnode.WaitTimeout
+	r.Start()
+	r.OpenTask("shop", 100)
+	arrived, unblock := s.HoldResponses()
+	r.SubmitNoWait("r", "sent")
+	testnode.Receive(t, "the send arrives", arrived)
+	producer := r.UserClient("producer")
+	old, err := producer.Prepare(t.Context(), testnode.NewChargeRequest("r", "wrong", 50))
+	testnode.Must(t, err)
+
+	awaitStop := r.BeginStop()
+	r.AwaitRefusalOfNewWork()
+	corrected, err := producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: testnode.NewChargeRequest("r", "wrong", 5), Replaces: old.EffectID})
+	testnode.Must(t, err)
+	close(unblock)
+	awaitStop()
+	s.CheckSends(t, 1)
+	state := testnode.FoldAndCheck(t, r.ReadStoredLog())
+	if got := state.Effect(old.EffectID).State; !got.Terminal() {
+		t.Errorf("the old attempt is %s, want it to have ended", got)
+	}
+	if got := state.Effect(corrected.EffectID).State; got != wire.StateAdmitted {
+		t.Errorf("the correction is %s, want it to wait for the next start", got)
+	}
+}
+
 // This test lists the verbs itself, so that a new verb needs a decision.
 func TestStoppingNodeRefusesOnlyNewWork(t *testing.T) {
 	t.Parallel()
