@@ -48,3 +48,44 @@ func TestCommandsWhileNodeIsStopping(t *testing.T) {
 		t.Errorf("exit code = %d, want 0\n%s", code, node.errs)
 	}
 }
+
+// A correction during a stop is applied, or the command warns that the old request can still be sent.
+func TestCorrectionsWhileNodeIsStopping(t *testing.T) {
+	t.Parallel()
+	const warning = "nothing was stopped; an earlier request that is waiting can still be sent, unless you run: effectd withdraw"
+	dir, service := newLedgerDir(t), newBlockingService(t, "secret")
+	edits := strings.NewReplacer("timeout: 30s", "timeout: 5m", "concurrency: 32", "concurrency: 1")
+	writeFileInDir(t, dir, "operations/charge.yaml", edits.Replace(payments.Contract(service.URL)))
+	if err := os.MkdirAll(filepath.Join(dir, "secrets"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	writeFileInDir(t, dir, "secrets/"+payments.Token, "secret")
+	writeFileInDir(t, dir, "rows.csv", "step,account,amount\nwrong,a,7\n")
+	node := serve(t, dir)
+	run := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }
+	submit := func(args ...string) cmdResult {
+		return run(append([]string{"submit", "-t", "shop", "-o", "charge", "--run-id", "r"}, args...)...)
+	}
+	run("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
+	submit("--step", "sent", `{"account":"a","amount":1}`).want(t, 0)
+	<-service.keys
+	submit("--step", "wrong", `{"account":"a","amount":90}`).want(t, 0)
+
+	node.interrupt()
+	eventually(t, "the node refuses new work", func() bool { return run("task", "open", "other", "-b", "usd_cents=1").code == int(cli.ExitUnreachable) })
+	submit("--replace", "--from", filepath.Join(dir, "rows.csv"), "--step-column", "step", "--yes").want(t, int(cli.ExitUnreachable)).wantStderr(t, warning)
+	submit("--replace", "--step", "unknown", `{"account":"a","amount":9}`).want(t, int(cli.ExitUnreachable)).wantStderr(t, warning)
+	submit("--replace", "--step", "wrong", `{"account":"a","amount":9}`).want(t, 0)
+	waited := submit("--replace", "--step", "wrong", "--wait", "terminal", `{"account":"a","amount":8}`).want(t, int(cli.ExitUnreachable))
+	waited.wantStderr(t, "the ledger has accepted the request")
+	if strings.Contains(waited.err, warning) {
+		t.Errorf("stderr = %q, want no warning after an applied correction", waited.err)
+	}
+	if got := run("get", "--run-id", "r", "--step", "wrong", "--json").want(t, 0).out; !strings.Contains(got, `"attempts":3`) {
+		t.Errorf("step = %s, want an attempt for each correction", got)
+	}
+	close(service.open)
+	if code := node.wait(t); code != 0 {
+		t.Errorf("exit code = %d, want 0\n%s", code, node.errs)
+	}
+}

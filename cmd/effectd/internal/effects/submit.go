@@ -163,7 +163,6 @@ func (c *SubmitCmd) submit(e *cli.Env) error {
 		if c.Queue {
 			return c.enqueue(ctx, e, l, request)
 		}
-		c.hasSubmitted = true
 		x, err := c.submitAndWait(ctx, e, l, request)
 		return showEffect(e, &x, cli.MarkOutcomeUnknown(err), true)
 	})
@@ -173,24 +172,34 @@ func (c *SubmitCmd) submit(e *cli.Env) error {
 // notice is printed before the wait begins.
 func (c *SubmitCmd) submitAndWait(ctx context.Context, e *cli.Env, l *client.Client, r wire.SubmitRequest) (wire.Effect, error) {
 	x, err := c.submitOnce(ctx, e, l, r)
+	c.hasSubmitted = !isRefusedByStop(err)
 	if err != nil || wire.Awaited(c.Wait)(&x) {
 		return x, err
 	}
 	if x.Permit != nil && x.Permit.State == wire.PermitPendingState {
 		e.Note("the effect is waiting for approval; run \"effectd pending\" to review it, then approve it with: effectd approve %s", x.EffectID)
 	}
-	repeat := x.Repeat
+	id, repeat := x.EffectID, x.Repeat
 	// The second request is sent only to wait for the result. It sets neither Retry nor Replaces,
 	// because that could create another attempt.
 	x, err = l.Submit(ctx, wire.SubmitRequest{PrepareRequest: r.PrepareRequest, Wait: c.Wait, TimeoutMS: waitTimeoutMillis(c.Wait, c.Timeout)})
 	// Use the first reply's Repeat flag, because the second request is always a repeat.
 	x.Repeat = repeat
+	if c.isReplacing() && isRefusedByStop(err) {
+		e.Note("the ledger has accepted the request as effect %s; only the wait for it was refused", id)
+	}
 	var refusal *wire.Error
 	if errors.As(err, &refusal) && cli.IsStoredRefusal(refusal) {
 		refusal.Effect.Repeat = repeat
 		return x, refusal.Effect.RefusalError()
 	}
 	return x, err
+}
+
+// isRefusedByStop reports whether a stopping node has refused a request, which then has changed nothing.
+func isRefusedByStop(err error) bool {
+	refusal, isRefusal := errors.AsType[*wire.Error](err)
+	return isRefusal && refusal.DueTo == wire.CauseStopping
 }
 
 // showEffect prints the effect that the ledger returned in a reply. If awaited is true, it returns
