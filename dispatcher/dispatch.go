@@ -32,6 +32,7 @@ const (
 // dispatch processes one admitted effect. It verifies the effect, claims it, sends it and reports
 // the result.
 func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
+	d.cfg.AwaitReady(d.intake)
 	state := d.ledger.State().Reading()
 	e := state.Effect(t.id)
 	if err := state.Unread(); err != nil {

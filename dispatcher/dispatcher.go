@@ -60,6 +60,9 @@ type Config struct {
 	// are allowed. While claims are blocked, admitted effects wait. If Held is nil, claims are
 	// never blocked.
 	Held func() string
+	// AwaitReady is called before an effect is dispatched, and blocks during a short wait that must not
+	// count toward the send's timeout. It must return when ctx is canceled. It may be nil.
+	AwaitReady func(ctx context.Context)
 	// ShutdownBudget is how long in-flight sends may continue after shutdown begins. The default is
 	// 30 s.
 	ShutdownBudget time.Duration
@@ -86,6 +89,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Held == nil {
 		c.Held = func() string { return "" }
+	}
+	if c.AwaitReady == nil {
+		c.AwaitReady = func(context.Context) {}
 	}
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if c.Tracer == nil {

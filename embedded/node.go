@@ -288,7 +288,7 @@ func (n *Node) serve(ctx context.Context) error {
 // leaderTasks returns the background tasks that run only while this node is the leader.
 func (n *Node) leaderTasks() []func(context.Context) {
 	tasks := []func(context.Context){n.untilWorkStops(n.sending.reconcile), n.untilWorkStops(n.queue.run),
-		n.sending.retireSharedConsumer, n.capacity.collectPayloads, n.servePeers}
+		n.untilWorkStops(n.readQueuedCorrections), n.sending.retireSharedConsumer, n.capacity.collectPayloads, n.servePeers}
 	if !n.dir.Options.NoFeed {
 		tasks = append(tasks, n.feed.Run)
 	}
@@ -316,7 +316,7 @@ func (n *Node) leaderTasks() []func(context.Context) {
 // servePeers processes the commands that other nodes forward to the leader. If servePeers fails,
 // those nodes cannot dispatch effects.
 func (n *Node) servePeers(ctx context.Context) {
-	if err := peer.Serve(ctx, n.connections.Ledger, peerWriter{n.ledger.Writer(), n.working}, n.logger); err != nil {
+	if err := peer.Serve(ctx, n.connections.Ledger, peerWriter{n.ledger.Writer(), n.working, n.sending.gate.check}, n.logger); err != nil {
 		n.logger.Error("cannot serve requests from other nodes", "error", err)
 	}
 }

@@ -45,6 +45,7 @@ type sender struct {
 	logger     *slog.Logger
 	effects    *dispatcher.Dispatcher
 	reconciler *reconciler.Reconciler
+	gate       *correctionGate
 	// closed once the effects claimed by this node's earlier incarnations have been marked as
 	// unknown (invariant M5)
 	enabled    chan struct{}
@@ -65,13 +66,13 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 		budget = time.Duration(d.Config.ShutdownBudget)
 	}
 	s := &sender{ledger: n.ledger, log: n.store.log, js: n.js, logger: n.logger, enabled: make(chan struct{})}
-	s.tools = outside.tools
+	s.tools, s.gate = outside.tools, &correctionGate{Authority: n.ledger}
 	s.effects = dispatcher.New(dispatcher.Config{
 		Self: n.self, Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
 		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.claimsBlockedReason, ShutdownBudget: budget,
 		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
-		Logger: n.logger, Tracer: tracer(d.Options),
-	}, n.ledger, n.store, results)
+		AwaitReady: s.gate.await, Logger: n.logger, Tracer: tracer(d.Options),
+	}, s.gate, n.store, results)
 	s.reconciler = reconciler.New(reconciler.Config{
 		WallClock: func() events.Instant { return n.dir.Options.Private.Clock().Wall },
 		Self:      n.self, Now: time.Now, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
@@ -108,7 +109,12 @@ func (s *sender) Enable() { s.enableOnce.Do(func() { close(s.enabled) }) }
 
 // reconcile automatically queries services for the outcomes of unknown effects, if their operations
 // enable automatic reconciliation.
-func (s *sender) reconcile(ctx context.Context) { s.reconciler.Run(ctx, time.Second/4) }
+func (s *sender) reconcile(ctx context.Context) {
+	s.gate.await(ctx) // a resubmission also sends the old request
+	if ctx.Err() == nil {
+		s.reconciler.Run(ctx, time.Second/4)
+	}
+}
 
 // adoptLeftovers runs on the leader of a shared log. It queues the effects that this node left to its
 // predecessor, including those that it was still trying to help with. It also ends the claims of

@@ -105,11 +105,15 @@ func (n *Node) whileOpen(ctx context.Context, reload func(context.Context) error
 type peerWriter struct {
 	*ledger.Ledger
 	working context.Context
+	check   func(aggregate.Command) error // see [correctionGate.check]
 }
 
 func (w peerWriter) Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error) {
 	if _, isClaim := c.(aggregate.ClaimEffect); isClaim && w.working.Err() != nil {
 		return ledger.Outcome{}, wire.NewError(wire.LedgerUnavailable, "the leader is stopping; nothing was claimed")
+	}
+	if err := w.check(c); err != nil {
+		return ledger.Outcome{}, err
 	}
 	return w.Ledger.Do(ctx, who, c)
 }

@@ -18,7 +18,7 @@ func TestStoppingLeaderGrantsAStandbyNoClaim(t *testing.T) {
 	working, stopWork := context.WithCancel(t.Context())
 	check := func(c aggregate.Command, want wire.Code) {
 		t.Helper()
-		_, err := peerWriter{writer, working}.Do(t.Context(), events.SystemActor, c)
+		_, err := peerWriter{writer, working, func(aggregate.Command) error { return nil }}.Do(t.Context(), events.SystemActor, c)
 		if got, ok := errors.AsType[*wire.Error](err); !ok || got.Code != want {
 			t.Errorf("%T: %v, want %s", c, err, want)
 		}

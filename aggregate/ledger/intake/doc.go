@@ -34,7 +34,8 @@
 //	    their order and their times. The package internal/repair has the invariants of that.
 //	I14 A correction stops the old request before it is denied, and while it or an earlier request
 //	    of its principal waits. If the queue has several of one step, all do so before the first is
-//	    decided. That changes neither the order of decisions nor the queue.
+//	    decided. That changes neither the order of decisions nor the queue. A new leader logs the
+//	    stops of every queue before it sends anything.
 //	I15 Before a node makes room in a full queue, it records that the queue was full.
 //	I16 A bearer token's denials are rationed, because its caller got each as a reply. They leave half
 //	    of the bounded queue free and, after the first few, a quarter of each limit of the stream.

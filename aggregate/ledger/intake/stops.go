@@ -44,16 +44,7 @@ func (i *Intake) LogStops(ctx context.Context, tenant events.Tenant) error {
 	if err != nil {
 		return err
 	}
-	for subject := range state.Subjects {
-		c, isValid := callerFromSubject(subject)
-		if !isValid || c.Tenant != tenant {
-			continue
-		}
-		if _, err := (&worker{Intake: i, caller: c}).logStops(ctx, state.LastSeq, math.MaxInt); err != nil {
-			return err
-		}
-	}
-	return nil
+	return i.logStopsOf(ctx, state, func(t events.Tenant) bool { return t == tenant })
 }
 
 // logStops reads the principal's undecided requests up to the sequence number `last`, and logs their stops. It

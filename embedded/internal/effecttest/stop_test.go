@@ -116,6 +116,42 @@ func TestStoppingNodeAppliesCorrections(t *testing.T) {
 	}
 }
 
+// The next start must find a correction that is far back in the queue before it sends the old amount.
+func TestStartReadsQueuedCorrectionsFirst(t *testing.T) {
+	t.Parallel()
+	s := testnode.NewService(t)
+	r := testnode.New(t, s, "concurrency: 32", "concurrency: 1")
+	r.Opts.ShutdownBudget = testnode.WaitTimeout
+	r.Start()
+	r.OpenTask("shop", 100)
+	arrived, unblock := s.HoldResponses()
+	r.SubmitNoWait("r", "sent")
+	testnode.Receive(t, "the send arrives", arrived)
+	wrong := wire.SubmitRequest{PrepareRequest: testnode.NewChargeRequest("r", "wrong", 50), Wait: wire.WaitAdmitted}
+	old, err := r.UserClient("producer").Submit(t.Context(), wrong)
+	testnode.Must(t, err)
+
+	awaitStop := r.BeginStop()
+	r.AwaitRefusalOfNewWork()
+	for range 200 {
+		r.Enqueue("producer", wire.SubmitRequest{PrepareRequest: wrong.PrepareRequest})
+	}
+	r.Enqueue("producer", wire.SubmitRequest{PrepareRequest: testnode.NewChargeRequest("r", "wrong", 5), Replaces: old.EffectID})
+	close(unblock)
+	awaitStop()
+
+	r.Start()
+	r.AwaitEmptyQueue()
+	old = r.AwaitOutcome(old.EffectID)
+	if old.Outcome == events.OutcomeSucceeded {
+		t.Fatalf("old attempt = %s, want it to be unsent", testnode.FormatEffect(old))
+	}
+	if e := r.AwaitOutcome(old.LatestAttempt); e.Charged["usd_cents"] != 5 {
+		t.Errorf("correction = %s, want 5 cents charged", testnode.FormatEffect(e))
+	}
+	s.CheckSends(t, 2)
+}
+
 // This test lists the verbs itself, so that a new verb needs a decision.
 func TestStoppingNodeRefusesOnlyNewWork(t *testing.T) {
 	t.Parallel()

@@ -1139,6 +1139,13 @@ waiting queue is not read ahead:
   new: "false; batches--"
   test: embedded/internal/effecttest.TestResumeFirstReadsTheQueuedCorrections
 
+new leader sends before it reads the queue:
+  guarantee: A new leader reads the queued corrections
+  file: embedded/correctiongate.go
+  old: "read(ctx)"
+  new: "_ = read"
+  test: embedded/internal/effecttest.TestStartReadsQueuedCorrectionsFirst
+
 withdrawn step is reissued:
   guarantee: An operator reissues only a step
   file: aggregate/reissue.go
