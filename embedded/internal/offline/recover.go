@@ -333,7 +333,10 @@ func (rec *recovery) extend(ctx context.Context) error {
 	log, storeEnd, damage := rec.openDamagedStore(ctx)
 	defer func() { rec.isStoreBehind = storeEnd < rec.servedSeq }()
 	if damage != nil {
-		rec.node.dir.Options.Logger.Warn("cannot salvage any entries from the damaged store", "error", damage)
+		hadStore := storeEnd > 0 || rec.anchorErr == nil // a restore into a new directory has neither
+		if hadStore {
+			rec.node.dir.Options.Logger.Warn("cannot salvage any entries from the damaged store", "error", damage)
+		}
 	} else if err := rec.checkNotReplacing(ctx, log, storeEnd); err != nil {
 		return err
 	} else if err := rec.salvage(ctx, log); err != nil {
