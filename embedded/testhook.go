@@ -35,6 +35,10 @@ func (n hookedNode) BackUp(ctx context.Context) error {
 	return n.backup.Update(ctx)
 }
 
+func (n hookedNode) AwaitWriter(ctx context.Context) error {
+	return n.ledger.DoSystem(ctx, aggregate.ReadBarrier{})
+}
+
 func (n hookedNode) ConnectAsDispatcher(ctx context.Context, opts ...nats.Option) (*nats.Conn, error) {
 	return n.connections.Dispatch(ctx, opts...)
 }

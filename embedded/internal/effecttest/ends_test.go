@@ -40,7 +40,7 @@ func TestExpiringTokenIsAnnounced(t *testing.T) {
 	receiver, r := newNotifyReceiver(t), testnode.New(t, testnode.NewService(t))
 	r.WriteFile("effectd.yaml", "notify: {url: \""+receiver.URL+"\"}\n")
 	r.Opts.Console = "127.0.0.1:0"
-	skip := testnode.UseSkippingClock(&r.Opts)
+	skip := r.UseSkippingClock()
 	r.Start()
 	token := issueExpiringToken(t, r)
 	check := func(when string, want int) {

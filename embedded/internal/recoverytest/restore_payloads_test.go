@@ -39,7 +39,7 @@ func startProtectedLedger(t *testing.T, backup string) *protectedLedger {
 	retryOn429 := []string{"outcomes:\n", "outcomes:\n  - {when: response.status == 429, outcome: no_effect, retry: true}\n"}
 	l.Fixture = testnode.New(t, l.service, slices.Concat(testnode.ProtectedPayloadEdits, retryOn429)...)
 	l.WriteFile("effectd.yaml", l.formatSettings("8MiB"))
-	l.Opts.RootKeys, l.skip = testRootKeys, testnode.UseSkippingClock(&l.Opts)
+	l.Opts.RootKeys, l.skip = testRootKeys, l.UseSkippingClock()
 	l.Start()
 	l.OpenTask("shop", 1_000_000)
 	return l

@@ -44,7 +44,7 @@ func startProtectedLedger(t testing.TB, location string, edits ...func(string) s
 	r.WriteFile("effectd.yaml", fmt.Sprintf("replicas: 1\nbackup: %s\nbackup_every: 24h\npayload_keep: %s\n", location, payloadKeep))
 	store, err := backupstore.Open(location)
 	testnode.Must(t, err)
-	l := &protectedLedger{Fixture: r, js: x.Connect(), store: store, skip: testnode.UseSkippingClock(&r.Opts),
+	l := &protectedLedger{Fixture: r, js: x.Connect(), store: store, skip: r.UseSkippingClock(),
 		effects: map[string]events.EffectID{}, subjects: map[string]string{}}
 	r.Start()
 	t.Cleanup(r.Stop)

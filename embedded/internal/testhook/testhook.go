@@ -26,6 +26,8 @@ var (
 type Node interface {
 	// BackUp updates the node's backup, if it has one.
 	BackUp(context.Context) error
+	// AwaitWriter returns once the writer has finished the appends that it has begun.
+	AwaitWriter(context.Context) error
 	// ConnectAsDispatcher opens a connection that may send requests to executors.
 	ConnectAsDispatcher(context.Context, ...nats.Option) (*nats.Conn, error)
 	// ProjectionSnapshot returns the snapshot from which the node reads evicted records, or nil.

@@ -26,6 +26,18 @@ func UseSkippingClock(o *embedded.Options) (skip func(time.Duration)) {
 	return func(d time.Duration) { skipped.Add(int64(d)) }
 }
 
+// UseSkippingClock is like the function, for a test that skips while the node runs. An append that was in
+// flight seems to have stalled, and requests would be refused, so `skip` waits until it has finished.
+func (r *Fixture) UseSkippingClock() (skip func(time.Duration)) {
+	move := UseSkippingClock(&r.Opts)
+	return func(d time.Duration) {
+		move(d)
+		if r.Node != nil {
+			Must(r, testhook.Of(r.Node).AwaitWriter(r.Context()))
+		}
+	}
+}
+
 // UseWrongClock sets the ledger's wall clock ahead, from the next start on.
 func UseWrongClock(o *embedded.Options, ahead time.Duration) {
 	testhook.Private(o).Clock = func() ledger.Reading {
