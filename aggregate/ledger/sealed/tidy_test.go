@@ -123,7 +123,7 @@ func TestTidyRemovesPayloadOfCollectedEffect(t *testing.T) {
 	f.wantTidy("after the collection", keep, 1, 10)
 }
 
-// A restore stores payloads anew, so their stamps are later than the ends of their effects.
+// A restore stores payloads again, so their stamps are later than the ends of their effects.
 func TestTidyRemovesRestoredPayloadOnTime(t *testing.T) {
 	t.Parallel()
 	const keep = 24 * time.Hour

@@ -66,12 +66,12 @@ func (v *View) describeServedCertificate() (string, *Finding) {
 		f = &Finding{Alert: "EffectdCertificateEnded", Unready: true, IsPlain: true}
 	}
 	summary := "this node's certificate" + v.describeExpiry(v.Certificate)
-	f.setMessage(summary, "renew it, and replace its files, which the node then loads by itself")
+	f.setMessage(summary, "renew it, and replace its files, which the node then loads automatically")
 	return summary, f
 }
 
 func (v *View) describeCertificate(c Certificate) (string, *Finding) {
-	const replaceFiles = "renew it, and replace the files, which the node then loads by itself"
+	const replaceFiles = "renew it, and replace the files, which the node then loads automatically"
 	title, advice := "A client certificate expires soon", replaceFiles
 	var subject, consequence string
 	switch c.Kind {
@@ -81,7 +81,7 @@ func (v *View) describeCertificate(c Certificate) (string, *Finding) {
 	case NATSCertificate:
 		subject, consequence = "the client certificate for NATS in "+c.Source, "the node cannot open connections to the NATS servers"
 	case NATSJWT:
-		title, advice = "A node's JWT expires soon", "issue it again with nsc, and replace the file, which the node then loads by itself"
+		title, advice = "A node's JWT expires soon", "issue it again with nsc, and replace the file, which the node then loads automatically"
 		subject, consequence = "a JWT for NATS in "+c.Source, "the NATS servers disconnect the node"
 	default:
 		subject, consequence = "the client certificate in secret "+c.Source, "no request that needs it is sent for "+listOperations(c.Contracts)

@@ -24,7 +24,7 @@ import (
 type payloadHistory struct {
 	shreds map[string]shred // the last one of each subject
 	// These sets have the subjects that were prepared since the wall time preparedSince, and in the
-	// period before. Such a payload is no orphan, even if it is recent and its effect was collected.
+	// period before. Such a payload is not an orphan, even if it is recent and its effect was collected.
 	prepared, preparedBefore map[string]bool
 	preparedSince            events.Instant
 }
