@@ -165,16 +165,16 @@ func (l *agingLedger) age(visits, rounds int) {
 		l.pass(agingInterval)
 		notified := len(l.receiver.Sends())
 		l.serve(time.Second)
-		producers := l.connect()
 		for round := range rounds {
+			producers := l.connect()
 			l.steps = append(l.steps, producers.work()...)
+			producers.close()
 			if round == 0 {
-				l.lookAfter(producers, notified)
+				l.lookAfter(notified)
 			}
 			l.awaitTurnover()
 		}
 		l.wantNoWarning(notified)
-		producers.close()
 		stopNode(l.T, l.node)
 	}
 	l.wantSentOnce(l.steps)
@@ -193,7 +193,7 @@ func (l *agingLedger) awaitTurnover() {
 }
 
 // lookAfter renews the leases that are due, each after its warning and its notification.
-func (l *agingLedger) lookAfter(producers agingProducers, notified int) {
+func (l *agingLedger) lookAfter(notified int) {
 	for _, x := range l.leases {
 		left := x.end.Sub(l.now())
 		if left > x.notice {
@@ -216,7 +216,9 @@ func (l *agingLedger) lookAfter(producers agingProducers, notified int) {
 		}
 		x.renew(x.life)
 		x.end = l.now().Add(x.life)
+		producers := l.connect() // extending a user closes its connections
 		l.steps = append(l.steps, producers.perform(newAgingRound()[:3])...)
+		producers.close()
 		if !l.await(func() bool { return !isInStatus() }) {
 			l.report("the warning about %s outlasts the renewal", x.name)
 		}
