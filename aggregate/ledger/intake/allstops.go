@@ -11,7 +11,6 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
-	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -27,7 +26,7 @@ const (
 // retries until `patience` has passed since the first failure. A queue that is disabled or missing
 // has no corrections.
 func (i *Intake) LogAllStops(ctx context.Context, restored []archive.Message, patience time.Duration) error {
-	var failingSince time.Time
+	var giveUp <-chan time.Time
 	for timeout := firstListingTimeout; i.canLogStops() && i.Off() == ""; timeout = min(2*timeout, apiTimeout) {
 		err := errors.Join(i.logRestoredStops(ctx, restored), i.logQueuedStops(ctx, timeout))
 		if err == nil {
@@ -35,10 +34,15 @@ func (i *Intake) LogAllStops(ctx context.Context, restored []archive.Message, pa
 		}
 		// An untrusted clock also prevents claims, so giving up would gain nothing.
 		refusal, isRefusal := errors.AsType[*wire.Error](err)
-		if failingSince.IsZero() || isRefusal && refusal.Code == wire.ClockUntrusted {
-			failingSince = time.Now()
+		isClockUntrusted := isRefusal && refusal.Code == wire.ClockUntrusted
+		if giveUp == nil || isClockUntrusted {
+			giveUp = time.After(patience)
 		}
-		if time.Since(failingSince) >= patience || !wait.For(ctx, stopsRetryInterval) {
+		select {
+		case <-time.After(stopsRetryInterval):
+		case <-giveUp:
+			return err
+		case <-ctx.Done():
 			return err
 		}
 	}
