@@ -264,7 +264,7 @@ func TestLargeBackupIsSeldomListed(t *testing.T) {
 // After any sequence of changes, restarts and failed requests, the backup converges on the stream.
 func TestBackupFollowsRandomChanges(t *testing.T) {
 	t.Parallel()
-	random := rand.New(rand.NewPCG(uint64(tiertest.Seed(t)), 0))
+	random := rand.New(rand.NewPCG(tiertest.Seed(t), 0))
 	b, m, w := newBackup(t, 1)
 	for range tiertest.Pick(40, 150, 2000) {
 		w.fullBytes = 300
