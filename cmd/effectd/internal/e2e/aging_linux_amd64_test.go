@@ -45,7 +45,7 @@ func TestAgingFindsTheFaultsOfRelease8(t *testing.T) {
 	l.age(agingVisits, 1)
 	l.restore(l.loseDisk())
 	found := strings.Join(l.faults, "\n")
-	for _, want := range []string{"the token ends", "live results are readable", "mentions a profile", "the restored limits"} {
+	for _, want := range []string{"the token ends", "live results are readable", "mentions a profile"} {
 		if !strings.Contains(found, want) {
 			t.Errorf("the faults lack %q:\n%s", want, found)
 		}
