@@ -112,11 +112,12 @@ func CheckProjection(t testing.TB, r *Fixture) {
 	if err := kept.ApplyMany(t.Context(), entries[seq:]); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := digestAndClose(t, kept), digestAndClose(t, fresh); got != want {
-		t.Fatalf("digest %s, a fresh fold has %s", got, want)
-	}
+	// The state reads its evicted records from the store, so that must still be open.
 	if got, want := kept.State().Digest(), FoldAndCheck(t, entries).Digest(); got != want {
 		t.Fatalf("digest of the state %s, a fresh fold has %s", got, want)
+	}
+	if got, want := digestAndClose(t, kept), digestAndClose(t, fresh); got != want {
+		t.Fatalf("digest %s, a fresh fold has %s", got, want)
 	}
 }
 
