@@ -344,7 +344,7 @@ lost request is resent:
   new: |-
     answer, end := exchange(ctx, conn, request, opts)
     if answer.Sent == Lost {
-      if again, err := connect(ctx, request.origin, opts); err == nil {
+      if again, err := connect(ctx, request.origin, opts, opts.Now()); err == nil {
         context.AfterFunc(ctx, again.interrupt)
         answer, _ = exchange(ctx, again, request, opts)
       }
