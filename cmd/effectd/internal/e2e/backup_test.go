@@ -132,6 +132,8 @@ func TestRecoveryAfterRollbackRestoresLaterPayloads(t *testing.T) {
 	node := serve(t, dir)
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	early := submit("early", 1)
+	// A backup is pruned at most daily. This one keeps the shredded payload, which the restore must skip.
+	writeFileInDir(t, kept, ".pruned", "")
 	do("payload", "shred", early, "--reason", "requested").want(t, 0)
 	stopNode(t, node)
 	if err := os.CopyFS(snapshot, os.DirFS(dir)); err != nil {
