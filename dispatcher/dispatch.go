@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/dispatcher/internal/scheduler"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -31,10 +32,10 @@ const (
 
 // dispatch processes one admitted effect. It verifies the effect, claims it, sends it and reports
 // the result.
-func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
+func (d *Dispatcher) dispatch(ctx context.Context, t scheduler.Ticket) nextAction {
 	d.cfg.AwaitReady(d.intake)
 	state := d.ledger.State().Reading()
-	e := state.Effect(t.id)
+	e := state.Effect(t.ID)
 	if err := state.Unread(); err != nil {
 		d.reportUnread(err)
 		return actionRetry
@@ -49,15 +50,15 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 		// An admitted effect is left for the node's next incarnation to send (invariant D7).
 		return actionDone
 	}
-	t.isHelping = !d.cfg.Last()
-	if t.isHelping {
+	isHelping := !d.cfg.Last()
+	if isHelping {
 		if !canHelpWith(state, e) {
 			return actionDone // The leader sends it (invariants D8 and D17).
 		}
-		if ok, otherwise := d.help.enter(t.operation, d.cfg.Now()); !ok {
+		if ok, otherwise := d.help.enter(t.Operation, d.cfg.Now()); !ok {
 			return otherwise
 		}
-		defer d.help.leave(t.operation)
+		defer d.help.leave(t.Operation)
 	}
 	if state.PauseOf(e) != nil {
 		// A paused effect stays admitted until the pause is lifted (invariant D10).
@@ -78,16 +79,16 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 		d.cfg.Logger.Error("cannot generate a claim nonce; will retry", "error", err)
 		return actionRetry
 	}
-	ready, err := d.render(ctx, state, e, nonce, t.isHelping)
+	ready, err := d.render(ctx, state, e, nonce, isHelping)
 	if errors.Is(err, sealed.ErrAway) {
 		d.cfg.Logger.Warn("cannot read the payload; leaving the effect unclaimed and retrying later", "effect_id", e.ID, "error", err)
 		return actionRetry
 	}
 	var missing missingSecretError
-	if errors.As(err, &missing) && t.waitsForService {
+	if errors.As(err, &missing) && t.WaitsForService {
 		return d.awaitSecret(t, missing)
 	}
-	if errors.As(err, new(certificateError)) && t.waitsForService {
+	if errors.As(err, new(certificateError)) && t.WaitsForService {
 		d.markUnreachable(t, ready, err.Error())
 		return actionRequeue
 	}
@@ -97,10 +98,10 @@ func (d *Dispatcher) dispatch(ctx context.Context, t dispatchTask) nextAction {
 	if shot, ok := ready.Shot.(exchangeShot); ok && shot.close != nil {
 		defer shot.close()
 	}
-	if t.isHelping && !d.reachesService(t, ready) {
+	if isHelping && !d.reachesService(t, ready) {
 		return actionDone
 	}
-	if !t.isHelping && !d.prepare(t, ready) {
+	if !isHelping && !d.prepare(t, ready) {
 		return actionRequeue
 	}
 	if shot, ok := ready.Shot.(exchangeShot); ok && shot.unsendable != nil && shot.unsendable() != nil {
@@ -126,8 +127,9 @@ type renderedSend struct {
 	secrets        operation.Held          // the secret values to send
 	seal           func(events.Raw) string // encrypts the result of a protected effect; may be nil
 	process        *events.Process         // stated by the producer of a call; may be nil
+	isHelping      bool                    // the attempt began on a standby
 	isResourceTest bool
-	afterResultOf  events.EffectID // see [handover]
+	afterResultOf  events.EffectID // see [scheduler.Handover]
 }
 
 // render builds the request for an effect. It runs before the effect is claimed, so that an effect
@@ -177,7 +179,7 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	}
 	send := newSend(e, ready.payload, o.Contract, ready.secrets.Value)
 	send.Claim, ready.nonce = nonce, nonce
-	send.isFromStandby = isHelping
+	send.isFromStandby, ready.isHelping = isHelping, isHelping
 	ready.Shot, err = adapter.Render(send)
 	return ready, err
 }
@@ -207,9 +209,9 @@ func (d *Dispatcher) abandon(ctx context.Context, e *aggregate.Effect, cause err
 }
 
 // claimAndSend claims the exclusive right to send the effect, and sends it if the claim succeeds.
-func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggregate.Effect, ready renderedSend, slot recordWriter) nextAction {
+func (d *Dispatcher) claimAndSend(ctx context.Context, t scheduler.Ticket, e *aggregate.Effect, ready renderedSend, slot recordWriter) nextAction {
 	c, nonce := ready.contract, ready.nonce
-	ready.isResourceTest, ready.afterResultOf = t.isResourceTest, t.handover.unreported()
+	ready.isResourceTest, ready.afterResultOf = t.IsResourceTest, t.Handover.Unreported()
 	began := d.cfg.Now()
 	// The timeout starts before the claim is requested (invariant D3).
 	deadline := began.Add(c.Timeout)
@@ -227,14 +229,14 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 		return d.claimAndSend(ctx, t, e, ready, slot)
 	}
 	if won.Refusal != nil && won.Refusal.Code == wire.Paused {
-		isOvertaken := won.State.HoldOfVersion(t.operation, t.route.version).Untried.Probe != ""
-		if t.paced && won.State.IsHeld(e) && (!t.isProbe || isOvertaken) { // the hold or a probe has just begun, and may end as quickly
+		isOvertaken := won.State.HoldOfVersion(t.Operation, t.Route.Version).Untried.Probe != ""
+		if t.IsPaced && won.State.IsHeld(e) && (!t.IsProbe || isOvertaken) { // the hold or a probe has just begun, and may end as quickly
 			return actionRequeue
 		}
 		return d.chooseActionAfterPausedClaim(e)
 	}
 	if !won.Claimed {
-		defer d.yieldAfterLostClaim(t)
+		defer d.yieldAfterLostClaim(ready)
 		return d.resolveOwnClaim(won.State.Effect(e.ID))
 	}
 	if err := d.anchorClaim(ctx, won.State); err != nil {
@@ -246,13 +248,13 @@ func (d *Dispatcher) claimAndSend(ctx context.Context, t dispatchTask, e *aggreg
 	d.waitForSendRateLimit(ctx, t, deadline)
 	x := d.send(ctx, e, ready, deadline)
 	d.applyBackoff(t, won.State.Effect(e.ID), ready, x)
-	if t.isHelping {
+	if ready.isHelping {
 		d.judgeHelp(t, ready, x.Result)
 	}
 	d.storeResponse(e, ready, x)
 	result := ready.sanitizeResult(x.Result)
 	if result.Outcome == events.OutcomeSucceeded && d.cfg.Last() {
-		d.scheduler.offerSlot(t)
+		d.scheduler.OfferSlot(t)
 	}
 	d.report(e, nonce, result, slot)
 	d.awaitLateReply(e, ready, x.late)
@@ -338,4 +340,16 @@ func (d *Dispatcher) resolveOwnClaim(e *aggregate.Effect) nextAction {
 func notSentResult(at time.Time, detail string) aggregate.Result {
 	return aggregate.Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonNotSent,
 		Evidence: events.Evidence{Source: "adapter", At: events.InstantOf(at), Detail: detail}}
+}
+
+// awaitHandover waits for the result that a claim has overtaken, and reports whether the effect can be claimed now. The
+// wait is limited, because the effect may have an idle connection.
+func (d *Dispatcher) awaitHandover(t scheduler.Ticket, limit time.Duration) bool {
+	select {
+	case <-t.Handover.Reported():
+		return d.mayStillClaim(t)
+	case <-time.After(limit):
+	case <-d.intake.Done():
+	}
+	return false
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/dispatcher/internal/scheduler"
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
@@ -123,7 +124,7 @@ type Dispatcher struct {
 	ledger    ledgerClient
 	anchor    anchorWriter
 	spool     *spool.Spool
-	scheduler *scheduler
+	scheduler *scheduler.Scheduler
 	nonces    nonceSource
 	help      helpGate
 	delivered watermark
@@ -139,9 +140,12 @@ type Dispatcher struct {
 // New returns a dispatcher. Call [Dispatcher.Run] to start it.
 func New(cfg Config, l ledgerClient, anchor anchorWriter, sp *spool.Spool) *Dispatcher {
 	d := &Dispatcher{cfg: cfg.withDefaults(), ledger: l, anchor: anchor, spool: sp}
-	d.scheduler = newScheduler(d.cfg.Now, d.pacingOf, d.startDispatch)
-	d.scheduler.readRange, d.scheduler.hasEnded = d.readRange, d.hasEnded
+	d.scheduler = scheduler.New(d.schedulerConfig())
 	return d
+}
+
+func (d *Dispatcher) schedulerConfig() scheduler.Config {
+	return scheduler.Config{Now: d.cfg.Now, PacingOf: d.pacingOf, Start: d.startDispatch, ReadRange: d.readRange, HasEnded: d.hasEnded}
 }
 
 // Active reports whether the dispatcher is running and claiming effects.
@@ -161,7 +165,7 @@ func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) er
 	err := d.consumeDeliveries(ctx, deliveries)
 	d.active.Store(false)
 	stopIntake()
-	d.scheduler.stop()
+	d.scheduler.Stop()
 	d.drain(cancelSends)
 	cancelSends(nil)
 	d.followUps.Wait()
@@ -280,13 +284,13 @@ func (d *Dispatcher) awaitStateChange(ctx context.Context, changed <-chan struct
 }
 
 // startDispatch starts dispatching an effect that has been assigned a slot.
-func (d *Dispatcher) startDispatch(t dispatchTask) {
+func (d *Dispatcher) startDispatch(t scheduler.Ticket) {
 	d.sends.Add(1)
 	d.workers.Go(func() {
 		defer d.sends.Done()
 		result := d.dispatch(d.sendCtx, t)
-		for result == actionRetry && !t.paced && wait.For(d.intake, d.cfg.Retry) {
-			if result = actionRequeue; !d.pacingOf(t.operation, t.route.version).isPaced {
+		for result == actionRetry && !t.IsPaced && wait.For(d.intake, d.cfg.Retry) {
+			if result = actionRequeue; !d.pacingOf(t.Operation, t.Route.Version).IsPaced {
 				result = d.dispatch(d.sendCtx, t)
 			}
 		}
@@ -296,27 +300,27 @@ func (d *Dispatcher) startDispatch(t dispatchTask) {
 		}
 		switch result {
 		case actionDone:
-			d.nonces.forget(t.id)
-			d.scheduler.remove(t, isWaiting)
+			d.nonces.forget(t.ID)
+			d.scheduler.Remove(t, isWaiting)
 		case actionPause:
-			d.nonces.forget(t.id)
-			d.scheduler.remove(t, isWaiting)
-			d.enqueueIfResumed(t.id)
+			d.nonces.forget(t.ID)
+			d.scheduler.Remove(t, isWaiting)
+			d.enqueueIfResumed(t.ID)
 		case actionRetry:
-			d.scheduler.requeue(t, d.cfg.Retry)
+			d.scheduler.Requeue(t, d.cfg.Retry)
 		case actionRequeue:
-			d.scheduler.requeue(t, 0)
+			d.scheduler.Requeue(t, 0)
 		}
 	})
 }
 
 // isWaiting reports whether an effect is still admitted, as far as this node knows.
-func (d *Dispatcher) isWaiting(t dispatchTask) (bool, error) {
+func (d *Dispatcher) isWaiting(t scheduler.Ticket) (bool, error) {
 	s := d.ledger.State().Reading()
-	if e := s.Effect(t.id); e != nil {
+	if e := s.Effect(t.ID); e != nil {
 		return e.State == wire.StateAdmitted, nil
 	}
-	return s.Seq() < t.admission.Seq, s.Unread()
+	return s.Seq() < t.Admission.Seq, s.Unread()
 }
 
 // drain waits for sends in flight, and cancels them when the shutdown budget expires.

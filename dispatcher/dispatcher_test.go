@@ -127,7 +127,7 @@ func TestStoppedDispatcherDoesNotClaimEffects(t *testing.T) {
 	b.eventually("the second effect is queued", func() bool { return b.processed.Load() == b.effect(second).Admission.Position.Seq })
 	stopped := make(chan error, 1)
 	go func() { stopped <- stop() }()
-	b.eventually("the scheduler is stopped", d.scheduler.isStopped)
+	b.eventually("the scheduler is stopped", d.isStopped)
 	if err := ctx.Err(); err != nil {
 		t.Fatal("the send in flight was canceled early: ", err)
 	}
@@ -141,23 +141,6 @@ func TestStoppedDispatcherDoesNotClaimEffects(t *testing.T) {
 	}
 	b.startDispatcher() // the entry was acknowledged, so it is not redelivered
 	b.awaitSettled(second)
-}
-
-func (sch *scheduler) countQueued() (n int) {
-	sch.mu.Lock()
-	defer sch.mu.Unlock()
-	for _, q := range sch.queues {
-		for _, l := range q.lanes {
-			n += len(l.ranges)
-		}
-	}
-	return n + len(sch.known)
-}
-
-func (sch *scheduler) isStopped() bool {
-	sch.mu.Lock()
-	defer sch.mu.Unlock()
-	return sch.stopped
 }
 
 // An effect that is waiting for a retry is not claimed after the dispatcher has been stopped
@@ -175,7 +158,7 @@ func TestStopCancelsRetries(t *testing.T) {
 	}
 	stopped := make(chan error, 1)
 	go func() { stopped <- stop() }()
-	b.eventually("the scheduler is stopped", d.scheduler.isStopped)
+	b.eventually("the scheduler is stopped", d.isStopped)
 	fill[0].Release()
 	if err := receive(t, "the dispatcher stops", stopped); err != nil {
 		t.Fatal(err)

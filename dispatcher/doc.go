@@ -6,7 +6,8 @@
 //	       report ◀── result ◀── adapter: one send ◀── anchor fsynced ◀── claim won ◀────────────┘
 //	          └─ ledger unavailable ──▶ spool ──▶ reported when the ledger is back
 //
-// Invariants:
+// Package internal/scheduler decides which effect gets a slot, and has the invariants whose numbers
+// are missing here:
 //
 //	D1  An effect is sent only after this process has won the claim, the claim's log entry has
 //	    been acknowledged, and the entry's position has been fsynced to the anchor. Requesting a
@@ -21,8 +22,6 @@
 //	D5  If a result cannot be appended to the log, or the append is slow, the result is fsynced to
 //	    a spool slot that was reserved before the claim. It stays there until the append succeeds.
 //	    A failure to record a result never causes the effect to be sent again.
-//	D6  Each operation has its own concurrency slots, so a slow operation does not delay others.
-//	    Slots are assigned round-robin among tenants, their principals, and those principals' tasks.
 //	D7  Once the dispatcher has been stopped, it does not claim any more effects. In-flight sends
 //	    that do not finish within the shutdown budget are reported as unknown(shutdown).
 //	D8  Only the leader sends the effects of a paced operation, so the operation's rate limit and
@@ -32,28 +31,12 @@
 //	    tokens never leave this package in a result, a stored response or an error.
 //	D10 A paused effect stays admitted, does not occupy a slot and does not cause any I/O. It is
 //	    queued again when the pause is lifted.
-//	D11 Queries, polls and resubmissions share their operation's rate with its sends. While both
-//	    are waiting, they take turns.
-//	D12 While a version is held by `hold_after`, its effects stay admitted and cause no I/O,
-//	    except for its probes.
 //	D13 The writes of one wrapped MCP server are sent one at a time, by the leader, and the one that
 //	    was requested first goes first.
-//	D14 The ledger's own attempt waits for the delay that the log records. Meanwhile it occupies no
-//	    slot, causes no I/O and delays no other effect.
-//	D15 If an operation waits for its service, a task's effects start in the order of their admission,
-//	    and with one slot a producer's. Those whose resource has just failed go behind the others.
 //	D16 If an operation waits for its service, a missing secret holds its effects, in spite of D4.
 //	D17 The leader sends. A standby queues only unpaced effects that have stayed unclaimed for a
 //	    second, and claims one only after it has connected to the service. It sends one at a time
 //	    until one succeeds, and stops for a while after any other result.
-//	D18 From log format 7, a version's hold, its failed resources and the delays that its responses
-//	    request do not apply to other versions. Versions share only the rate and the slots.
-//	D19 A lane holds a bounded number of effects, and ranges for the rest, which changes no order. An
-//	    effect whose record cannot be read stays queued, and is never taken for done.
-//	D20 After `hold_after` failed sends in a row, a resource gets one test at a time. Only its own
-//	    answer or a resume ends that.
-//	D21 An effect that waits for its resource occupies no slot and delays no other resource. It costs
-//	    the memory of a position, and a send costs no more than the logarithm of their number.
 //	D22 A claim is logged only after the previous result of its slot is in the log or the spool. The
 //	    two may share an entry. So a crash leaves at most `concurrency` effects of an operation unknown.
 package dispatcher

@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/dispatcher/internal/scheduler"
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
@@ -97,7 +98,9 @@ func (h *harness) startDispatcher() (d *Dispatcher, stop func() error) {
 		h.Fatal(err)
 	}
 	d = New(h.cfg, h.client, h, h.spool)
-	d.scheduler.limits = rangeLimits{loaded: 8, page: 4, reads: 2} // so that a test's backlog is a large one
+	cfg := d.schedulerConfig()
+	cfg.Limits = scheduler.RangeLimits{Loaded: 8, Page: 4, Reads: 2} // so that a test's backlog is a large one
+	d.scheduler = scheduler.New(cfg)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- d.Run(ctx, &trackedDeliveries{Deliveries: deliveries, processed: &h.processed}) }()
@@ -255,4 +258,9 @@ func receive[T any](t testing.TB, description string, from <-chan T) T {
 // successResult returns the result of a successful send.
 func successResult() aggregate.Result {
 	return aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter"}}
+}
+
+// isStopped reports whether the scheduler has been stopped. Until then, it grants a turn at once.
+func (d *Dispatcher) isStopped() bool {
+	return errors.Is(d.scheduler.AwaitTurn(context.Background(), "unused", 0, 0, time.Time{}), scheduler.ErrStopped)
 }

@@ -29,7 +29,7 @@ func serverWrittenBy(s *aggregate.State, e *aggregate.Effect) string {
 // state. Only the leader's scan calls it.
 func (d *Dispatcher) enqueueNextWrites(s *aggregate.State, admitted map[string][]*aggregate.Effect) (needsRescan bool) {
 	for server, writes := range admitted {
-		isQueued := slices.ContainsFunc(writes, func(e *aggregate.Effect) bool { return d.scheduler.has(e.ID) })
+		isQueued := slices.ContainsFunc(writes, func(e *aggregate.Effect) bool { return d.scheduler.Has(e.ID) })
 		writes = slices.DeleteFunc(writes, func(e *aggregate.Effect) bool { return !isClaimable(s, e) })
 		claimable := len(writes)
 		writes = slices.DeleteFunc(writes, func(e *aggregate.Effect) bool { return d.remainingDelay(s, e) > 0 })
@@ -42,7 +42,7 @@ func (d *Dispatcher) enqueueNextWrites(s *aggregate.State, admitted map[string][
 			needsRescan = true
 			continue
 		}
-		d.scheduler.add(newDispatchTask(s, next))
+		d.scheduler.Add(newTicket(s, next))
 	}
 	return needsRescan
 }
@@ -69,11 +69,4 @@ func listWrites(s *aggregate.State, server string, in wire.State) (writes []*agg
 
 func compareRequests(a, b *aggregate.Effect) int {
 	return cmp.Or(cmp.Compare(a.PreparedIn.Seq, b.PreparedIn.Seq), cmp.Compare(a.PreparedIn.Index, b.PreparedIn.Index))
-}
-
-// has reports whether an effect is waiting or running.
-func (sch *scheduler) has(id events.EffectID) bool {
-	sch.mu.Lock()
-	defer sch.mu.Unlock()
-	return sch.known[id] != nil
 }

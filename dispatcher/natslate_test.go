@@ -123,7 +123,7 @@ func TestLateReplyIsRecordedDuringStop(t *testing.T) {
 	d.sends.Add(1) // the other send
 	stopped := make(chan error, 1)
 	go func() { stopped <- stop() }()
-	h.eventually("the scheduler is stopped", d.scheduler.isStopped)
+	h.eventually("the scheduler is stopped", d.isStopped)
 	reply(`"status":0`)
 	if got := h.awaitSettled(id); got.Outcome != events.OutcomeSucceeded {
 		t.Errorf("outcome = %s, want succeeded", got.Outcome)

@@ -9,6 +9,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// executorCheckInterval is how often a claimed effect looks for the next executor.
+const executorCheckInterval = 250 * time.Millisecond
+
 // waitingShot returns the shot for `on_unreachable: wait`, which looks for an executor before the claim.
 func (n NATS) waitingShot(s Send, r wire.ExecRequest) exchangeShot {
 	subject := wire.ExecSubject(s.Context.Tenant, s.Binding.Operation)
@@ -33,8 +36,8 @@ func (n NATS) waitingShot(s Send, r wire.ExecRequest) exchangeShot {
 // retry the effect. The server has proven that it dropped the request, so the request is still delivered at
 // most once. Half of the time is left for the executor.
 func (n NATS) awaitNextExecutor(ctx context.Context, call natscall.Call, a natscall.Answer, deadline time.Time) natscall.Answer {
-	last := deadline.Add(-deadline.Sub(n.Now())/2 - minBackoff)
-	for a.FoundNoExecutor() && n.Now().Before(last) && wait.For(ctx, minBackoff) {
+	last := deadline.Add(-deadline.Sub(n.Now())/2 - executorCheckInterval)
+	for a.FoundNoExecutor() && n.Now().Before(last) && wait.For(ctx, executorCheckInterval) {
 		a = natscall.Do(ctx, call, n.callOptions(deadline))
 	}
 	return a

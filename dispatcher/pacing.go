@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/dispatcher/internal/scheduler"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
 )
@@ -18,48 +19,25 @@ const (
 	pacedScanDelayPerEffect = 20 * time.Microsecond
 )
 
-// A pacing determines when the effects of one operation version may start.
-type pacing struct {
-	settings
-	hold hold
-}
-
-// settings is the part of a [pacing] that does not change with the results of sends.
-type settings struct {
-	isPaced         bool          // see [aggregate.Pacing]
-	interval        time.Duration // minimum time between sends; zero if there is no rate limit
-	perResource     resourceLimits
-	holdAfter       int // for each resource
-	waitsForService bool
-	serviceID       serviceID
-}
-
-// resourceLimits is an operation's `per_resource`. A zero interval or number of slots sets no limit.
-type resourceLimits struct {
-	isSet    bool
-	interval time.Duration
-	slots    int
-}
-
 // pacingOf returns the current pacing of an operation version. It changes when another version is
 // registered or retired, and with the results of sends.
-func (d *Dispatcher) pacingOf(name events.OperationName, version int64) pacing {
+func (d *Dispatcher) pacingOf(name events.OperationName, version int64) scheduler.Pacing {
 	state := d.ledger.State()
 	o := state.Operation(name, version)
 	if o == nil {
-		return pacing{}
+		return scheduler.Pacing{}
 	}
 	of := state.PacingOf(o.Contract)
-	p := pacing{settings: settings{isPaced: of.IsPaced, interval: sendInterval(of.Rate), waitsForService: of.WaitsForService,
-		serviceID: serviceIDOf(state, version)}}
+	p := scheduler.Pacing{Settings: scheduler.Settings{IsPaced: of.IsPaced, Interval: scheduler.SendInterval(of.Rate), WaitsForService: of.WaitsForService,
+		ServiceID: serviceIDOf(state, version)}}
 	if r := of.PerResource; r != nil {
-		p.perResource = resourceLimits{isSet: true, interval: sendInterval(r.Rate), slots: r.Concurrency}
+		p.PerResource = scheduler.ResourceLimits{IsSet: true, Interval: scheduler.SendInterval(r.Rate), Slots: r.Concurrency}
 	}
 	if of.HoldAfter > 0 {
-		p.hold = d.holdOf(state, name, version)
+		p.Hold = d.holdOf(state, name, version)
 	}
 	if state.Format() >= 6 { // an earlier state does not show the resumes
-		p.holdAfter = int(of.HoldAfter)
+		p.HoldAfter = int(of.HoldAfter)
 	}
 	return p
 }
@@ -79,22 +57,22 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 		state := d.ledger.State()
 		scanned, delay = state.Seq(), pacedScanInterval
 		d.applyLoggedResumes(state)
-		d.scheduler.reassign(d.ledgerTime(d.cfg.Now()))
+		d.scheduler.Reassign(d.ledgerTime(d.cfg.Now()))
 		writes := map[string][]*aggregate.Effect{}
 		var unqueued []*aggregate.Effect
 		state.EachUngrouped(func(e *aggregate.Effect) {
 			if server := serverWrittenBy(state, e); server != "" {
 				writes[server] = append(writes[server], e)
-			} else if !d.scheduler.hasUndelayed(e.ID) && isPaced(state, e) {
+			} else if !d.scheduler.HasUndelayed(e.ID) && isPaced(state, e) {
 				unqueued = append(unqueued, e)
 			}
 			delay += pacedScanDelayPerEffect
 		})
-		groups := d.groupTasks(state, func(e *aggregate.Effect) bool {
+		groups := d.groupTickets(state, func(e *aggregate.Effect) bool {
 			delay += pacedScanDelayPerEffect
 			return isPaced(state, e)
 		})
-		d.scheduler.addAll(groups, d.effectTasks(state, unqueued))
+		d.scheduler.AddAll(groups, d.effectTickets(state, unqueued))
 		if d.enqueueNextWrites(state, writes) {
 			scanned = 0
 		}
@@ -104,14 +82,6 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 func isPaced(s *aggregate.State, e *aggregate.Effect) bool {
 	o := s.Operation(e.Operation(), e.Prepared.Binding.OperationVersion)
 	return o != nil && s.PacingOf(o.Contract).IsPaced
-}
-
-// hasUndelayed reports whether an effect is running, or waits for something other than its own delay.
-func (sch *scheduler) hasUndelayed(id events.EffectID) bool {
-	sch.mu.Lock()
-	defer sch.mu.Unlock()
-	e := sch.known[id]
-	return e != nil && e.notBefore.IsZero()
 }
 
 // awaitUnscannedState blocks while there is nothing to scan, because this node is a standby or its
@@ -138,7 +108,7 @@ func (d *Dispatcher) awaitUnscannedState(ctx context.Context, scanned uint64) {
 //
 // An I/O failure prevents the claim only if the contract sets `on_unreachable: wait`. Otherwise,
 // the effect is still claimed, and is then reported as not sent.
-func (d *Dispatcher) prepare(t dispatchTask, ready renderedSend) bool {
+func (d *Dispatcher) prepare(t scheduler.Ticket, ready renderedSend) bool {
 	if shot, ok := ready.Shot.(exchangeShot); ok && shot.prepare != nil {
 		err := shot.prepare(d.intake, d.cfg.Now().Add(ready.contract.Timeout))
 		if err != nil && ready.contract.WaitsIfUnreachable {
@@ -146,67 +116,93 @@ func (d *Dispatcher) prepare(t dispatchTask, ready renderedSend) bool {
 			return false
 		}
 	}
-	if !t.paced {
+	if !t.IsPaced {
 		return d.intake.Err() == nil
 	}
-	if ended := d.scheduler.markReachable(t); ended != "" {
-		d.cfg.Logger.Info("a hold has ended", "operation", t.operation, "held_by", ended)
+	if ended := d.scheduler.MarkReachable(t); ended != "" {
+		d.cfg.Logger.Info("a hold has ended", "operation", t.Operation, "held_by", ended)
 	}
-	if delay := d.scheduler.reserve(t, stageClaim); delay > 0 {
+	if delay := d.scheduler.Reserve(t, scheduler.StageClaim); delay > 0 {
 		wait.For(d.intake, delay)
 	}
 	return d.mayStillClaim(t)
 }
 
 // mayStillClaim reports whether the leader can claim an effect that has waited in its slot.
-func (d *Dispatcher) mayStillClaim(t dispatchTask) bool {
-	isDelayed := t.paced && d.scheduler.isDelayed(t)
+func (d *Dispatcher) mayStillClaim(t scheduler.Ticket) bool {
+	isDelayed := t.IsPaced && d.scheduler.IsDelayed(t)
 	return d.intake.Err() == nil && !isDelayed && d.cfg.Last()
 }
 
-func (d *Dispatcher) markUnreachable(t dispatchTask, ready renderedSend, cause string) {
+func (d *Dispatcher) markUnreachable(t scheduler.Ticket, ready renderedSend, cause string) {
 	cause = ready.contract.Scrubber(ready.valuesToScrub()).Text(cause)
-	if d.scheduler.markUnreachable(t, cause) && d.intake.Err() == nil {
-		d.cfg.Logger.Warn("the service is unreachable; its admitted effects are waiting to be sent", "operation", t.operation, "error", cause)
+	if d.scheduler.MarkUnreachable(t, cause) && d.intake.Err() == nil {
+		d.cfg.Logger.Warn("the service is unreachable; its admitted effects are waiting to be sent", "operation", t.Operation, "error", cause)
 	}
 }
 
 // waitForSendRateLimit waits until the rate limit allows the effect to be sent. Without this wait,
 // several claims that are acknowledged at once would cause a burst of sends. It waits for at most
 // half of the time that remains until the deadline.
-func (d *Dispatcher) waitForSendRateLimit(ctx context.Context, t dispatchTask, deadline time.Time) {
-	if delay := d.scheduler.reserve(t, stageSend); delay > 0 {
+func (d *Dispatcher) waitForSendRateLimit(ctx context.Context, t scheduler.Ticket, deadline time.Time) {
+	if delay := d.scheduler.Reserve(t, scheduler.StageSend); delay > 0 {
 		wait.For(ctx, min(delay, deadline.Sub(d.cfg.Now())/2))
 	}
 }
 
-func (d *Dispatcher) delaySends(name events.OperationName, id serviceID, delay time.Duration) {
-	if d.scheduler.delaySends(name, id, delay) {
+func (d *Dispatcher) delaySends(name events.OperationName, id scheduler.ServiceID, delay time.Duration) {
+	if d.scheduler.DelaySends(name, id, delay) {
 		d.cfg.Logger.Info("the service has asked for a delay; its admitted effects are waiting", "operation", name, "until", events.InstantOf(d.cfg.Now().Add(delay)).String())
 	}
 }
 
 // applyBackoff delays subsequent sends of a paced operation if the result of this send calls for a
 // backoff. e is the effect with its claim.
-func (d *Dispatcher) applyBackoff(t dispatchTask, e *aggregate.Effect, ready renderedSend, x Exchange) {
-	if response := cmp.Or(x.Answer, x.Partial); t.paced && response != nil {
+func (d *Dispatcher) applyBackoff(t scheduler.Ticket, e *aggregate.Effect, ready renderedSend, x Exchange) {
+	if response := cmp.Or(x.Answer, x.Partial); t.IsPaced && response != nil {
 		delay := max(x.retryAfter, response.RetryAfter(d.cfg.Now()))
-		if delay > 0 && !d.scheduler.delayOwnResource(t, delay) {
-			d.delaySends(t.operation, t.serviceID, delay)
+		if delay > 0 && !d.scheduler.DelayOwnResource(t, delay) {
+			d.delaySends(t.Operation, t.ServiceID, delay)
 		}
 	}
 	if x.Result.Reason == events.ReasonNotSent && ready.contract.WaitsIfUnreachable {
 		d.markUnreachable(t, ready, x.Result.Evidence.Detail)
 	}
-	if !t.paced || x.Result.Reason == events.ReasonShutdown {
+	if !t.IsPaced || x.Result.Reason == events.ReasonShutdown {
 		return
 	}
 	retry := e.Prepared.Binding.Retry
-	wasHeld, isHeld := d.scheduler.markResult(t, sendResult{x.Result, e.Claim.Position, retry != nil && retry.By == events.SystemActor})
+	wasHeld, isHeld := d.scheduler.MarkResult(t, scheduler.Result{Result: x.Result, Claim: e.Claim.Position, IsLedgerRetry: retry != nil && retry.By == events.SystemActor})
 	switch { // an effect stands for its resource, whose name can be personal data
 	case isHeld && !wasHeld:
-		d.cfg.Logger.Warn("a resource is held, because its latest sends failed", "operation", t.operation, "effect_id", t.id)
+		d.cfg.Logger.Warn("a resource is held, because its latest sends failed", "operation", t.Operation, "effect_id", t.ID)
 	case wasHeld && !isHeld:
-		d.cfg.Logger.Info("a held resource has answered", "operation", t.operation, "effect_id", t.id)
+		d.cfg.Logger.Info("a held resource has answered", "operation", t.Operation, "effect_id", t.ID)
 	}
+}
+
+func (d *Dispatcher) holdOf(s *aggregate.State, name events.OperationName, version int64) scheduler.Hold {
+	h := s.HoldOfVersion(name, version)
+	if !h.InForce() {
+		return scheduler.Hold{}
+	}
+	now := d.cfg.Now()
+	return scheduler.Hold{IsInForce: true, ProbeAt: now.Add(h.ProbeAt.Sub(d.ledgerTime(now))), Logged: h}
+}
+
+// ledgerTime returns the ledger's time, which can differ from the wall clock.
+func (d *Dispatcher) ledgerTime(wall time.Time) events.Instant {
+	if l, ok := d.ledger.(interface{ Now() (events.Instant, bool) }); ok {
+		at, _ := l.Now()
+		return at
+	}
+	return events.InstantOf(wall)
+}
+
+// serviceIDOf returns the same ID for all versions before log format 7, in which they share their hold.
+func serviceIDOf(s *aggregate.State, version int64) scheduler.ServiceID {
+	if s.Format() < 7 {
+		return 0
+	}
+	return scheduler.ServiceID(version)
 }

@@ -20,6 +20,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// These times are in the specification.
+const (
+	rateMargin          = 40 * time.Millisecond
+	maxBackoff          = 5 * time.Second
+	firstTestDelay      = 5 * time.Second
+	secretCheckInterval = time.Second
+)
+
 // pacedNoteContract returns a contract for the "note" operation with additional settings.
 func pacedNoteContract(version int, settings string) string {
 	return fmt.Sprintf(`name: note
@@ -272,7 +280,7 @@ func TestEffectExpiresWhileServiceIsUnreachable(t *testing.T) {
 				t.Errorf("effect %s is %s: %+v", id, p.effect(id).State, s)
 			}
 		}
-		if queued := d.scheduler.countQueued(); queued > 0 {
+		if queued := d.scheduler.Len(); queued > 0 {
 			t.Errorf("%d effects are still queued", queued)
 		}
 	})

@@ -33,8 +33,8 @@ func TestPausedEffectsWaitUntilResumed(t *testing.T) {
 			d, _ := p.startDispatcher()
 			other := p.submit("charge", "other")
 			d.LookAfter(events.InstantOf(p.currentTime().Add(time.Hour)))
-			if requests, connects := p.sleepAndGetRequests(time.Minute); len(requests) != 1 || connects != 1 || d.scheduler.countQueued() > 0 {
-				t.Fatalf("%d requests, %d connections and %d queued effects during the pause", len(requests), connects, d.scheduler.countQueued())
+			if requests, connects := p.sleepAndGetRequests(time.Minute); len(requests) != 1 || connects != 1 || d.scheduler.Len() > 0 {
+				t.Fatalf("%d requests, %d connections and %d queued effects during the pause", len(requests), connects, d.scheduler.Len())
 			}
 			p.resume()
 			p.sleepAndGetRequests(ackGracePeriod)

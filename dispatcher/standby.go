@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/dispatcher/internal/scheduler"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
 )
@@ -59,7 +60,7 @@ func (d *Dispatcher) helpWith(s *aggregate.State, effects []*aggregate.Effect) {
 
 // reachesService connects to the service before a standby's claim, and reports whether the effect can
 // be claimed now.
-func (d *Dispatcher) reachesService(t dispatchTask, ready renderedSend) bool {
+func (d *Dispatcher) reachesService(t scheduler.Ticket, ready renderedSend) bool {
 	shot, ok := ready.Shot.(exchangeShot)
 	if !ok || shot.prepare == nil {
 		return false
@@ -76,25 +77,25 @@ func (d *Dispatcher) reachesService(t dispatchTask, ready renderedSend) bool {
 
 // yieldAfterLostClaim keeps a standby's slot unused for a while. Both nodes start with the oldest effect,
 // so a standby would otherwise race a leader that is making progress for each one, and lose.
-func (d *Dispatcher) yieldAfterLostClaim(t dispatchTask) {
-	if t.isHelping {
+func (d *Dispatcher) yieldAfterLostClaim(ready renderedSend) {
+	if ready.isHelping {
 		wait.For(d.intake, helpDelay)
 	}
 }
 
 // judgeHelp ends a standby's help unless its send has succeeded. Any other response may come from a proxy
 // that only this node has to pass.
-func (d *Dispatcher) judgeHelp(t dispatchTask, ready renderedSend, r aggregate.Result) {
+func (d *Dispatcher) judgeHelp(t scheduler.Ticket, ready renderedSend, r aggregate.Result) {
 	if r.Outcome == events.OutcomeSucceeded {
-		d.help.succeed(t.operation, d.cfg.Now())
+		d.help.succeed(t.Operation, d.cfg.Now())
 		return
 	}
 	d.suspendHelp(t, ready, cmp.Or(r.Evidence.Detail, "status "+strconv.FormatInt(r.Evidence.Status, 10)))
 }
 
-func (d *Dispatcher) suspendHelp(t dispatchTask, ready renderedSend, cause string) {
-	if length := d.help.suspend(t.operation, d.cfg.Now()); length > 0 {
+func (d *Dispatcher) suspendHelp(t scheduler.Ticket, ready renderedSend, cause string) {
+	if length := d.help.suspend(t.Operation, d.cfg.Now()); length > 0 {
 		d.cfg.Logger.Warn("a request of this standby has not succeeded; leaving the operation's effects to the leader",
-			"operation", t.operation, "for", length, "error", ready.contract.Scrubber(ready.valuesToScrub()).Text(cause))
+			"operation", t.Operation, "for", length, "error", ready.contract.Scrubber(ready.valuesToScrub()).Text(cause))
 	}
 }

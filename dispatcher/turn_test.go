@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/dispatcher/internal/scheduler"
 )
 
 // query waits for a turn like the reconciler, and then records a request.
@@ -85,8 +86,8 @@ func TestQueryWaitsForRequestedDelay(t *testing.T) {
 		}
 		d.Delay(c, time.Minute)
 		time.AfterFunc(time.Second, func() { stop() })
-		if err := p.query(t.Context(), d, time.Time{}); !errors.Is(err, errStopped) {
-			t.Errorf("error = %v, want %v", err, errStopped)
+		if err := p.query(t.Context(), d, time.Time{}); !errors.Is(err, scheduler.ErrStopped) {
+			t.Errorf("error = %v, want %v", err, scheduler.ErrStopped)
 		}
 	})
 }

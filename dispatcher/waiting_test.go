@@ -1,7 +1,9 @@
 package dispatcher
 
 import (
+	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -234,5 +236,41 @@ func TestRetrySendsBacklogAfter401(t *testing.T) {
 			p.sleepAndGetRequests(time.Second)
 			p.assertAllSucceeded(ids)
 		})
+	}
+}
+
+// While an evicted backlog cannot be read, nothing of it is sent or forgotten (invariant D19).
+func TestUnreadableBacklogIsSentOnceItCanBeRead(t *testing.T) {
+	for _, settings := range []string{"", "on_unreachable: wait"} {
+		for _, goodReads := range []int64{0, 1, 2, 5, 20} {
+			runWithPacedHarness(t, settings, func(t *testing.T, p *pacedHarness) {
+				ids := p.submitNotes("n", 40)
+				var readsLeft atomic.Int64
+				readsLeft.Store(math.MaxInt64)
+				snapshot := rehearsal.NewSnapshot(p.ledger.State())
+				snapshot.BeforeRead = func() error {
+					if readsLeft.Add(-1) < 0 {
+						return errors.New("the disk is gone")
+					}
+					return nil
+				}
+				var err error
+				if p.world.State, err = aggregate.Restore(snapshot, 0); err != nil {
+					t.Fatal(err)
+				}
+				p.ledger = p.startLedger("W")
+				p.client, p.cfg.Retry = p.ledger, time.Second
+				readsLeft.Store(goodReads)
+				p.startDispatcher()
+				if requests, _ := p.sleepAndGetRequests(10 * time.Second); len(requests) == len(ids) {
+					t.Fatalf("all effects were sent with %d reads, so the test is ineffective", goodReads)
+				}
+				readsLeft.Store(math.MaxInt64)
+				if requests, _ := p.sleepAndGetRequests(10 * time.Second); len(requests) != len(ids) {
+					t.Fatalf("%q, %d good reads: %d requests, want %d", settings, goodReads, len(requests), len(ids))
+				}
+				p.assertAllSucceeded(ids)
+			})
+		}
 	}
 }

@@ -17,14 +17,14 @@ claimed twice:
 
 delayed attempt blocks others:
   guarantee: The ledger's retry waits for its delay without holding other effects
-  file: dispatcher/lane.go
+  file: dispatcher/internal/scheduler/lane.go
   old: "\tn.delayed = slices.Insert(n.delayed, i, e)"
   new: "\tn.delayed, n.until = slices.Insert(n.delayed, i, e), e.notBefore"
   test: dispatcher.TestDelayedAttemptWaitsApart
 
 versions overtake each other:
   guarantee: A task's waiting effects leave in the order of their admission
-  file: dispatcher/choice.go
+  file: dispatcher/internal/scheduler/choice.go
   old: "compareAdmissions(rival, e) < 0"
   new: "false"
   test: dispatcher.TestBacklogKeepsItsOrderThroughRestart
@@ -52,8 +52,8 @@ stream leader is taken back:
 
 failed resource stays in front:
   guarantee: A failing resource does not hold the effects of others
-  file: dispatcher/aside.go
-  old: "for n.isPaced &&"
+  file: dispatcher/internal/scheduler/aside.go
+  old: "for n.IsPaced &&"
   new: "for false &&"
   test: dispatcher.TestFailedResourceGoesBehind
 
@@ -73,9 +73,9 @@ resource test delays the untried:
 
 resource tests fill the slots:
   guarantee: A failing resource does not hold the effects of others
-  file: dispatcher/resource.go
-  old: "max(1, n.slots/slotsPerTest)"
-  new: "n.slots"
+  file: dispatcher/internal/scheduler/resource.go
+  old: "max(1, n.Slots/slotsPerTest)"
+  new: "n.Slots"
   test: dispatcher.TestSimultaneousTestsDelayNoOtherResource
 
 resource counts twice:
@@ -87,14 +87,14 @@ resource counts twice:
 
 resource delays the others:
   guarantee: A failing resource does not hold the effects of others
-  file: dispatcher/scheduler.go
-  old: "isEnough = e.lane.perResource.isSet ||"
+  file: dispatcher/internal/scheduler/scheduler.go
+  old: "isEnough = e.lane.PerResource.IsSet ||"
   new: "isEnough ="
   test: dispatcher.TestRetryAfterDelaysOnlyItsResource
 
 resource is released by another:
   guarantee: A failing resource gets only tests
-  file: dispatcher/resourcehold.go
+  file: dispatcher/internal/scheduler/resourcehold.go
   old: "h.testAt = h.failedAt.Add(firstTestDelay)"
   new: "h.clearBefore(claim)"
   test: dispatcher.TestOthersDoNotEndTheHoldOfAResource
@@ -108,7 +108,7 @@ resource is hidden in a cohort:
 
 resource outlasts the outage:
   guarantee: The end of an outage releases
-  file: dispatcher/resourcehold.go
+  file: dispatcher/internal/scheduler/resourcehold.go
   old: "if !failed.Less(claim) {"
   new: "if failed != claim {"
   test: dispatcher.TestEndOfOutageReleasesHeldResources
@@ -122,50 +122,50 @@ throttled probe doubles the delay:
 
 resource exceeds its concurrency:
   guarantee: Each resource keeps the pace
-  file: dispatcher/resource.go
-  old: "p.running >= n.perResource.slots"
-  new: "p.running > n.perResource.slots"
+  file: dispatcher/internal/scheduler/resource.go
+  old: "p.running >= n.PerResource.Slots"
+  new: "p.running > n.PerResource.Slots"
   test: dispatcher.TestHangingResourceKeepsToItsSlots
 
 claim overtakes a result:
   guarantee: A claim never overtakes the previous result of its send slot
-  file: dispatcher/handover.go
+  file: dispatcher/internal/scheduler/handover.go
   old: return h.from
   new: return ""
   test: dispatcher.TestClaimCannotOvertakeTheResultOfItsSlot
 
 slot is freed before its result:
   guarantee: A claim never overtakes the previous result of its send slot
-  file: dispatcher/handover.go
-  old: q.offers = append(q.offers, e.handover)
+  file: dispatcher/internal/scheduler/handover.go
+  old: q.offers = append(q.offers, e.Handover)
   new: q.running--
   test: dispatcher.TestClaimCannotOvertakeTheResultOfItsSlot
 
 resource exceeds its rate:
   guarantee: Each resource keeps the pace
-  file: dispatcher/scheduler.go
+  file: dispatcher/internal/scheduler/scheduler.go
   old: "wait = e.pace.rate.reserve(s, now, own)"
   new: "wait = 0"
   test: dispatcher.TestEachResourceKeepsItsPace
 
 resource is left aside:
   guarantee: Each resource keeps the pace
-  file: dispatcher/ranges.go
+  file: dispatcher/internal/scheduler/ranges.go
   old: "if len(entries) == 0 {"
   new: "if false {"
-  test: dispatcher.TestNoEffectIsLeftAside
+  test: dispatcher/internal/scheduler.TestNoEffectIsLeftAside
 
 tasks take no turns:
   guarantee: A task's waiting effects leave
-  file: dispatcher/fairqueue.go
-  old: "if e.slots == 1 {"
+  file: dispatcher/internal/scheduler/fairqueue.go
+  old: "if e.Slots == 1 {"
   new: "if true {"
-  test: dispatcher.TestTasksTakeTurns
+  test: dispatcher/internal/scheduler.TestTasksTakeTurns
 
 missing secret ends effects:
   guarantee: A missing secret holds the effects that wait for their service
   file: dispatcher/dispatch.go
-  old: "&missing) && t.waitsForService"
+  old: "&missing) && t.WaitsForService"
   new: "&missing) && false"
   test: dispatcher.TestMissingSecretHoldsEffects
 
@@ -1765,8 +1765,8 @@ upgrade releases a held backlog:
 
 versions share a requested delay:
   guarantee: A failing version does not hold a newer one
-  file: dispatcher/service.go
-  old: return serviceID(version)
+  file: dispatcher/pacing.go
+  old: return scheduler.ServiceID(version)
   new: return 0
   test: dispatcher.TestFailingVersionDoesNotDelayNewerOne
 

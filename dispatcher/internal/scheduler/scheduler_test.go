@@ -1,4 +1,4 @@
-package dispatcher
+package scheduler
 
 import (
 	"slices"
@@ -10,23 +10,23 @@ import (
 
 // newTestScheduler returns a scheduler that records the IDs of the effects it starts, without
 // dispatching them.
-func newTestScheduler() (w *scheduler, started *[]events.EffectID) {
+func newTestScheduler() (w *Scheduler, started *[]events.EffectID) {
 	started = new([]events.EffectID)
-	unpaced := func(events.OperationName, int64) pacing { return pacing{} }
-	return newScheduler(time.Now, unpaced, func(t dispatchTask) { *started = append(*started, t.id) }), started
+	unpaced := func(events.OperationName, int64) Pacing { return Pacing{} }
+	return New(Config{Now: time.Now, PacingOf: unpaced, Start: func(t Ticket) { *started = append(*started, t.ID) }}), started
 }
 
 // Each operation has its own slots, and a free slot goes to the effect that has waited longest
 // (invariant D6). An effect that is added twice is queued only once (invariant D2).
 func TestSlotsArePerOperationAndFIFO(t *testing.T) {
 	w, started := newTestScheduler()
-	slow := func(id events.EffectID) dispatchTask { return dispatchTask{id: id, operation: "slow", slots: 2} }
-	quick := dispatchTask{id: "quick", operation: "quick", slots: 1}
+	slow := func(id events.EffectID) Ticket { return Ticket{ID: id, Operation: "slow", Slots: 2} }
+	quick := Ticket{ID: "quick", Operation: "quick", Slots: 1}
 	for _, id := range []events.EffectID{"1", "2", "3", "4", "1", "3"} {
-		w.add(slow(id))
+		w.Add(slow(id))
 	}
-	w.add(quick)
-	w.add(quick)
+	w.Add(quick)
+	w.Add(quick)
 	want := func(ids ...events.EffectID) {
 		t.Helper()
 		if !slices.Equal(*started, ids) {
@@ -34,13 +34,13 @@ func TestSlotsArePerOperationAndFIFO(t *testing.T) {
 		}
 	}
 	want("1", "2", "quick")
-	w.remove(slow("2"), false)
+	w.Remove(slow("2"), false)
 	want("1", "2", "quick", "3")
-	w.remove(slow("1"), false)
-	w.remove(quick, false)
+	w.Remove(slow("1"), false)
+	w.Remove(quick, false)
 	want("1", "2", "quick", "3", "4")
-	w.add(slow("2")) // a finished effect can be queued again
-	w.remove(slow("3"), false)
+	w.Add(slow("2")) // a finished effect can be queued again
+	w.Remove(slow("3"), false)
 	want("1", "2", "quick", "3", "4", "2")
 }
 
@@ -48,12 +48,12 @@ func TestSlotsArePerOperationAndFIFO(t *testing.T) {
 // running effects finish (invariant D7).
 func TestStoppedSchedulerStartsNothing(t *testing.T) {
 	w, started := newTestScheduler()
-	first := dispatchTask{id: "1", operation: "o", slots: 1}
-	w.add(first)
-	w.add(dispatchTask{id: "2", operation: "o", slots: 1})
-	w.stop()
-	w.remove(first, false)
-	w.add(dispatchTask{id: "3", operation: "other", slots: 1})
+	first := Ticket{ID: "1", Operation: "o", Slots: 1}
+	w.Add(first)
+	w.Add(Ticket{ID: "2", Operation: "o", Slots: 1})
+	w.Stop()
+	w.Remove(first, false)
+	w.Add(Ticket{ID: "3", Operation: "other", Slots: 1})
 	if len(*started) != 1 {
 		t.Fatalf("started %v after the stop", *started)
 	}
@@ -64,13 +64,13 @@ func TestStoppedSchedulerStartsNothing(t *testing.T) {
 func TestTenantsAreScheduledRoundRobin(t *testing.T) {
 	w, started := newTestScheduler()
 	add := func(id events.EffectID) {
-		w.add(dispatchTask{id: id, operation: "o", slots: 1, tenant: events.Tenant(id[:1]), principal: events.Principal(id[1:2])})
+		w.Add(Ticket{ID: id, Operation: "o", Slots: 1, Tenant: events.Tenant(id[:1]), Principal: events.Principal(id[1:2])})
 	}
 	for _, id := range []events.EffectID{"Ax0", "Ax1", "Ax2", "Ay1", "Az1", "Bx1", "Bx2"} {
 		add(id)
 	}
 	for i := range 7 {
-		w.remove(dispatchTask{id: (*started)[i]}, false)
+		w.Remove(Ticket{ID: (*started)[i]}, false)
 	}
 	if want := []events.EffectID{"Ax0", "Ax1", "Bx1", "Ay1", "Bx2", "Az1", "Ax2"}; !slices.Equal(*started, want) {
 		t.Errorf("started %v, want %v", *started, want)

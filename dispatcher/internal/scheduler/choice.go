@@ -1,4 +1,4 @@
-package dispatcher
+package scheduler
 
 import (
 	"slices"
@@ -9,11 +9,11 @@ import (
 
 // candidates returns the next effect of each lane that may start one, in the order of the lanes' turns. It sets the
 // timer to fire when the earliest delay expires. The result is valid until the next call.
-func (sch *scheduler) candidates(q *operationQueue) []*taskEntry {
+func (sch *Scheduler) candidates(q *operationQueue) []*entry {
 	// A hold can move the next effect of another lane, so all are observed before any lane is read.
 	for _, n := range q.lanes {
-		if n.isPaced && !n.isConnecting() {
-			n.observeHold(sch.now())
+		if n.IsPaced && !n.isConnecting() {
+			n.observeHold(sch.cfg.Now())
 		}
 	}
 	q.candidates = q.candidates[:0]
@@ -22,19 +22,19 @@ func (sch *scheduler) candidates(q *operationQueue) []*taskEntry {
 			continue
 		}
 		var now time.Time
-		if n.isPaced {
-			now = sch.now()
+		if n.IsPaced {
+			now = sch.cfg.Now()
 		}
 		e := sch.peek(q, n, now)
 		if len(n.delayed) > 0 {
-			sch.scheduleWakeup(q, now, n.delayed[0].notBefore)
+			sch.scheduleWakeup(q, now, n.delayed[0].NotBefore)
 		}
 		if len(n.timed) > 0 {
 			sch.scheduleWakeup(q, now, n.timed[0].at)
 		}
 		switch {
 		case e == nil, e.awaitsProbe():
-		case n.isPaced && q.startTime(e).After(now):
+		case n.IsPaced && q.startTime(e).After(now):
 			sch.scheduleWakeup(q, now, q.startTime(e))
 		default:
 			q.candidates = append(q.candidates, e)
@@ -45,17 +45,17 @@ func (sch *scheduler) candidates(q *operationQueue) []*taskEntry {
 }
 
 // startTime returns the earliest time at which a paced effect may start if it is the next of its lane.
-func (q *operationQueue) startTime(e *taskEntry) time.Time {
+func (q *operationQueue) startTime(e *entry) time.Time {
 	n := e.lane
 	at := maxTime(maxTime(n.until, n.service.retryAfter), e.probeTime())
-	if n.interval > 0 {
+	if n.Interval > 0 {
 		at = maxTime(at, q.rate.next(stageStart, q.interval()))
 	}
 	return at
 }
 
 // choose returns the first candidate that gives way to no other, or else the oldest. It returns nil if there is none.
-func choose(candidates []*taskEntry) *taskEntry {
+func choose(candidates []*entry) *entry {
 	for _, e := range candidates {
 		if !slices.ContainsFunc(candidates, e.givesWayTo) {
 			return e
@@ -68,7 +68,7 @@ func choose(candidates []*taskEntry) *taskEntry {
 }
 
 // givesWayTo reports whether the next effect of one lane must wait for the lane of another candidate.
-func (e *taskEntry) givesWayTo(other *taskEntry) bool {
+func (e *entry) givesWayTo(other *entry) bool {
 	if e == other {
 		return false
 	}
@@ -77,23 +77,23 @@ func (e *taskEntry) givesWayTo(other *taskEntry) bool {
 		return isBehind
 	}
 	rival := other.lane.front().firstInOrderWith(e)
-	return e.lane.waitsForService && rival != nil && compareAdmissions(rival, e) < 0
+	return e.lane.WaitsForService && rival != nil && compareAdmissions(rival, e) < 0
 }
 
 // isBehind reports whether the lane's next effect gives way to another lane, because its resource has
 // failed. A probe does not give way to another version, whose effects could never end the hold.
 func (n *lane) isBehind(other *lane) bool {
-	isOwnProbe := n.hold.isInForce && n.service != other.service
+	isOwnProbe := n.Hold.IsInForce && n.service != other.service
 	return n.waiting.isEmpty() && !isOwnProbe
 }
 
 // take removes the chosen candidate, or a better probe, from its lane. The candidates that have given way lose their
 // turn, so that they do not hold up the other tasks of their lanes.
-func (sch *scheduler) take(q *operationQueue, e *taskEntry, candidates []*taskEntry) *taskEntry {
+func (sch *Scheduler) take(q *operationQueue, e *entry, candidates []*entry) *entry {
 	for _, other := range candidates[:slices.Index(candidates, e)] {
 		other.lane.front().passTurn()
 	}
-	if e.lane.perResource.isSet && e.isUntried() {
+	if e.lane.PerResource.IsSet && e.isUntried() {
 		e = sch.chooseProbe(e.lane)
 	}
 	e.lane.pop()
@@ -103,16 +103,16 @@ func (sch *scheduler) take(q *operationQueue, e *taskEntry, candidates []*taskEn
 
 // chooseProbe takes every second probe from the end of the lane, so that a run of broken resources at its front is
 // not mistaken for a long outage. That changes the order, which only `per_resource` allows.
-func (sch *scheduler) chooseProbe(n *lane) *taskEntry {
+func (sch *Scheduler) chooseProbe(n *lane) *entry {
 	n.probesFromEnd = !n.probesFromEnd
 	if n.probesFromEnd {
-		now := sch.now()
-		isReady := func(t *dispatchTask) bool {
+		now := sch.cfg.Now()
+		isReady := func(t *Ticket) bool {
 			s, _ := n.standingOf(t.resourceKey(), now)
-			return s == standingReady && t.id != "" && t.notBefore.IsZero()
+			return s == standingReady && t.ID != "" && t.NotBefore.IsZero()
 		}
 		sch.loadNewest(n, isReady)
-		n.front().promoteLast(func(e *taskEntry) bool { return isReady(&e.dispatchTask) })
+		n.front().promoteLast(func(e *entry) bool { return isReady(&e.Ticket) })
 	}
 	return n.peek()
 }

@@ -1,8 +1,7 @@
-package dispatcher
+package scheduler
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -79,24 +78,24 @@ func (s *service) failsAlone(key resourceKey) bool {
 	return h.isHeld() && h.began.Less(s.answered)
 }
 
-// A sendResult is what the scheduler needs to know about a finished send.
-type sendResult struct {
+// A Result is what the scheduler needs to know about a finished send.
+type Result struct {
 	aggregate.Result
-	claim         events.Position
-	isLedgerRetry bool
+	Claim         events.Position
+	IsLedgerRetry bool
 }
 
-// markResult applies the result of a running effect to its resource, and reports whether the resource was and is held.
-func (sch *scheduler) markResult(t dispatchTask, r sendResult) (wasHeld, isHeld bool) {
-	sch.update(t, func(e *taskEntry) {
+// MarkResult applies the result of a running effect to its resource, and reports whether the resource was and is held.
+func (sch *Scheduler) MarkResult(t Ticket, r Result) (wasHeld, isHeld bool) {
+	sch.update(t, func(e *entry) {
 		key, health := t.resourceKey(), &e.service.health
 		wasHeld = health.records[key].isHeld()
 		switch {
-		case r.Reason == events.ReasonNotSent && !e.isResourceTest: // all resources share the connection
+		case r.Reason == events.ReasonNotSent && !e.IsResourceTest: // all resources share the connection
 		case r.Reason == events.ReasonNotSent, r.Outcome == events.OutcomeUnknown, r.Retry:
-			e.markFailed(key, r, sch.now())
+			e.markFailed(key, r, sch.cfg.Now())
 		default:
-			e.markAnswered(key, r.claim, sch.now())
+			e.markAnswered(key, r.Claim, sch.cfg.Now())
 		}
 		isHeld = health.records[key].isHeld()
 		e.queue.review(key)
@@ -104,19 +103,19 @@ func (sch *scheduler) markResult(t dispatchTask, r sendResult) (wasHeld, isHeld 
 	return wasHeld, isHeld
 }
 
-func (e *taskEntry) markFailed(key resourceKey, r sendResult, now time.Time) {
-	s, threshold := e.service, e.lane.holdAfter
+func (e *entry) markFailed(key resourceKey, r Result, now time.Time) {
+	s, threshold := e.service, e.lane.HoldAfter
 	h := s.healthOf(key, now)
 	h.failedAt = now
-	isStepCounted := r.isLedgerRetry && r.Outcome != events.OutcomeUnknown
+	isStepCounted := r.IsLedgerRetry && r.Outcome != events.OutcomeUnknown
 	if !isStepCounted {
-		h.addFailure(r.claim, threshold)
+		h.addFailure(r.Claim, threshold)
 	}
 	switch {
-	case h.isHeld() && e.isResourceTest:
+	case h.isHeld() && e.IsResourceTest:
 		h.postponeTest(now, r.IsThrottled())
-		if e.isProbe {
-			s.unanswered[key] = r.claim
+		if e.IsProbe {
+			s.unanswered[key] = r.Claim
 		}
 	case !h.isHeld() && threshold > 0 && len(h.failed) >= threshold:
 		h.since, h.began = now, h.failed[len(h.failed)-1]
@@ -125,7 +124,7 @@ func (e *taskEntry) markFailed(key resourceKey, r sendResult, now time.Time) {
 	}
 }
 
-func (e *taskEntry) markAnswered(key resourceKey, claim events.Position, now time.Time) {
+func (e *entry) markAnswered(key resourceKey, claim events.Position, now time.Time) {
 	s := e.service
 	s.answered = laterOf(s.answered, claim)
 	if h := s.health.records[key]; h != nil {
@@ -157,24 +156,10 @@ func (q *operationQueue) delayResource(s *service, key resourceKey, now time.Tim
 	q.review(key)
 }
 
-// ResumeResources ends the holds of an operation's resources, and reports whether there were any. It is for a
-// resume that the ledger has accepted without an event, because the log does not have those holds.
-func (d *Dispatcher) ResumeResources(name events.OperationName) bool {
-	return d.resumeResources(name, after(d.ledger.State().Head().Last))
-}
-
-// applyLoggedResumes does the same for the `resumed` events.
-func (d *Dispatcher) applyLoggedResumes(s *aggregate.State) {
-	for key, position := range s.Head().Resumed {
-		_, name, _ := strings.Cut(key, "/")
-		d.resumeResources(events.OperationName(name), position)
-	}
-}
-
-// resumeResources clears the failures that were claimed before a resume, so that it can be applied late or twice.
-func (d *Dispatcher) resumeResources(name events.OperationName, resume events.Position) bool {
-	ended := 0
-	d.scheduler.updateQueue(name, func(q *operationQueue) {
+// Resume clears the failures that were claimed before a resume, so that it can be applied late or
+// twice. It returns the number of holds that have ended.
+func (sch *Scheduler) Resume(name events.OperationName, resume events.Position) (ended int) {
+	sch.updateQueue(name, func(q *operationQueue) {
 		if !q.resourcesResumed.Less(resume) {
 			return
 		}
@@ -189,8 +174,5 @@ func (d *Dispatcher) resumeResources(name events.OperationName, resume events.Po
 			}
 		}
 	})
-	if ended > 0 {
-		d.cfg.Logger.Info("a resume has ended the holds of resources", "operation", name, "resources", ended)
-	}
-	return ended > 0
+	return ended
 }

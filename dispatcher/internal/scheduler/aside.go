@@ -1,4 +1,4 @@
-package dispatcher
+package scheduler
 
 import (
 	"container/heap"
@@ -93,11 +93,11 @@ func (n *lane) reviewAll() {
 
 // sortOut moves entries until the first of n.waiting has a resource that is ready, or is a range that has to be
 // read to tell.
-func (sch *scheduler) sortOut(n *lane, now time.Time) {
+func (sch *Scheduler) sortOut(n *lane, now time.Time) {
 	for q := n.nextToPlace(now); q != nil; q = n.nextToPlace(now) {
 		n.place(q, now)
 	}
-	for n.isPaced && !n.waiting.isEmpty() {
+	for n.IsPaced && !n.waiting.isEmpty() {
 		e := n.waiting.peek()
 		if isMixed := e.rest != nil && !e.rest.key.hasResource; isMixed {
 			return
@@ -126,7 +126,7 @@ func (n *lane) nextToPlace(now time.Time) *resourceQueue {
 	switch {
 	case len(n.timed) > 0 && !n.timed[0].at.After(now):
 		return n.timed[0]
-	case len(n.behind) > 0 && !n.hold.isInForce && !n.service.isRecent(n.behind[0].at, now):
+	case len(n.behind) > 0 && !n.Hold.IsInForce && !n.service.isRecent(n.behind[0].at, now):
 		return n.behind[0]
 	case len(n.untested) > 0 && n.hasSlotForTest():
 		return n.untested[0]
@@ -140,7 +140,7 @@ func (n *lane) place(q *resourceQueue, now time.Time) {
 	case standingDelayed:
 		q.moveTo(&n.timed, at, false)
 	case standingBehind:
-		q.moveTo(&n.behind, at, n.hold.isInForce && n.service.failsAlone(q.key)) // it is the worst choice for a probe
+		q.moveTo(&n.behind, at, n.Hold.IsInForce && n.service.failsAlone(q.key)) // it is the worst choice for a probe
 	case standingUntested:
 		q.moveTo(&n.untested, at, false)
 	case standingBusy:
@@ -148,7 +148,7 @@ func (n *lane) place(q *resourceQueue, now time.Time) {
 	case standingReady:
 		q.moveTo(nil, at, false)
 		count := q.waiting.size
-		if n.isPaced && (count > maxReturned || n.startsSingly(q.key)) {
+		if n.IsPaced && (count > maxReturned || n.startsSingly(q.key)) {
 			count = min(count, 1)
 		}
 		for range count {

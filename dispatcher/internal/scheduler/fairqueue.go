@@ -1,4 +1,4 @@
-package dispatcher
+package scheduler
 
 import (
 	"cmp"
@@ -10,7 +10,7 @@ import (
 // A fairQueue serves tenants in round-robin order, and likewise the principals of a tenant and the tasks of a
 // principal. It serves a task's effects in the order of their admission.
 type fairQueue struct {
-	tenants roundRobin[events.Tenant, roundRobin[events.Principal, roundRobin[events.TaskID, []*taskEntry]]]
+	tenants roundRobin[events.Tenant, roundRobin[events.Principal, roundRobin[events.TaskID, []*entry]]]
 	size    int
 }
 
@@ -20,12 +20,12 @@ const allTasks events.TaskID = ""
 func (q *fairQueue) isEmpty() bool { return q.size == 0 }
 
 // push adds an entry to the queue. An entry that is requeued returns to its original position in its task.
-func (q *fairQueue) push(e *taskEntry) {
-	task := e.task
-	if e.slots == 1 {
+func (q *fairQueue) push(e *entry) {
+	task := e.Task
+	if e.Slots == 1 {
 		task = allTasks
 	}
-	entries := q.tenants.getOrCreate(e.tenant).getOrCreate(e.principal).getOrCreate(task)
+	entries := q.tenants.getOrCreate(e.Tenant).getOrCreate(e.Principal).getOrCreate(task)
 	i, _ := slices.BinarySearchFunc(*entries, e, compareAdmissions)
 	*entries = slices.Insert(*entries, i, e)
 	q.size++
@@ -35,17 +35,17 @@ func comparePositions(a, b events.Position) int {
 	return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(a.Index, b.Index))
 }
 
-func compareAdmissions(a, b *taskEntry) int {
-	return cmp.Or(comparePositions(a.admission, b.admission), cmp.Compare(a.arrival, b.arrival))
+func compareAdmissions(a, b *entry) int {
+	return cmp.Or(comparePositions(a.Admission, b.Admission), cmp.Compare(a.arrival, b.arrival))
 }
 
 // peek returns the next entry. The queue must not be empty.
-func (q *fairQueue) peek() *taskEntry { return (*q.tenants.first().first().first())[0] }
+func (q *fairQueue) peek() *entry { return (*q.tenants.first().first().first())[0] }
 
 // firstInOrderWith returns the oldest entry that keeps the order of admission with e, or nil.
-func (q *fairQueue) firstInOrderWith(e *taskEntry) *taskEntry {
-	tasks := q.tenants.get(e.tenant).get(e.principal)
-	if entries := cmp.Or(tasks.get(e.task), tasks.get(allTasks)); entries != nil {
+func (q *fairQueue) firstInOrderWith(e *entry) *entry {
+	tasks := q.tenants.get(e.Tenant).get(e.Principal)
+	if entries := cmp.Or(tasks.get(e.Task), tasks.get(allTasks)); entries != nil {
 		return (*entries)[0]
 	}
 	return nil
@@ -68,7 +68,7 @@ func (q *fairQueue) passTurn() { q.advance(true) }
 
 // promoteLast moves the last selected entry of the principal whose turn it is to the front, from where the caller
 // must pop it.
-func (q *fairQueue) promoteLast(isSelected func(*taskEntry) bool) {
+func (q *fairQueue) promoteLast(isSelected func(*entry) bool) {
 	tasks := q.tenants.first().first()
 	for i, task := range slices.Backward(tasks.turns) {
 		entries := *tasks.values[task]

@@ -8,11 +8,12 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/dispatcher/internal/scheduler"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file turns the ledger's admitted effects into the scheduler's tasks.
+// This file turns the ledger's admitted effects into the scheduler's tickets.
 
 // enqueueAdmittedEffects queues every admitted effect in the ledger's current state. This ensures
 // that those effects are sent even if the log consumer does not deliver their entries again.
@@ -28,17 +29,17 @@ func (d *Dispatcher) LookAfter(before events.Instant) {
 	}
 	state := d.ledger.State()
 	isSelected := func(e *aggregate.Effect) bool { return e.UpdatedAt < before }
-	groups := d.groupTasks(state, isSelected)
+	groups := d.groupTickets(state, isSelected)
 	for i := range groups {
-		groups[i].rewinds = before == math.MaxInt64
+		groups[i].Rewinds = before == math.MaxInt64
 	}
 	var ungrouped []*aggregate.Effect
 	state.EachUngrouped(func(e *aggregate.Effect) {
-		if isSelected(e) && !d.scheduler.hasUndelayed(e.ID) {
+		if isSelected(e) && !d.scheduler.HasUndelayed(e.ID) {
 			ungrouped = append(ungrouped, e)
 		}
 	})
-	d.scheduler.addAll(groups, d.effectTasks(state, ungrouped))
+	d.scheduler.AddAll(groups, d.effectTickets(state, ungrouped))
 }
 
 // enqueueDelivered queues the effects of a delivered entry. If one is paced, the leader also queues the
@@ -49,28 +50,28 @@ func (d *Dispatcher) enqueueDelivered(s *aggregate.State, effects []*aggregate.E
 		d.helpWith(s, effects)
 		return 0
 	}
-	var groups []groupTask
+	var groups []scheduler.Group
 	isWaitingPaced := func(e *aggregate.Effect) bool { return isClaimable(s, e) && isPaced(s, e) }
 	if slices.ContainsFunc(effects, isWaitingPaced) {
 		if from == 0 {
-			groups = d.groupTasks(s, isWaitingPaced)
+			groups = d.groupTickets(s, isWaitingPaced)
 		}
 		s.AdmittedInMemorySince(from, func(e *aggregate.Effect, since events.Instant) bool {
 			from = since
-			if !d.scheduler.has(e.ID) && isPaced(s, e) {
+			if !d.scheduler.Has(e.ID) && isPaced(s, e) {
 				effects = append(effects, e)
 			}
 			return true
 		})
 	}
-	d.scheduler.addAll(groups, d.effectTasks(s, effects))
+	d.scheduler.AddAll(groups, d.effectTickets(s, effects))
 	return from
 }
 
 // enqueue queues those of the effects that this process may send. s must be the caller's own view of a state, so
 // that it shows whether one of the effects could not be read.
 func (d *Dispatcher) enqueue(s *aggregate.State, effects ...*aggregate.Effect) {
-	d.scheduler.add(d.effectTasks(s, effects)...)
+	d.scheduler.Add(d.effectTickets(s, effects)...)
 	d.enqueueUnread(s)
 }
 
@@ -94,68 +95,68 @@ func (d *Dispatcher) mayQueue(s *aggregate.State, e *aggregate.Effect) bool {
 	return d.cfg.Last() || canHelpWith(s, e)
 }
 
-// effectTasks returns the tasks of the effects that may be queued. It leaves delayed attempts to the leader.
-func (d *Dispatcher) effectTasks(s *aggregate.State, effects []*aggregate.Effect) (tasks []dispatchTask) {
+// effectTickets returns the tickets of the effects that may be queued. It leaves delayed attempts to the leader.
+func (d *Dispatcher) effectTickets(s *aggregate.State, effects []*aggregate.Effect) (tickets []scheduler.Ticket) {
 	for _, e := range effects {
 		if !d.mayQueue(s, e) {
 			continue
 		}
-		if t := d.newDelayedTask(s, e); t.notBefore.IsZero() || d.cfg.Last() {
-			tasks = append(tasks, t)
+		if t := d.newDelayedTicket(s, e); t.NotBefore.IsZero() || d.cfg.Last() {
+			tickets = append(tickets, t)
 		}
 	}
-	return tasks
+	return tickets
 }
 
-// groupTasks returns the tasks of the selected groups that may be queued.
-func (d *Dispatcher) groupTasks(s *aggregate.State, isSelected func(standIn *aggregate.Effect) bool) (tasks []groupTask) {
+// groupTickets returns the tickets of the selected groups that may be queued.
+func (d *Dispatcher) groupTickets(s *aggregate.State, isSelected func(standIn *aggregate.Effect) bool) (tickets []scheduler.Group) {
 	exists := map[string]bool{}
 	for _, g := range s.BacklogGroups() {
 		exists[g.ID] = true
 		if isSelected(g.Effect) && d.mayQueue(s, g.Effect) {
-			tasks = append(tasks, groupTask{dispatchTask: d.newDelayedTask(s, g.Effect), last: g.Last})
+			tickets = append(tickets, scheduler.Group{Ticket: d.newDelayedTicket(s, g.Effect), Last: g.Last})
 		}
 	}
-	d.scheduler.forgetOtherGroups(exists)
-	return tasks
+	d.scheduler.ForgetOtherGroups(exists)
+	return tickets
 }
 
-// newDispatchTask returns the [dispatchTask] that the scheduler uses to queue an admitted effect.
-func newDispatchTask(s *aggregate.State, e *aggregate.Effect) dispatchTask {
+// newTicket returns the [scheduler.Ticket] that the scheduler uses to queue an admitted effect.
+func newTicket(s *aggregate.State, e *aggregate.Effect) scheduler.Ticket {
 	b := &e.Prepared.Binding
-	t := dispatchTask{id: e.ID, group: s.BacklogGroupOf(e), operation: b.Operation, tenant: e.Tenant, principal: e.Principal, task: b.TaskID, slots: 1}
-	t.route, t.resource, t.admission = routeOf(s, e), b.Resource, e.Admission.Position
+	t := scheduler.Ticket{ID: e.ID, Group: s.BacklogGroupOf(e), Operation: b.Operation, Tenant: e.Tenant, Principal: e.Principal, Task: b.TaskID, Slots: 1}
+	t.Route, t.Resource, t.Admission = routeOf(s, e), b.Resource, e.Admission.Position
 	if o := s.Operation(b.Operation, b.OperationVersion); o != nil {
-		t.slots, t.paced = max(1, o.Contract.Concurrency), s.PacingOf(o.Contract).IsPaced
+		t.Slots, t.IsPaced = max(1, o.Contract.Concurrency), s.PacingOf(o.Contract).IsPaced
 	}
 	return t
 }
 
-func routeOf(s *aggregate.State, e *aggregate.Effect) route {
-	r := route{version: e.Prepared.Binding.OperationVersion}
+func routeOf(s *aggregate.State, e *aggregate.Effect) scheduler.Route {
+	r := scheduler.Route{Version: e.Prepared.Binding.OperationVersion}
 	if e.Permit != nil {
-		r.credential = e.Permit.CredentialSHA256
+		r.Credential = e.Permit.CredentialSHA256
 	}
-	if o := s.Operation(e.Operation(), r.version); o != nil && o.Contract.Kind == operation.KindNATS {
-		r.tenant = e.Tenant
+	if o := s.Operation(e.Operation(), r.Version); o != nil && o.Contract.Kind == operation.KindNATS {
+		r.Tenant = e.Tenant
 	}
 	return r
 }
 
-// newDelayedTask is like newDispatchTask, and adds the attempt's own delay.
-func (d *Dispatcher) newDelayedTask(s *aggregate.State, e *aggregate.Effect) dispatchTask {
-	t := newDispatchTask(s, e)
+// newDelayedTicket is like newTicket, and adds the attempt's own delay.
+func (d *Dispatcher) newDelayedTicket(s *aggregate.State, e *aggregate.Effect) scheduler.Ticket {
+	t := newTicket(s, e)
 	d.setDelay(&t, s, e)
 	return t
 }
 
-func (d *Dispatcher) setDelay(t *dispatchTask, s *aggregate.State, e *aggregate.Effect) {
-	t.notBefore, t.delayedUntil, t.resumedIn = time.Time{}, s.NotBefore(e), events.Position{}
-	if r := e.Prepared.Binding.Retry; r != nil && r.DelayMS > 0 && t.delayedUntil == 0 {
-		t.resumedIn = s.Head().Resumed[string(e.Tenant)+"/"+string(e.Operation())]
+func (d *Dispatcher) setDelay(t *scheduler.Ticket, s *aggregate.State, e *aggregate.Effect) {
+	t.NotBefore, t.DelayedUntil, t.ResumedIn = time.Time{}, s.NotBefore(e), events.Position{}
+	if r := e.Prepared.Binding.Retry; r != nil && r.DelayMS > 0 && t.DelayedUntil == 0 {
+		t.ResumedIn = s.Head().Resumed[string(e.Tenant)+"/"+string(e.Operation())]
 	}
 	if delay := d.remainingDelay(s, e); delay > 0 {
-		t.notBefore = d.cfg.Now().Add(delay)
+		t.NotBefore = d.cfg.Now().Add(delay)
 	}
 }
 
@@ -168,24 +169,24 @@ func (d *Dispatcher) remainingDelay(s *aggregate.State, e *aggregate.Effect) tim
 }
 
 // hasEnded reports whether the state proves that a queued effect will never be sent.
-func (d *Dispatcher) hasEnded(t dispatchTask) bool {
+func (d *Dispatcher) hasEnded(t scheduler.Ticket) bool {
 	s := d.ledger.State().Reading()
-	if e := s.Effect(t.id); e != nil {
+	if e := s.Effect(t.ID); e != nil {
 		return e.State.Terminal()
 	}
-	return s.Unread() == nil && s.Seq() >= t.admission.Seq // it has been collected
+	return s.Unread() == nil && s.Seq() >= t.Admission.Seq // it has been collected
 }
 
 var errStateBehind = errors.New("this node has not applied the admission yet")
 
-// readRange implements [rangeReader]. It reads only the first record, which stands for the group.
-func (d *Dispatcher) readRange(group string, first, last events.Position, f func(dispatchTask) bool) error {
+// readRange implements [scheduler.RangeReader]. It reads only the first record, which stands for the group.
+func (d *Dispatcher) readRange(group string, first, last events.Position, f func(scheduler.Ticket) bool) error {
 	s := d.ledger.State().Reading()
 	if s.Seq() < last.Seq {
 		return errStateBehind
 	}
 	var like aggregate.Effect
-	var t dispatchTask
+	var t scheduler.Ticket
 	for item := range s.BacklogItems(group, first, last) {
 		if like.ID == "" {
 			e := s.Effect(item.EffectID)
@@ -193,11 +194,11 @@ func (d *Dispatcher) readRange(group string, first, last events.Position, f func
 				break
 			}
 			if !d.mayQueue(s, e) {
-				return errNotSendable
+				return scheduler.ErrNotSendable
 			}
-			like, t = *e, newDispatchTask(s, e)
+			like, t = *e, newTicket(s, e)
 		}
-		t.id, t.resource, t.admission = item.EffectID, item.Resource, item.Admission
+		t.ID, t.Resource, t.Admission = item.EffectID, item.Resource, item.Admission
 		like.CreatedAt, like.PreparedIn = item.CreatedAt, item.Admission
 		d.setDelay(&t, s, &like)
 		if !f(t) {

@@ -1,4 +1,4 @@
-package dispatcher
+package scheduler
 
 import (
 	"slices"
@@ -12,19 +12,19 @@ import (
 // affected.
 type lane struct {
 	queue   *operationQueue
-	route   route
-	slots   int
-	pacing           // as of the last call to [scheduler.refreshPacing]
+	Route   Route
+	Slots   int
+	Pacing           // as of the last call to [Scheduler.refreshPacing]
 	service *service // likewise
 	waiting fairQueue
-	delayed []*taskEntry // sorted by notBefore
+	delayed []*entry // sorted by notBefore
 	// aside has the resources that were not ready. They are in the heap for their [standing], if it has one.
 	aside                   map[resourceKey]*resourceQueue
 	timed, behind, untested resourceHeap
 	running                 int
-	probesFromEnd           bool // see [scheduler.chooseProbe]
+	probesFromEnd           bool // see [Scheduler.chooseProbe]
 	// ranges has the current ranges, each of which is also in one of the queues.
-	ranges         map[rangeKey]*taskEntry
+	ranges         map[rangeKey]*entry
 	resourceRanges int           // how many of them have a resource
 	loaded         int           // number of effects that have an entry
 	readAfter      time.Time     // no range is read before this time
@@ -41,30 +41,30 @@ func (n *lane) isIdle() bool {
 func (n *lane) isConnecting() bool { return n.backoff > 0 && n.running > 0 }
 
 // push adds an effect, which waits apart from the others until its own delay has passed.
-func (n *lane) push(e *taskEntry) {
-	if e.notBefore.IsZero() || e.queue.isResumed(e) {
-		e.notBefore = time.Time{}
+func (n *lane) push(e *entry) {
+	if e.NotBefore.IsZero() || e.queue.isResumed(e) {
+		e.NotBefore = time.Time{}
 		n.waiting.push(e)
 		return
 	}
-	i, _ := slices.BinarySearchFunc(n.delayed, e, func(a, b *taskEntry) int { return a.notBefore.Compare(b.notBefore) })
+	i, _ := slices.BinarySearchFunc(n.delayed, e, func(a, b *entry) int { return a.NotBefore.Compare(b.NotBefore) })
 	n.delayed = slices.Insert(n.delayed, i, e)
 }
 
 // endDelays lets the selected delayed effects take their turn.
-func (n *lane) endDelays(isSelected func(*taskEntry) bool) {
-	n.delayed = slices.DeleteFunc(n.delayed, func(e *taskEntry) bool {
+func (n *lane) endDelays(isSelected func(*entry) bool) {
+	n.delayed = slices.DeleteFunc(n.delayed, func(e *entry) bool {
 		if !isSelected(e) {
 			return false
 		}
-		e.notBefore = time.Time{}
+		e.NotBefore = time.Time{}
 		n.waiting.push(e)
 		return true
 	})
 }
 
 func (n *lane) endPassedDelays(now time.Time) {
-	hasPassed := func(e *taskEntry) bool { return !e.notBefore.After(now) }
+	hasPassed := func(e *entry) bool { return !e.NotBefore.After(now) }
 	if len(n.delayed) > 0 && hasPassed(n.delayed[0]) {
 		n.endDelays(hasPassed)
 	}
@@ -79,7 +79,7 @@ func (n *lane) front() *fairQueue {
 }
 
 // peek returns the effect or range whose turn is next, or nil.
-func (n *lane) peek() *taskEntry {
+func (n *lane) peek() *entry {
 	if q := n.front(); !q.isEmpty() {
 		return q.peek()
 	}
@@ -88,12 +88,12 @@ func (n *lane) peek() *taskEntry {
 
 // replaceFront replaces the range that [lane.peek] has returned by later entries of the same task, which keeps
 // the turn.
-func (n *lane) replaceFront(entries []*taskEntry, now time.Time) {
+func (n *lane) replaceFront(entries []*entry, now time.Time) {
 	q := n.front()
 	hadTurn := q.peek().rest.key.hasResource // so their delays are over
 	for _, e := range entries {
-		if hadTurn || !e.notBefore.After(now) {
-			e.notBefore = time.Time{}
+		if hadTurn || !e.NotBefore.After(now) {
+			e.NotBefore = time.Time{}
 			q.push(e)
 		} else {
 			n.push(e)

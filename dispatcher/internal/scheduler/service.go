@@ -1,9 +1,8 @@
-package dispatcher
+package scheduler
 
 import (
 	"time"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 )
 
@@ -12,7 +11,7 @@ import (
 type service struct {
 	retryAfter time.Time // paced requests are not sent before this time
 	// These are the running effects that were started during a hold, one for each of its schedules.
-	probe, untriedProbe *taskEntry
+	probe, untriedProbe *entry
 	isHeld              bool      // a hold was in force at the last look
 	heldAt              time.Time // when a hold was last in force
 
@@ -31,18 +30,10 @@ func (s *service) isRecent(failedAt, now time.Time) bool {
 	return !failedAt.IsZero() && now.Sub(maxTime(failedAt, s.heldAt)) < behindFor
 }
 
-// A serviceID identifies a [service] within its operation.
-type serviceID int64
+// A ServiceID identifies a [service] within its operation.
+type ServiceID int64
 
-// serviceIDOf returns the same ID for all versions before log format 7, in which they share their hold.
-func serviceIDOf(s *aggregate.State, version int64) serviceID {
-	if s.Format() < 7 {
-		return 0
-	}
-	return serviceID(version)
-}
-
-func (q *operationQueue) serviceOf(id serviceID) *service {
+func (q *operationQueue) serviceOf(id ServiceID) *service {
 	if q.services[id] == nil {
 		q.services[id] = &service{unanswered: map[resourceKey]events.Position{}}
 	}

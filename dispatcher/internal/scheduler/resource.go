@@ -1,4 +1,4 @@
-package dispatcher
+package scheduler
 
 import (
 	"maps"
@@ -14,15 +14,15 @@ import (
 // A resourceKey identifies a resource within its operation. Its name is normalized as it is for a limit, because a
 // service may accept several spellings.
 type resourceKey struct {
-	tenant events.Tenant // as in [route]
+	tenant events.Tenant // as in [Route]
 	name   string
 }
 
-func (r route) resourceKey(resource string) resourceKey {
-	return resourceKey{r.tenant, operation.NormalizeKey(resource)}
+func (r Route) resourceKey(resource string) resourceKey {
+	return resourceKey{r.Tenant, operation.NormalizeKey(resource)}
 }
 
-func (t *dispatchTask) resourceKey() resourceKey { return t.route.resourceKey(t.resource) }
+func (t *Ticket) resourceKey() resourceKey { return t.Route.resourceKey(t.Resource) }
 
 // A resourceTable has a record for each resource about which something must be remembered.
 type resourceTable[R any] struct {
@@ -77,11 +77,11 @@ const (
 // The tests of held resources get one slot in slotsPerTest, so that those that hang leave the rest to others.
 const slotsPerTest = 4
 
-func (n *lane) hasSlotForTest() bool { return n.service.tests < max(1, n.slots/slotsPerTest) }
+func (n *lane) hasSlotForTest() bool { return n.service.tests < max(1, n.Slots/slotsPerTest) }
 
 // standingOf returns the standing of a resource. The time is the end of a delay, or else that of the latest failure.
 func (n *lane) standingOf(key resourceKey, now time.Time) (standing, time.Time) {
-	if !n.isPaced {
+	if !n.IsPaced {
 		return standingReady, time.Time{}
 	}
 	if heldBy, until := n.resourceWait(key, now); heldBy != "" && until.IsZero() {
@@ -95,11 +95,11 @@ func (n *lane) standingOf(key resourceKey, now time.Time) (standing, time.Time) 
 	}
 	isHeld := n.holdsResource(key)
 	switch {
-	case isHeld && n.hold.isInForce, n.hold.hasTried(key.name):
+	case isHeld && n.Hold.IsInForce, n.Hold.hasTried(key.name):
 		return standingBehind, failedAt
 	case isHeld && !n.hasSlotForTest():
 		return standingUntested, failedAt
-	case !isHeld && n.waitsForService && n.service.isRecent(failedAt, now):
+	case !isHeld && n.WaitsForService && n.service.isRecent(failedAt, now):
 		return standingBehind, failedAt
 	}
 	return standingReady, failedAt
@@ -119,10 +119,10 @@ func (n *lane) resourceWait(key resourceKey, now time.Time) (wire.HeldBy, time.T
 	case n.suspects(key) && h.isTesting:
 		return wire.HeldByConcurrency, time.Time{}
 	case p == nil:
-	case n.perResource.slots > 0 && p.running >= n.perResource.slots:
+	case n.PerResource.Slots > 0 && p.running >= n.PerResource.Slots:
 		return wire.HeldByConcurrency, time.Time{}
-	case n.perResource.interval > 0:
-		if at := maxTime(p.rate.next(stageStart, n.perResource.interval), p.queryUntil); now.Before(at) {
+	case n.PerResource.Interval > 0:
+		if at := maxTime(p.rate.next(stageStart, n.PerResource.Interval), p.queryUntil); now.Before(at) {
 			return wire.HeldByRate, at
 		}
 	}
@@ -131,49 +131,49 @@ func (n *lane) resourceWait(key resourceKey, now time.Time) (wire.HeldBy, time.T
 
 // holdsResource reports whether a resource has a hold that applies to the lane.
 func (n *lane) holdsResource(key resourceKey) bool {
-	return n.holdAfter > 0 && n.service.health.records[key].isHeld()
+	return n.HoldAfter > 0 && n.service.health.records[key].isHeld()
 }
 
 // suspects reports whether a resource has failed, and another has answered since. Its effects then start one at a
 // time, or each broken resource would in turn get every slot.
 func (n *lane) suspects(key resourceKey) bool {
 	h := n.service.health.records[key]
-	return n.holdAfter > 0 && h != nil && len(h.failed) > 0 && h.failed[0].Less(n.service.answered)
+	return n.HoldAfter > 0 && h != nil && len(h.failed) > 0 && h.failed[0].Less(n.service.answered)
 }
 
 // startsSingly reports whether the start of one effect is likely to make the resource's others wait.
 func (n *lane) startsSingly(key resourceKey) bool {
-	return n.perResource.interval > 0 || n.perResource.slots > 0 || n.holdsResource(key) || n.suspects(key)
+	return n.PerResource.Interval > 0 || n.PerResource.Slots > 0 || n.holdsResource(key) || n.suspects(key)
 }
 
 // acquireResource counts an effect that gets a slot toward the limits of its resource.
-func (e *taskEntry) acquireResource(now time.Time) {
+func (e *entry) acquireResource(now time.Time) {
 	n, key := e.lane, e.resourceKey()
-	e.isResourceTest = n.holdsResource(key)
-	if e.isResourceTest || n.suspects(key) {
+	e.IsResourceTest = n.holdsResource(key)
+	if e.IsResourceTest || n.suspects(key) {
 		e.tested = e.service.health.records[key]
 		e.tested.isTesting = true
 		// One failure is too common to keep the next from the version's count.
-		if len(e.tested.failed) > 1 && !e.isProbe {
-			e.isResourceTest = true
+		if len(e.tested.failed) > 1 && !e.IsProbe {
+			e.IsResourceTest = true
 		}
 	}
-	if e.isResourceTest {
+	if e.IsResourceTest {
 		e.service.tests++
 	}
-	if e.perResource.isSet {
+	if e.PerResource.IsSet {
 		e.pace = e.queue.paceOf(key, now)
 		e.pace.running++
 		e.pace.queryWasLast = false
-		e.pace.rate.reserve(stageStart, now, e.perResource.interval)
+		e.pace.rate.reserve(stageStart, now, e.PerResource.Interval)
 	}
 	e.queue.review(key)
 }
 
 // releaseResource undoes acquireResource. It returns the turn of an effect that was not sent.
-func (e *taskEntry) releaseResource() {
+func (e *entry) releaseResource() {
 	key := e.resourceKey()
-	if e.isResourceTest {
+	if e.IsResourceTest {
 		e.service.tests--
 	}
 	if e.tested != nil {
@@ -182,9 +182,9 @@ func (e *taskEntry) releaseResource() {
 	if e.pace != nil {
 		e.pace.running--
 		if e.stage < numStages {
-			e.pace.rate.refund(e.stage, e.perResource.interval)
+			e.pace.rate.refund(e.stage, e.PerResource.Interval)
 		}
 	}
-	e.pace, e.tested, e.isResourceTest = nil, nil, false
+	e.pace, e.tested, e.IsResourceTest = nil, nil, false
 	e.queue.review(key)
 }

@@ -1,4 +1,4 @@
-package dispatcher
+package scheduler
 
 import (
 	"errors"
@@ -15,23 +15,23 @@ import (
 // them, and is replaced by the next few when it reaches the front, so the order is that of a queue with every effect.
 // A range may cover more than it has to: an effect that has ended is no longer listed, and one that is queued is skipped.
 
-// rangeLimits bounds the memory and the work of a lane.
-type rangeLimits struct {
-	loaded int // from this many effects on, a lane puts further ones into ranges
-	page   int // how many effects a range is replaced by
-	reads  int // how many pages a lane reads before it releases the scheduler's lock
+// RangeLimits bounds the memory and the work of a lane.
+type RangeLimits struct {
+	Loaded int // from this many effects on, a lane puts further ones into ranges
+	Page   int // how many effects a range is replaced by
+	Reads  int // how many pages a lane reads before it releases the scheduler's lock
 }
 
-var defaultRangeLimits = rangeLimits{loaded: 2048, page: 256, reads: 8}
+var defaultRangeLimits = RangeLimits{Loaded: 2048, Page: 256, Reads: 8}
 
 // unreadableDelay is how long a lane waits after it could not read a range.
 const unreadableDelay = time.Second
 
-// errNotSendable means that this process must not send a group now. The group is queued again when that changes.
-var errNotSendable = errors.New("the effects are paused, or left to the leader")
+// ErrNotSendable means that this process must not send a group now. The group is queued again when that changes.
+var ErrNotSendable = errors.New("the effects are paused, or left to the leader")
 
-// A rangeReader calls f for a group's effects that were admitted from `first` through `last`, until f returns false.
-type rangeReader func(group string, first, last events.Position, f func(dispatchTask) bool) error
+// A RangeReader calls f for a group's effects that were admitted from `first` through `last`, until f returns false.
+type RangeReader func(group string, first, last events.Position, f func(Ticket) bool) error
 
 // A rangeKey identifies a range within its lane.
 type rangeKey struct {
@@ -59,12 +59,12 @@ func (r *backlogRange) has(admission events.Position) bool {
 	return found
 }
 
-// A groupTask asks the scheduler to queue a group. Its task is that of the group's stand-in.
-type groupTask struct {
-	dispatchTask
-	last events.Position
-	// rewinds is set if the effects that an earlier groupTask covered are to be queued again.
-	rewinds bool
+// A Group asks the scheduler to queue a group. Its ticket is that of the group's stand-in.
+type Group struct {
+	Ticket
+	Last events.Position
+	// rewinds is set if the effects that an earlier Group covered are to be queued again.
+	Rewinds bool
 }
 
 func after(p events.Position) events.Position { return events.Position{Seq: p.Seq, Index: p.Index + 1} }
@@ -77,19 +77,19 @@ func laterOf(a, b events.Position) events.Position {
 }
 
 // addGroup queues the effects of a group that have not been queued yet. The caller must hold sch.mu.
-func (sch *scheduler) addGroup(q *operationQueue, g groupTask) {
-	t, key := g.dispatchTask, rangeKey{group: g.group}
-	if covered, isKnown := q.covered[g.group]; isKnown && !g.rewinds {
-		if !covered.Less(g.last) {
+func (sch *Scheduler) addGroup(q *operationQueue, g Group) {
+	t, key := g.Ticket, rangeKey{group: g.Group}
+	if covered, isKnown := q.covered[g.Group]; isKnown && !g.Rewinds {
+		if !covered.Less(g.Last) {
 			return
 		}
-		t.admission = laterOf(t.admission, after(covered))
+		t.Admission = laterOf(t.Admission, after(covered))
 	}
-	q.covered[g.group] = g.last
-	n, last := q.laneOf(t), g.last
+	q.covered[g.Group] = g.Last
+	n, last := q.laneOf(t), g.Last
 	if r := n.ranges[key]; r != nil {
 		r.rest.last = laterOf(r.rest.last, last)
-		if !t.admission.Less(r.admission) {
+		if !t.Admission.Less(r.Admission) {
 			return
 		}
 		last = r.rest.last // the old entry stays in its queue, and is discarded at the front
@@ -97,8 +97,8 @@ func (sch *scheduler) addGroup(q *operationQueue, g groupTask) {
 	n.push(sch.newRange(q, n, t, backlogRange{key: key, last: last}))
 }
 
-// forgetOtherGroups drops what is known about the groups that no longer exist.
-func (sch *scheduler) forgetOtherGroups(exists map[string]bool) {
+// ForgetOtherGroups drops what is known about the groups that no longer exist.
+func (sch *Scheduler) ForgetOtherGroups(exists map[string]bool) {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
 	for _, q := range sch.queues {
@@ -107,10 +107,10 @@ func (sch *scheduler) forgetOtherGroups(exists map[string]bool) {
 }
 
 // newRange returns the entry of a range that begins with t. The caller must put it into a queue.
-func (sch *scheduler) newRange(q *operationQueue, n *lane, t dispatchTask, rest backlogRange) *taskEntry {
-	t.id = ""
+func (sch *Scheduler) newRange(q *operationQueue, n *lane, t Ticket, rest backlogRange) *entry {
+	t.ID = ""
 	sch.arrivals++
-	e := &taskEntry{dispatchTask: t, queue: q, lane: n, arrival: sch.arrivals, rest: &rest}
+	e := &entry{Ticket: t, queue: q, lane: n, arrival: sch.arrivals, rest: &rest}
 	n.ranges[rest.key] = e
 	if rest.key.hasResource {
 		n.resourceRanges++
@@ -120,45 +120,45 @@ func (sch *scheduler) newRange(q *operationQueue, n *lane, t dispatchTask, rest 
 
 // putInRange makes a range cover t, if the lane has one that can or is full. It reports whether it did, and returns
 // the range if that is new.
-func (sch *scheduler) putInRange(q *operationQueue, n *lane, t dispatchTask) (created *taskEntry, isCovered bool) {
-	key := rangeKey{group: t.group}
+func (sch *Scheduler) putInRange(q *operationQueue, n *lane, t Ticket) (created *entry, isCovered bool) {
+	key := rangeKey{group: t.Group}
 	r := n.ranges[key]
 	switch {
-	case t.group == "":
+	case t.Group == "":
 		return nil, false
-	case r == nil && n.loaded >= sch.limits.loaded:
-		return sch.newRange(q, n, t, backlogRange{key: key, last: t.admission}), true
-	case r == nil, t.admission.Less(r.admission):
+	case r == nil && n.loaded >= sch.cfg.Limits.Loaded:
+		return sch.newRange(q, n, t, backlogRange{key: key, last: t.Admission}), true
+	case r == nil, t.Admission.Less(r.Admission):
 		return nil, false
 	}
-	r.rest.last = laterOf(r.rest.last, t.admission)
+	r.rest.last = laterOf(r.rest.last, t.Admission)
 	return nil, true
 }
 
 // compact moves an effect that is set aside into the range of its resource, if it can. It returns the entry that the
 // caller must put into a queue, if any. An effect that has had a slot keeps its entry, because it may have a claim
 // to resolve, and a range reads only admitted effects.
-func (sch *scheduler) compact(e *taskEntry, resource resourceKey) *taskEntry {
-	key := rangeKey{e.group, true, resource.name}
+func (sch *Scheduler) compact(e *entry, resource resourceKey) *entry {
+	key := rangeKey{e.Group, true, resource.name}
 	r := e.lane.ranges[key]
 	switch {
-	case e.rest != nil, e.group == "", e.service != nil, r != nil && e.admission.Less(r.admission):
+	case e.rest != nil, e.Group == "", e.service != nil, r != nil && e.Admission.Less(r.Admission):
 		return e
 	case r == nil:
 		sch.forget(e)
-		return sch.newRange(e.queue, e.lane, e.dispatchTask, backlogRange{key, e.admission, []events.Position{e.admission}})
+		return sch.newRange(e.queue, e.lane, e.Ticket, backlogRange{key, e.Admission, []events.Position{e.Admission}})
 	}
 	sch.forget(e)
-	if i, found := slices.BinarySearchFunc(r.rest.admissions, e.admission, comparePositions); !found {
-		r.rest.admissions, r.rest.last = slices.Insert(r.rest.admissions, i, e.admission), laterOf(r.rest.last, e.admission)
+	if i, found := slices.BinarySearchFunc(r.rest.admissions, e.Admission, comparePositions); !found {
+		r.rest.admissions, r.rest.last = slices.Insert(r.rest.admissions, i, e.Admission), laterOf(r.rest.last, e.Admission)
 	}
 	return nil
 }
 
 // covers reports whether one of the lane's ranges has the effect.
-func (n *lane) covers(t dispatchTask) bool {
-	for _, key := range []rangeKey{{group: t.group}, {t.group, true, t.resourceKey().name}} {
-		if r := n.ranges[key]; r != nil && !t.admission.Less(r.admission) && r.rest.has(t.admission) {
+func (n *lane) covers(t Ticket) bool {
+	for _, key := range []rangeKey{{group: t.Group}, {t.Group, true, t.resourceKey().name}} {
+		if r := n.ranges[key]; r != nil && !t.Admission.Less(r.Admission) && r.rest.has(t.Admission) {
 			return true
 		}
 	}
@@ -167,7 +167,7 @@ func (n *lane) covers(t dispatchTask) bool {
 
 // peek returns the lane's next effect, which is never a range. It returns nil if there is none, or if the lane has to
 // read more first, in which case it sets the timer. The caller must hold sch.mu.
-func (sch *scheduler) peek(q *operationQueue, n *lane, now time.Time) *taskEntry {
+func (sch *Scheduler) peek(q *operationQueue, n *lane, now time.Time) *entry {
 	for reads := 0; ; reads++ {
 		n.endPassedDelays(now)
 		sch.sortOut(n, now)
@@ -175,7 +175,7 @@ func (sch *scheduler) peek(q *operationQueue, n *lane, now time.Time) *taskEntry
 		if e == nil || e.rest == nil {
 			return e
 		}
-		if at := sch.now(); reads == sch.limits.reads || at.Before(n.readAfter) {
+		if at := sch.cfg.Now(); reads == sch.cfg.Limits.Reads || at.Before(n.readAfter) {
 			sch.scheduleWakeup(q, at, maxTime(at, n.readAfter))
 			return nil
 		}
@@ -184,41 +184,41 @@ func (sch *scheduler) peek(q *operationQueue, n *lane, now time.Time) *taskEntry
 }
 
 // readFront replaces the range at the front of a lane by its first effects, and a range for the rest.
-func (sch *scheduler) readFront(n *lane, r *taskEntry, now time.Time) {
+func (sch *Scheduler) readFront(n *lane, r *entry, now time.Time) {
 	q, rest := r.queue, *r.rest
 	if n.ranges[rest.key] != r {
 		n.replaceFront(nil, now)
 		return
 	}
-	wanted, unread := sch.pageSize(n, r), sch.limits.page
-	var found []dispatchTask
-	var next *dispatchTask
-	err := sch.readRange(rest.key.group, r.admission, rest.last, func(t dispatchTask) bool {
-		if len(found) == wanted || unread == 0 || !rest.has(t.admission) {
+	wanted, unread := sch.pageSize(n, r), sch.cfg.Limits.Page
+	var found []Ticket
+	var next *Ticket
+	err := sch.cfg.ReadRange(rest.key.group, r.Admission, rest.last, func(t Ticket) bool {
+		if len(found) == wanted || unread == 0 || !rest.has(t.Admission) {
 			next = new(t)
 			return false
 		}
 		unread--
-		if sch.known[t.id] == nil {
+		if sch.known[t.ID] == nil {
 			found = append(found, t)
 		}
 		return true
 	})
-	if errors.Is(err, errNotSendable) {
+	if errors.Is(err, ErrNotSendable) {
 		delete(q.covered, rest.key.group)
 	} else if err != nil {
-		n.readAfter = sch.now().Add(unreadableDelay)
+		n.readAfter = sch.cfg.Now().Add(unreadableDelay)
 		return
 	}
 	delete(n.ranges, rest.key)
-	var entries []*taskEntry
+	var entries []*entry
 	for _, t := range found {
 		entries = append(entries, sch.newEntry(q, n, t))
 	}
 	if next != nil && rest.key.hasResource {
-		i, _ := slices.BinarySearchFunc(rest.admissions, next.admission, comparePositions)
+		i, _ := slices.BinarySearchFunc(rest.admissions, next.Admission, comparePositions)
 		rest.admissions = rest.admissions[i:]
-		next.resource, next.admission = r.resource, rest.admissions[0]
+		next.Resource, next.Admission = r.Resource, rest.admissions[0]
 	}
 	if next != nil {
 		entries = append(entries, sch.newRange(q, n, *next, rest))
@@ -233,7 +233,7 @@ func (sch *scheduler) readFront(n *lane, r *taskEntry, now time.Time) {
 }
 
 // pageSize returns how many effects replace a range. The ranges of a kind share the lane's limit.
-func (sch *scheduler) pageSize(n *lane, r *taskEntry) int {
+func (sch *Scheduler) pageSize(n *lane, r *entry) int {
 	sharing := len(n.ranges) - n.resourceRanges
 	if r.rest.key.hasResource {
 		if n.startsSingly(r.resourceKey()) {
@@ -241,29 +241,29 @@ func (sch *scheduler) pageSize(n *lane, r *taskEntry) int {
 		}
 		sharing = n.resourceRanges
 	}
-	return min(max(sch.limits.loaded/sharing, 1), sch.limits.page)
+	return min(max(sch.cfg.Limits.Loaded/sharing, 1), sch.cfg.Limits.Page)
 }
 
-// newestEntries is how many log entries before the end of a range [scheduler.loadNewest] searches.
+// newestEntries is how many log entries before the end of a range [Scheduler.loadNewest] searches.
 const newestEntries = 16
 
 // loadNewest gives the newest selected effect near the ends of a lane's ranges an entry, if there is one.
-func (sch *scheduler) loadNewest(n *lane, isSelected func(*dispatchTask) bool) {
-	var newest dispatchTask
+func (sch *Scheduler) loadNewest(n *lane, isSelected func(*Ticket) bool) {
+	var newest Ticket
 	for key, r := range n.ranges {
 		last := r.rest.last
-		if key.hasResource || last.Less(newest.admission) {
+		if key.hasResource || last.Less(newest.Admission) {
 			continue
 		}
 		// After an error, the effects stay in their range.
-		_ = sch.readRange(key.group, laterOf(r.admission, events.Position{Seq: last.Seq - min(last.Seq, newestEntries)}), last, func(t dispatchTask) bool {
-			if newest.admission.Less(t.admission) && sch.known[t.id] == nil && isSelected(&t) {
+		_ = sch.cfg.ReadRange(key.group, laterOf(r.Admission, events.Position{Seq: last.Seq - min(last.Seq, newestEntries)}), last, func(t Ticket) bool {
+			if newest.Admission.Less(t.Admission) && sch.known[t.ID] == nil && isSelected(&t) {
 				newest = t
 			}
 			return true
 		})
 	}
-	if newest.id != "" {
+	if newest.ID != "" {
 		n.push(sch.newEntry(n.queue, n, newest))
 	}
 }

@@ -1,4 +1,4 @@
-package dispatcher
+package scheduler
 
 import (
 	"slices"
@@ -11,25 +11,25 @@ import (
 // same limit would reject a request whenever network delay made an earlier request arrive late.
 const rateMargin = 40 * time.Millisecond
 
-// sendInterval returns the minimum time between sends, or zero if there is no rate limit.
-func sendInterval(r operation.Rate) time.Duration {
+// SendInterval returns the minimum time between sends, or zero if there is no rate limit.
+func SendInterval(r operation.Rate) time.Duration {
 	r.Per += rateMargin
 	return r.Interval()
 }
 
-// A rateLimitStage is a point during dispatch at which the rate limit is enforced. Enforcing the
+// A Stage is a point during dispatch at which the rate limit is enforced. Enforcing the
 // limit only at the start would let effects bunch up behind a slow connection or a slow claim.
-type rateLimitStage int
+type Stage int
 
 const (
-	stageStart rateLimitStage = iota // before the effect gets a slot
-	stageClaim                       // before the effect is claimed
-	stageSend                        // before the first byte is sent
+	stageStart Stage = iota // before the effect gets a slot
+	StageClaim              // before the effect is claimed
+	StageSend               // before the first byte is sent
 	numStages
 )
 
 // rateSlack is how far ahead of the rate limit an effect is allowed to pass stageStart and
-// stageClaim. This head start prevents the latency of timers and claims from reducing throughput.
+// StageClaim. This head start prevents the latency of timers and claims from reducing throughput.
 const rateSlack = 50 * time.Millisecond
 
 // A rateLimiter spaces effects evenly at each stage of dispatch, and does not allow bursts. For
@@ -41,7 +41,7 @@ type rateLimiter struct {
 }
 
 // next returns the earliest time at which another effect may pass a stage.
-func (r *rateLimiter) next(s rateLimitStage, interval time.Duration) time.Time {
+func (r *rateLimiter) next(s Stage, interval time.Duration) time.Time {
 	return r.last[s].Add(interval)
 }
 
@@ -53,9 +53,9 @@ func (r *rateLimiter) nextOfAll(interval time.Duration) time.Time {
 // reserve reserves the next available time at which an effect can pass stage s, and returns how
 // long the effect must wait until then. If effects are backed up at this stage, reserve also delays
 // the earlier stages.
-func (r *rateLimiter) reserve(s rateLimitStage, now time.Time, interval time.Duration) time.Duration {
+func (r *rateLimiter) reserve(s Stage, now time.Time, interval time.Duration) time.Duration {
 	earliest := now
-	if s != stageSend {
+	if s != StageSend {
 		earliest = now.Add(-r.slack)
 	}
 	// If the previous effect belonged to an operation version with a higher rate limit, wait only
@@ -73,7 +73,7 @@ func (r *rateLimiter) reserve(s rateLimitStage, now time.Time, interval time.Dur
 
 // refund cancels the reservations that an effect made at the stages before s. It is called when the
 // effect was not sent, so that the effect does not count against the rate limit.
-func (r *rateLimiter) refund(s rateLimitStage, interval time.Duration) {
+func (r *rateLimiter) refund(s Stage, interval time.Duration) {
 	for passed := range s {
 		r.last[passed] = r.last[passed].Add(-interval)
 	}

@@ -1,0 +1,111 @@
+package scheduler
+
+import (
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const (
+	resourceLimitDetail = "that is the limit for one resource, and others are not affected"
+	sharedDelayDetail   = "the delay applies to all resources; if the service throttles each separately, set per_resource"
+)
+
+// entryOf returns a ticket's entry, or nil if it is not queued. For a stand-in or an effect in a range, it returns
+// the entry that the ticket would have. The caller must hold sch.mu.
+func (sch *Scheduler) entryOf(t Ticket) *entry {
+	if e := sch.known[t.ID]; e != nil {
+		return e
+	}
+	q := sch.queueOf(t.Operation)
+	n := q.findLane(t.Route)
+	if n == nil {
+		return nil
+	}
+	if t.ID == "" || n.covers(t) {
+		return &entry{Ticket: t, queue: q, lane: n}
+	}
+	return nil
+}
+
+// WaitReason reports why an effect, or the effects of a stand-in, are waiting. The boolean result is
+// false if nothing is known to hold them.
+func (sch *Scheduler) WaitReason(t Ticket) (wire.Held, bool) {
+	sch.mu.Lock()
+	defer sch.mu.Unlock()
+	e := sch.entryOf(t)
+	if e == nil {
+		return wire.Held{}, false
+	}
+	held, now := wire.Held{Operation: e.Operation, Effects: 1}, sch.cfg.Now()
+	sch.refreshPacing(e.queue)
+	isHeld := e.lane.Hold.IsInForce && !e.running
+	// A probe that is due but cannot connect is reported with the connection's error.
+	isProbeUnreachable := e.lane.backoff > 0 && !now.Before(e.probeTime())
+	own, ownUntil := e.waitForResource(now)
+	var until time.Time
+	switch {
+	case isHeld && !isProbeUnreachable:
+		held.HeldBy, until = wire.HeldByFailing, maxTime(e.queue.startTime(e), ownUntil)
+	case e.lane.IsPaced && now.Before(e.lane.service.retryAfter):
+		held.HeldBy, held.Detail, until = wire.HeldByRetryAfter, sharedDelayDetail, e.lane.service.retryAfter
+	case e.lane.backoff > 0:
+		held.HeldBy, held.Detail, until = e.lane.heldBy, e.lane.cause, e.lane.until
+	case own == wire.HeldByFailing, own == wire.HeldByRetryAfter:
+		held.HeldBy, until = own, maxTime(ownUntil, e.NotBefore)
+	case now.Before(e.NotBefore):
+		held.HeldBy, until = wire.HeldByRetryAfter, e.NotBefore
+	case e.running:
+		return wire.Held{}, false
+	case own != "":
+		held.HeldBy, held.Detail, until = own, resourceLimitDetail, ownUntil
+	case e.queue.running >= e.Slots:
+		held.HeldBy = wire.HeldByConcurrency
+	case e.lane.Interval > 0:
+		held.HeldBy, until = wire.HeldByRate, e.queue.rate.next(stageStart, e.queue.interval())
+	case e.ID == "" && e.lane.PerResource.Interval > 0:
+		held.HeldBy, held.Detail = wire.HeldByRate, resourceLimitDetail
+	case e.ID == "" && e.lane.PerResource.Slots > 0:
+		held.HeldBy, held.Detail = wire.HeldByConcurrency, resourceLimitDetail
+	default:
+		return wire.Held{}, false
+	}
+	if until.After(now) {
+		held.Until = events.InstantOf(until)
+	}
+	return held, true
+}
+
+// waitForResource is [lane.resourceWait] for a report. A stand-in has no resource.
+func (e *entry) waitForResource(now time.Time) (wire.HeldBy, time.Time) {
+	if e.ID == "" || e.running || !e.lane.IsPaced {
+		return "", time.Time{}
+	}
+	heldBy, until := e.lane.resourceWait(e.resourceKey(), now)
+	if e.lane.holdsResource(e.resourceKey()) {
+		heldBy = wire.HeldByFailing
+	}
+	return heldBy, until
+}
+
+// EachHeldResource calls f for each resource whose own hold or requested delay applies to a route.
+// The name is normalized. f must not call the scheduler.
+func (sch *Scheduler) EachHeldResource(name events.OperationName, r Route, f func(name string, heldBy wire.HeldBy, since time.Time)) {
+	p, now := sch.cfg.PacingOf(name, r.Version), sch.cfg.Now()
+	if !p.IsPaced {
+		return
+	}
+	sch.mu.Lock()
+	defer sch.mu.Unlock()
+	for key, h := range sch.queueOf(name).serviceOf(p.ServiceID).health.records {
+		switch {
+		case key.tenant != r.Tenant:
+		case h.isHeld() && now.Sub(h.testAt) > time.Hour: // it has no effects, or something else holds them
+		case h.isHeld() && p.HoldAfter > 0:
+			f(key.name, wire.HeldByFailing, h.since)
+		case now.Before(h.retryAfter):
+			f(key.name, wire.HeldByRetryAfter, h.delayedSince)
+		}
+	}
+}

@@ -1,0 +1,12 @@
+package scheduler
+
+import (
+	"testing"
+
+	"github.com/effectd/effectd/events/tiertest"
+)
+
+func TestMain(m *testing.M) {
+	defer tiertest.Tune()()
+	m.Run()
+}
