@@ -2,7 +2,6 @@ package dispatcher
 
 import (
 	"strings"
-	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
@@ -33,15 +32,25 @@ func (d *Dispatcher) resumeResources(name events.OperationName, resume events.Po
 	return ended > 0
 }
 
-// EachHeldResource calls f for each resource whose own hold or requested delay applies to effects like e, which may be
-// a stand-in. The name is normalized. f must not call the dispatcher.
-func (d *Dispatcher) EachHeldResource(e *aggregate.Effect, f func(name string, heldBy wire.HeldBy, since events.Instant)) {
+// Holds returns the holds and requested delays of tasks and resources that apply to effects like e,
+// which may be a stand-in. It does not count their effects, and returns nil on a standby.
+func (d *Dispatcher) Holds(e *aggregate.Effect) []wire.Hold {
 	if !d.cfg.Last() {
-		return
+		return nil
 	}
 	state := d.ledger.State()
-	clock := state.Head().Clock
-	d.scheduler.EachHeldResource(e.Operation(), routeOf(state, e), func(name string, heldBy wire.HeldBy, since time.Time) {
-		f(name, heldBy, clock.LedgerTime(events.InstantOf(since)))
-	})
+	holds, clock := d.scheduler.Holds(e.Operation(), routeOf(state, e)), state.Head().Clock
+	for i, h := range holds {
+		holds[i].Since, holds[i].Until = clock.LedgerTime(h.Since), clock.LedgerTime(h.Until)
+	}
+	return holds
+}
+
+// EachHeldResource calls f for each resource in [Dispatcher.Holds]. The name is normalized.
+func (d *Dispatcher) EachHeldResource(e *aggregate.Effect, f func(name string, heldBy wire.HeldBy, since events.Instant)) {
+	for _, h := range d.Holds(e) {
+		if h.TaskID == "" {
+			f(h.Resource, h.HeldBy, h.Since)
+		}
+	}
 }

@@ -27,3 +27,8 @@ func Hold(by wire.HeldBy) string {
 func ResourceHold(name events.OperationName) string {
 	return "only the failing resources are held; after a repair, effectd resume --operation " + string(name) + " ends their holds at once"
 }
+
+// TaskHold is the `held_detail` of an effect whose task is held, while its version is not.
+func TaskHold(name events.OperationName) string {
+	return "only the failing tasks are held; after a repair, effectd resume --operation " + string(name) + " ends their holds at once"
+}

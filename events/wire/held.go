@@ -39,6 +39,24 @@ type Held struct {
 	OlderVersion bool `json:"older_version,omitzero"`
 }
 
+// A Hold is the wait of one task or resource, apart from the other effects of its operation's version.
+type Hold struct {
+	Operation events.OperationName `json:"operation"`
+	Version   int64                `json:"version"`
+	TaskID    events.TaskID        `json:"task_id,omitzero"`  // set if a task is held
+	Resource  string               `json:"resource,omitzero"` // otherwise the resource, normalized
+	// HeldBy is "failing", or "retry_after" if the service has only requested a delay.
+	HeldBy HeldBy         `json:"held_by"`
+	Since  events.Instant `json:"since"`
+	// Until is the time of the next test, or the end of the delay. It is absent once a test is due.
+	Until events.Instant `json:"until,omitzero"`
+	// Status is that of the response to the latest failed send, if any.
+	Status int64 `json:"status,omitzero"`
+	// Throttled is set if that response only asked for a later try.
+	Throttled bool  `json:"throttled,omitzero"`
+	Effects   int64 `json:"effects,omitzero"` // the number of waiting effects
+}
+
 // AddHeld adds waiting effects to groups, which are sorted by operation and reason.
 func AddHeld(groups []Held, held Held) []Held {
 	i, found := slices.BinarySearchFunc(groups, held, func(a, b Held) int {

@@ -89,23 +89,33 @@ func (e *entry) waitForResource(now time.Time) (wire.HeldBy, time.Time) {
 	return heldBy, until
 }
 
-// EachHeldResource calls f for each resource whose own hold or requested delay applies to a route.
-// The name is normalized. f must not call the scheduler.
-func (sch *Scheduler) EachHeldResource(name events.OperationName, r Route, f func(name string, heldBy wire.HeldBy, since time.Time)) {
+// Holds returns the holds and requested delays that apply to a route apart from its version's. Their
+// times are on the scheduler's clock.
+func (sch *Scheduler) Holds(name events.OperationName, r Route) (all []wire.Hold) {
 	p, now := sch.cfg.PacingOf(name, r.Version), sch.cfg.Now()
 	if !p.IsPaced {
-		return
+		return nil
 	}
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
 	for key, h := range sch.queueOf(name).serviceOf(p.ServiceID).health.records {
+		hold, until := wire.Hold{Operation: name, Version: r.Version, Resource: key.name}, maxTime(h.testAt, h.retryAfter)
 		switch {
 		case key.tenant != r.Tenant:
+			continue
 		case h.isHeld() && now.Sub(h.testAt) > time.Hour: // it has no effects, or something else holds them
+			continue
 		case h.isHeld() && p.HoldAfter > 0:
-			f(key.name, wire.HeldByFailing, h.since)
+			hold.HeldBy, hold.Since = wire.HeldByFailing, events.InstantOf(h.since)
 		case now.Before(h.retryAfter):
-			f(key.name, wire.HeldByRetryAfter, h.delayedSince)
+			hold.HeldBy, hold.Since, until = wire.HeldByRetryAfter, events.InstantOf(h.delayedSince), h.retryAfter
+		default:
+			continue
 		}
+		if until.After(now) {
+			hold.Until = events.InstantOf(until)
+		}
+		all = append(all, hold)
 	}
+	return all
 }
