@@ -26,13 +26,39 @@ func (t *draft) checkQuota(e *Effect, permit *events.Permit) *wire.Error {
 
 // checkQuota applies the quota to the result of [draft.authorizeNew].
 func (c Prepare) checkQuota(t *draft, e *Effect, permit *events.Permit, ends events.Reason) *wire.Error {
-	switch {
-	case ends != "":
+	if ends != "" {
 		return nil
-	case c.Admit:
-		return t.checkQuota(e, permit)
 	}
-	return t.checkQuota(e, nil)
+	if !c.Admit {
+		permit = nil
+	}
+	refusal := t.checkQuota(e, permit)
+	if refusal != nil && refusal.Code == wire.QuotaExceeded && c.Queued != 0 && c.Replaces == "" {
+		refusal.Shortfall = t.findOwnShortfall(e) // it lets the intake deny the request
+	}
+	return refusal
+}
+
+// findOwnShortfall returns the spent budget or the hard limit of e's own task that e exceeds. It
+// returns nil if there is none, or if the task has no parent. A budget that is only reserved may be
+// released, so it does not count.
+func (t *draft) findOwnShortfall(e *Effect) *events.Shortfall {
+	task := t.s.Task(e.Tenant, e.TaskID())
+	if task == nil || task.Parent == "" {
+		return nil
+	}
+	own := []*Task{task}
+	for _, l := range linesInChainOrder(e, own) {
+		if a := task.Accounts[l.Unit]; l.Amount > a.Max-a.Spent {
+			return task.budgetExceededError(l.Unit, l.Amount, t.s.Format()).Shortfall
+		}
+	}
+	hard := slices.DeleteFunc(t.s.findLimitViolations(e, own, t.in.At), func(x limitViolation) bool { return x.IsSoft() })
+	if len(hard) == 0 {
+		return nil
+	}
+	worst := longestViolation(hard)
+	return worst.toError(t.in.At, t.s.head.Clock).Shortfall
 }
 
 // keepsQuotaUsage reports whether the new effect leaves its producer with no more unadmitted effects than before.

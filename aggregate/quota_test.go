@@ -108,3 +108,33 @@ func TestFullQuotaLetsStepsContinue(t *testing.T) {
 		wantRefusal(t, w.Do(billFor("a", "second", 9)), wire.DuplicateEffect)
 	})
 }
+
+// The intake denies only a request whose refusal has a shortfall.
+func TestFullQuotaNamesTheShortfallOnlyOfQueuedNewWork(t *testing.T) {
+	w := newKeepTryingFixture(t)
+	w.mustDo(w.OpenTask(rehearsal.Operator, "child", "t", events.Amounts{"usd_cents": 500}, rehearsal.Producer))
+	inChild := func(c aggregate.Prepare, queued events.Instant) aggregate.Prepare {
+		r := c.Request
+		r.TaskID = "child"
+		moved := rehearsal.PrepareAs(c.Caller, r)
+		moved.Admit, moved.Replaces, moved.Queued = true, c.Replaces, queued
+		return moved
+	}
+	first := w.mustDo(inChild(invoiceRequest(9, ""), w.At))
+	w.fillQuota()
+	for _, c := range []struct {
+		name    string
+		request aggregate.Prepare
+		want    bool
+	}{
+		{"a queued request", inChild(billFor("a", "new", 600), w.At), true},
+		{"a request that the budget covers", inChild(billFor("a", "new", 500), w.At), false},
+		{"a direct request", inChild(billFor("a", "new", 600), 0), false},
+		{"a queued correction", inChild(invoiceRequest(600, first), w.At), false},
+	} {
+		d := w.Do(c.request)
+		if wantRefusal(t, d, wire.QuotaExceeded); (d.Refusal.Shortfall != nil) != c.want {
+			t.Errorf("%s: shortfall = %+v, want one: %v", c.name, d.Refusal.Shortfall, c.want)
+		}
+	}
+}

@@ -19,6 +19,9 @@ func (e *Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.Submi
 	return denialOf(e.submitPrepare(ctx, &cmd))
 }
 
+// State returns the state of the ledger, as [Ledger.State] does.
+func (e *Endpoints) State() *aggregate.State { return e.ledger.State() }
+
 func (e *Endpoints) buildQueuedCommand(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) (aggregate.Prepare, *wire.Error) {
 	// Without `retry_of`, each redelivery of a retry could create another attempt.
 	if r.Retry && r.RetryOf == "" {

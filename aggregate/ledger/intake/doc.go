@@ -15,7 +15,7 @@
 //	    the same log entry, or if that request's decision is already durable.
 //	I3  A blocked principal does not delay other principals, even after a restore.
 //	I4  A request that can never be accepted is denied and removed. A request that might
-//	    be accepted later waits in the queue, without being redelivered.
+//	    be accepted later waits in the queue, without being redelivered, except under I17.
 //	I5  A denial never contains values from the payload.
 //	I6  The caller's identity comes from the NATS subject.
 //	I7  An endpoint never waits for a denial to be stored. Dropped denials are counted.
@@ -40,6 +40,9 @@
 //	I16 A bearer token's denials are rationed, because its caller got each as a reply. They leave half
 //	    of the bounded queue free and, after the first few, a quarter of each limit of the stream.
 //	    The denial of a queued request is its only record, and is never rationed.
+//	I17 At a full quota, a request is denied if it exceeds its child task's own hard limit or spent
+//	    budget, that task fills a tenth of the quota, and another task's request is behind it. A
+//	    correction never is. The search for that request reads the queue once for each such task.
 //
 // Requests are delivered at least once. Redelivery is safe because a redelivered request refers to
 // the same effect as the original.

@@ -31,6 +31,8 @@ type Intake struct {
 
 	stops       superseder // nil if the ledger is not one
 	stopCursors *sync.Map  // aggregate.Caller → *stopCursor, while the principal has a worker
+
+	states stateSource // nil if the ledger is not one
 }
 
 // maxConcurrentCalls limits the concurrent API calls of all workers, because the server's API queue
@@ -42,7 +44,8 @@ const maxConcurrentCalls = 2 * maxBatchRequests
 func New(ctx context.Context, js jetstream.JetStream, c Config, l acceptor, d *Denials, log *slog.Logger) *Intake {
 	reader := &streamReader{js: js, calls: make(chan struct{}, maxConcurrentCalls)}
 	stops, _ := l.(superseder)
-	i := &Intake{js: js, ledger: inBatches(l), stops: stops, stopCursors: &sync.Map{}, denials: d, log: log, config: c,
+	states, _ := l.(stateSource)
+	i := &Intake{js: js, ledger: inBatches(l), stops: stops, stopCursors: &sync.Map{}, states: states, denials: d, log: log, config: c,
 		calls:   make(chan struct{}, maxConcurrentCalls),
 		indexes: &indexes{reader: reader, denials: newDenialIndex(reader)}}
 	if d.Off() == "" { // Attach may raise the limits of a full queue (invariant I15)

@@ -47,7 +47,7 @@ func (o *openDenials) add(d *wire.Denial, seq uint64) {
 	if hasEffect := d.EffectID != "" && !k.isChange; hasEffect || d.Superseded {
 		return
 	}
-	d.Message, d.Shortfall = "", nil
+	d.Message = ""
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.byKey == nil {

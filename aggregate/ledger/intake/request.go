@@ -31,6 +31,14 @@ func newRequest(c aggregate.Caller, header nats.Header, body []byte, at events.I
 	return r
 }
 
+// task returns the task of the request, or "" if it cannot be decoded.
+func (r *request) task() events.TaskID {
+	if r.isMalformed {
+		return ""
+	}
+	return r.Request.TaskID
+}
+
 // leadingRequests returns the requests at the start of a batch that the ledger has to decide.
 func leadingRequests(batch []*request) (all []ledger.QueuedRequest) {
 	for _, r := range batch {

@@ -76,6 +76,10 @@ func (i *Intake) RunWithRestored(ctx context.Context, restored []archive.Message
 // restoreAll decides the principal's restored requests in order. It fails only if ctx is canceled.
 func (w *worker) restoreAll(ctx context.Context, all []archive.Message) error {
 	parse := func(m archive.Message) *request { return newRequest(w.caller, m.Header, m.Data, m.Time, m.Seq) }
+	w.restoredTasks = map[events.TaskID]int{}
+	for _, m := range all {
+		w.restoredTasks[parse(m).task()]++
+	}
 	stopped := 0
 	for n, m := range all {
 		r := parse(m)
@@ -95,6 +99,9 @@ func (w *worker) restoreAll(ctx context.Context, all []archive.Message) error {
 			return err
 		}
 		w.indexes.restored.CompareAndDelete(r.step, m.Time)
+		if w.restoredTasks[r.task()]--; w.restoredTasks[r.task()] == 0 {
+			delete(w.restoredTasks, r.task())
+		}
 	}
 	return nil
 }

@@ -26,6 +26,9 @@ type worker struct {
 
 	scanned   uint64             // how far [worker.orderCorrections] has read
 	corrected map[stepKey]uint64 // the last correction of each step that it has found
+
+	searches      map[events.TaskID]*search // of [worker.findOtherTask], for each task that it was asked about
+	restoredTasks map[events.TaskID]int     // the number of undecided restored requests of each task
 }
 
 // removalPollInterval is how often a worker looks for new requests while it waits for its removals.
@@ -177,7 +180,12 @@ func (w *worker) callAPI(ctx context.Context, f func(context.Context) error) err
 // because the name might be misspelled.
 func (w *worker) resolve(ctx context.Context, r *request) (events.OperationName, error) {
 	for n, refusal := 0, r.refusal; refusal != nil; n++ {
-		if !isTransient(refusal.Code) {
+		verdict, isOutdated := w.applyQuotaRule(ctx, refusal)
+		if isOutdated {
+			refusal = w.acceptAlone(ctx, r)
+			continue
+		}
+		if refusal = verdict; !isTransient(refusal.Code) {
 			if refusal = w.deny(ctx, r, refusal); refusal == nil {
 				return "", nil
 			}

@@ -37,6 +37,9 @@ func isOpen(s *aggregate.State, d *wire.Denial, in scope) bool {
 	if step == nil || step.Principal != d.Principal {
 		return true
 	}
+	if d.RetryOf != "" && isQuotaDenial(d) { // the earlier attempt does not stand for a retry
+		return !s.HasOutlived(step, d.Time) && !hasAttemptAfter(s, d)
+	}
 	if d.Replaces != "" && s.HasOutlived(step, d.Time) {
 		return false
 	}
@@ -91,6 +94,8 @@ func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 	case codes[string(wire.BindingMismatch)]:
 		item.Details = []string{"a step that has a different request changes only if it is replaced"}
 		next, command = "its producer can replace the request", "effectd submit --replace ..."
+	case !slices.ContainsFunc(denials, func(d *wire.Denial) bool { return !isQuotaDenial(d) }):
+		next = "" // see [builder.explainQuotaDenials]
 	case len(codes) == 1 && codes[string(wire.LimitExceeded)] && !slices.ContainsFunc(denials, isCorrection):
 		next = "if such a request is wanted, its producer can publish it again once the limit has room"
 	case item.IsOverdue:
@@ -103,8 +108,12 @@ func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 		dismiss += formatFlag("operation", string(in.operation))
 	}
 	causes, remedies := b.explainDenials(denials)
-	item.Details = append(item.Details, causes...)
-	item.Choices = append(remedies, choice{Text: next, Command: command}, choice{Text: onlySilence, Command: dismiss, Verb: wire.DenialDismiss},
+	tasks, amendments := b.explainQuotaDenials(denials, isBeforeGap)
+	item.Details, item.Choices = slices.Concat(item.Details, causes, tasks), slices.Concat(remedies, amendments)
+	if next != "" {
+		item.Choices = append(item.Choices, choice{Text: next, Command: command})
+	}
+	item.Choices = append(item.Choices, choice{Text: onlySilence, Command: dismiss, Verb: wire.DenialDismiss},
 		choice{Text: "list the requests", Command: item.Remedy})
 	return item
 }

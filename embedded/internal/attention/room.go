@@ -88,8 +88,11 @@ func (b *builder) adviseOnShortfall(e *aggregate.Effect) choice {
 	if e.NotAdmitted == nil || e.NotAdmitted.Shortfall == nil {
 		return choice{Text: "see how much room the task has", Command: "effectd task get " + words.ShellWord(string(e.TaskID()))}
 	}
-	s := e.NotAdmitted.Shortfall
-	return cmp.Or(b.adviseOnLimit(e), choice{Text: "make room for work that is wanted", Command: BudgetCommand(b.Units, s.TaskID, s.Unit, 0)})
+	return b.adviseOnAmendment(e.NotAdmitted.Shortfall)
+}
+
+func (b *builder) adviseOnAmendment(s *events.Shortfall) choice {
+	return cmp.Or(b.adviseOnLimitOf(s), choice{Text: "make room for work that is wanted", Command: BudgetCommand(b.Units, s.TaskID, s.Unit, 0)})
 }
 
 // adviseOnLimit names the limit or cap that refused e, if one did. It states no amount, because room also returns in time.
@@ -97,7 +100,10 @@ func (b *builder) adviseOnLimit(e *aggregate.Effect) choice {
 	if e.NotAdmitted == nil || e.NotAdmitted.Shortfall == nil {
 		return choice{}
 	}
-	s := e.NotAdmitted.Shortfall
+	return b.adviseOnLimitOf(e.NotAdmitted.Shortfall)
+}
+
+func (b *builder) adviseOnLimitOf(s *events.Shortfall) choice {
 	if s.Kind == events.ShortfallExposure {
 		return choice{Text: "wait for unsettled effects, or raise the cap", Command: amendCommand(b.Units, s.TaskID, "exposure", s.Unit, "N")}
 	}
