@@ -248,7 +248,11 @@ func newRequestDenial(now events.Instant, c aggregate.Caller, refusal *wire.Erro
 	d.RequestSeq, d.QueuedAt = seq, at
 	d.RunID, d.CausalID = malformed.Step(body)
 	d.RetryOf, d.Replaces = parseNamedAttempts(body)
-	d.Operation = parseUndecided(c, d.RequestSeq, d.QueuedAt, body).Operation
+	named := parseUndecided(c, d.RequestSeq, d.QueuedAt, body)
+	d.Operation = named.Operation
+	if d.Field == "task_id" && (d.Code == wire.TaskClosed || d.Code == wire.Expired) { // no member of a denial has the task
+		d.Message += " (task " + string(named.TaskID) + ")"
+	}
 	if m := refusal.Mismatch; m != nil {
 		d.LatestAttempt, d.Superseded = m.LatestAttempt, m.Superseded && !m.Reverts
 	}

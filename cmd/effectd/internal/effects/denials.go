@@ -22,7 +22,24 @@ type DenialsCmd struct {
 	cli.Target
 	// Token is a pointer so that an empty value is rejected instead of selecting every denial.
 	Token *string `placeholder:"ID" help:"Show only the requests of this bearer token, including those after its removal."`
+	denialFilter
 	pagingFlags
+}
+
+// denialFilter holds the flags that denials shares with list. A denial does not record its task.
+type denialFilter struct {
+	Operation string `short:"o" placeholder:"NAME" help:"Show only the queued requests for this operation."`
+	RunID     string `name:"run-id" placeholder:"ID" help:"Filter by run."`
+	User      string `placeholder:"NAME" help:"Filter by the user who made the request."`
+}
+
+func (f denialFilter) matches(d *wire.Denial) bool {
+	return (f.Operation == "" || f.Operation == string(d.Operation)) && (f.RunID == "" || f.RunID == string(d.RunID)) &&
+		(f.User == "" || f.User == string(d.Principal))
+}
+
+func (f denialFilter) format() string {
+	return formatFlag("operation", f.Operation) + formatFlag("run-id", f.RunID) + formatFlag("user", f.User)
 }
 
 var tokenIDPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
@@ -32,6 +49,7 @@ func (c *DenialsCmd) Run(e *cli.Env) error {
 	if c.Token != nil && !tokenIDPattern.MatchString(*c.Token) {
 		return clierr.Usage("--token takes the ID of a token, which has 16 hexadecimal characters", "to list the IDs, run: effectd history --type token-added")
 	}
+	c.User = string(c.PrincipalOf(c.User))
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		var omissions []wire.Omission
 		err := c.forEachPage(e, func(cursor string) (string, error) {
@@ -61,12 +79,10 @@ func (c *DenialsCmd) Run(e *cli.Env) error {
 	})
 }
 
-// read returns one of the node's pages, without the denials that --token excludes.
+// read returns one of the node's pages, without the denials that the flags exclude.
 func (c *DenialsCmd) read(ctx context.Context, l *client.Client, r wire.DenialListRequest) (wire.List[wire.Denial], error) {
 	page, err := l.Denials(ctx, r)
-	if c.Token != nil {
-		page.Items = slices.DeleteFunc(page.Items, func(d wire.Denial) bool { return d.TokenID != *c.Token })
-	}
+	page.Items = slices.DeleteFunc(page.Items, func(d wire.Denial) bool { return !c.matches(&d) || c.Token != nil && d.TokenID != *c.Token })
 	return page, err
 }
 

@@ -109,6 +109,10 @@ func (c *ListCmd) Run(e *cli.Env) error {
 		}
 		noteOmittedSubtasks(e, l, r)
 		noteRequestsWithoutEffects(e, l, r)
+		if c.wantsAllNotDone() {
+			c.noteOmittedRequests(ctx, e, l, r)
+			c.noteOmittedSteps(e, r, func(r wire.ListRequest) (wire.List[wire.Effect], error) { return l.List(ctx, r) })
+		}
 		gap.note(e, outcome)
 		if len(unknown) > 0 {
 			e.PrintUnknownListingHint(unknown...)
@@ -268,14 +272,18 @@ func (c *ListCmd) runAsOf(e *cli.Env, r wire.ListRequest) error {
 	if err != nil {
 		return err
 	}
-	part := replay.Part{Tenant: c.Tenant(), Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter}
-	part.Search, part.Fields, part.ShowFields = aggregate.SearchFor(r.Search), r.Fields, r.ShowFields
-	part.Since, _ = events.ParseInstant(r.Since) // already validated; empty means unbounded
-	part.Until, _ = events.ParseInstant(r.Until)
-	outcome, err := c.print(e, past.Then().Time.Time, nil, func(cursor string) (wire.List[wire.Effect], error) {
+	read := func(r wire.ListRequest) (wire.List[wire.Effect], error) {
+		part := replay.Part{Tenant: c.Tenant(), Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter}
+		part.Search, part.Fields, part.ShowFields = aggregate.SearchFor(r.Search), r.Fields, r.ShowFields
+		part.Since, _ = events.ParseInstant(r.Since) // already validated; empty means unbounded
+		part.Until, _ = events.ParseInstant(r.Until)
 		var list *wire.List[*wire.Effect]
-		err := past.Ask(func() { list = past.Then().List(part, events.EffectID(cursor), int(c.Limit)) })
+		err := past.Ask(func() { list = past.Then().List(part, events.EffectID(r.Cursor), int(r.Limit)) })
 		return wire.List[wire.Effect]{Items: cli.DerefAll(list.Items), Cursor: list.Cursor, Position: list.Position, MayOmit: list.MayOmit}, err
+	}
+	outcome, err := c.print(e, past.Then().Time.Time, nil, func(cursor string) (wire.List[wire.Effect], error) {
+		r.Cursor = cursor
+		return read(r)
 	})
 	if err != nil {
 		return err
@@ -283,6 +291,10 @@ func (c *ListCmd) runAsOf(e *cli.Env, r wire.ListRequest) error {
 	c.noteOmissions(e, r, outcome)
 	if outcome.isEmpty {
 		explainEmptyList(e, r, c.Tenant(), factsAt(past.Then(), c.Tenant(), r))
+	}
+	if c.wantsAllNotDone() {
+		e.Note("note: this list omits requests that were in the queue or were denied there, because the log does not record them")
+		c.noteOmittedSteps(e, r, read)
 	}
 	return e.ReportDamage(past.Damage)
 }
