@@ -347,6 +347,7 @@ func (s *demoState) auditLog() error {
 	if report.First != nil {
 		s.printf("   %s", display.Finding(report.First))
 	}
+	s.audited = uint64(report.Entries)
 	charges, again := s.service.Charges()
 	return checkAll(
 		expect(s, fmt.Sprintf("%s with %s: %s hold", words.Count(report.Entries, "entry", "entries"), words.Count(report.Events, "event", "events"), words.Count(countAppliedRules(report), "rule", "rules")),
@@ -365,7 +366,7 @@ func (s *demoState) printTimeline(id events.EffectID) error {
 	if err != nil {
 		return err
 	}
-	var rows [][]string
+	rows := [][]string{{"     POSITION", "AFTER", "EVENT", "WHAT"}}
 	var previous events.Instant
 	for _, page := range pages {
 		for _, item := range page.Items {
@@ -374,10 +375,10 @@ func (s *demoState) printTimeline(id events.EffectID) error {
 				return fmt.Errorf("event at %s: %w", item.Position, err)
 			}
 			after := ""
-			if len(rows) > 0 {
+			if previous != 0 {
 				after = "+" + words.Duration(ev.Time.Sub(previous))
 			}
-			rows, previous = append(rows, []string{"     " + after, string(ev.Type), words.Units(nil).Event(&ev)}), ev.Time
+			rows, previous = append(rows, []string{"     " + item.Position.String(), after, string(ev.Type), words.Units(nil).Event(&ev)}), ev.Time
 		}
 	}
 	s.Output.Table(rows)

@@ -47,7 +47,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	}
 	s := &demoState{Options: o, ctx: ctx, data: filepath.Join(dir, "data"), policy: demoPolicy, tasks: map[events.TaskID]int64{shopTask: shopBudgetCents, saleTask: saleOrdersInBudget * orderCents}}
 	chapters := []func() error{s.showFirstCharge, s.repeatRequest, s.changePayload, s.raceForBudget, s.requireApproval, s.crashDuringSend,
-		s.reconcile, s.finishBacklog, s.auditLog}
+		s.reconcile, s.finishBacklog, s.auditLog, s.replayLog}
 	if o.Agent {
 		s.policy, s.tasks, s.limits = agentPolicy, map[events.TaskID]int64{billsTask: billsBudgetCents}, billsLimits
 		chapters = []func() error{s.showAgentPayment, s.showAgentRetry, s.showRenamedStepRefused, s.showSplitPayment, s.showAgentApproval,
@@ -83,7 +83,8 @@ type demoState struct {
 	agent              *scriptedAgent // nil until an agent connects
 
 	chapter int
-	claims  int // the number of claims verified so far
+	claims  int    // the number of claims verified so far
+	audited uint64 // the last entry that the auditor has checked
 	first   order
 	lost    order
 }
@@ -120,6 +121,8 @@ func (s *demoState) setUp() error {
 	}
 	s.printf("This demo runs a real ledger and a payment service on this machine, and shows what happens when")
 	s.printf("things go wrong. Each ✓ marks a passed check. Where possible, checks use the service's own records.")
+	s.printf("Every decision is an event in a NATS JetStream stream, and reads come from a Pebble projection of it.")
+	s.printf("A position such as 7.2 is the stream's sequence number, and the event's index within that message.")
 	return s.openTasks()
 }
 
