@@ -1,10 +1,12 @@
 package auditor
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -12,30 +14,48 @@ import (
 // a data directory's projection differs from the log.
 type DiffCmd struct {
 	cli.LogSourceFlags
-	From string `arg:"" optional:"" help:"Point to compare from: a log position (SEQ.N), a time, or a duration (for example, 1h means one hour ago)."`
-	To   string `arg:"" optional:"" help:"Point to compare to (default: the end of the log)."`
+	From     string `arg:"" optional:"" help:"Point to compare from: a log position (SEQ.N), a time, or a duration (for example, 1h means one hour ago)."`
+	To       string `arg:"" optional:"" help:"Point to compare to (default: the end of the log)."`
+	Effect   string `arg:"" optional:"" help:"Show only this effect, its run, and the tasks that it is charged to. It may also precede the points."`
+	FromFlag string `name:"from" aliases:"since" placeholder:"SEQ.N|TIME|1h" help:"Same as the first point (default with --until, an effect or a run: before the first entry)."`
+	Until    string `placeholder:"SEQ.N|TIME|1h" help:"Same as the second point."`
 	scopeFlags
 	cli.FromLogFlag
 	Projection bool `help:"Compare the data directory's projection with one rebuilt from the log, instead of comparing two points in the log."`
 }
 
-// Validate checks that either a starting point or --projection is given. It is called by kong.
+// Validate checks that either a comparison of two points or --projection is given. It is called by kong.
 func (c *DiffCmd) Validate() error {
-	if c.Projection == (c.From != "") {
+	hasPoint := c.From+c.FromFlag+c.Until != ""
+	hasChoice := c.EffectChoiceFlags != cli.EffectChoiceFlags{}
+	if c.Projection && hasPoint || !c.Projection && !hasPoint && !hasChoice {
 		return clierr.Usage("specify either a starting point in the log or --projection, but not both", "")
 	}
 	return nil
 }
 
-// scopeFlags select the part of the ledger to show.
-type scopeFlags struct {
-	Effect string `placeholder:"ID" help:"Show only this effect, its run, and the tasks that it is charged to."`
-	Task   string `short:"t" placeholder:"ID" help:"Show only this task, its subtasks and their effects."`
-	Tenant string `placeholder:"NAME" help:"Show only this tenant."`
-}
-
-func (f *scopeFlags) replayScope() replay.Part {
-	return replay.Part{Tenant: events.Tenant(f.Tenant), Task: events.TaskID(f.Task), Effect: events.EffectID(f.Effect)}
+// parseArguments returns the two points and the effect, whichever arguments and flags have named them.
+func (c *DiffCmd) parseArguments(e *cli.Env) (points [2]replay.Point, effect string, err error) {
+	texts := [2]string{c.FromFlag, c.Until}
+	for _, argument := range []string{c.From, c.To, c.Effect} {
+		switch {
+		case argument == "":
+		case effect == "" && cli.IsEffectName(argument):
+			effect = argument
+		case texts[0] == "":
+			texts[0] = argument
+		case texts[1] == "":
+			texts[1] = argument
+		default:
+			return points, "", clierr.Usage(cli.Sanitize(argument)+" is not an effect, and two points are already given", "for example, effectd diff 7 12")
+		}
+	}
+	points[0], err = c.ParsePoint(e, "from", cmp.Or(texts[0], "0"))
+	if err != nil {
+		return points, "", err
+	}
+	points[1], err = c.ParsePoint(e, "to", texts[1])
+	return points, effect, err
 }
 
 // Run implements the command.
@@ -43,12 +63,13 @@ func (c *DiffCmd) Run(e *cli.Env) error {
 	if c.Projection {
 		return c.diffProjection(e)
 	}
-	var points [2]replay.Point
-	var err error
-	for i, text := range []string{c.From, c.To} {
-		if points[i], err = cli.ParseReplayPoint([]string{"from", "to"}[i], text, e.Now()); err != nil {
-			return err
-		}
+	points, effect, err := c.parseArguments(e)
+	if err != nil {
+		return err
+	}
+	choice, err := c.ParseChoice(effect, &c.Target, c.Tenant)
+	if err != nil {
+		return err
 	}
 	past, err := c.LoadPast(e, &c.LogSourceFlags, points[:]...)
 	if err != nil {
@@ -62,14 +83,27 @@ func (c *DiffCmd) Run(e *cli.Env) error {
 		compare = replay.Compare
 	}
 	var d *wire.Difference
-	var refusal *wire.Error
-	if err := past.Ask(func() { d, refusal = compare(past.Moments[0], past.Then(), c.replayScope()) }); err != nil {
+	var part replay.Part
+	var notFound error
+	err = past.Ask(func() {
+		part, notFound = choice.Narrow(c.replayScope(), past.Then())
+		if notFound != nil {
+			return
+		}
+		var refusal *wire.Error
+		d, refusal = compare(past.Moments[0], past.Then(), part)
+		if refusal != nil {
+			notFound = refusal
+		}
+	})
+	if err != nil {
 		return err
 	}
-	if refusal != nil {
-		return refusal
+	if notFound != nil {
+		return blameDamage(past.Damage, notFound)
 	}
+	d.Runs = slices.DeleteFunc(d.Runs, func(r wire.Change[wire.TenantRun]) bool { return isOtherRun(part, r.Was) || isOtherRun(part, r.Is) })
 	d.Damage = toWireDamage(past.Damage)
-	e.Show(d, func(p *cli.Page) { printDifference(p, d, past.Then().State, c.replayScope()) })
+	e.Show(d, func(p *cli.Page) { printDifference(p, d, past.Then().State, part) })
 	return e.ReportDamage(past.Damage)
 }

@@ -46,7 +46,7 @@ func printDifference(p *cli.Page, d *wire.Difference, end *aggregate.State, part
 	case changes > 0, d.Policy != nil, d.Limits != nil:
 	case d.Damage != nil:
 		p.Line("No change was found in the readable part of the log.")
-	case part.Tenant != "", part.Task != "", part.Effect != "":
+	case part.Tenant != "", part.Task != "", part.Effect != "", part.RunID != "":
 		p.Line("Nothing changed. Only the selected part of the ledger was compared.")
 	case d.From.Position != d.To.Position:
 		p.Line(p.AddConnectionFlags("The log has events between these points, but their changes were undone or collected. To see them, run: " +

@@ -1,6 +1,7 @@
 package auditor
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/words"
@@ -16,6 +17,7 @@ import (
 // sends an effect.
 type ReplayCmd struct {
 	cli.LogSourceFlags
+	Effect string `arg:"" optional:"" help:"Show only this effect, its run, and the tasks that it is charged to. Give its ID, idempotency key or intent_sha256 digest."`
 	Until  string `placeholder:"SEQ.N|TIME|1h" help:"Where to stop: a log position, a time, or a duration (for example, 1h means one hour ago). Defaults to the end of the log."`
 	Policy string `placeholder:"FILE" type:"existingfile" help:"List the effects that would have been decided differently under this policy file, instead of showing the ledger's state."`
 	scopeFlags
@@ -23,18 +25,31 @@ type ReplayCmd struct {
 
 // Run implements the command.
 func (c *ReplayCmd) Run(e *cli.Env) error {
-	if c.Policy != "" {
-		return c.replayPolicy(e)
-	}
-	now, damage, err := c.LoadStateFromFlag(e, "--until", c.Until)
+	choice, err := c.ParseChoice(c.Effect, &c.Target, c.Tenant)
 	if err != nil {
 		return err
 	}
-	shown, refusal := now.Show(c.replayScope())
-	if refusal != nil {
-		refusal.Message += " at " + now.Position().String()
-		return refusal
+	until, err := c.ParsePoint(e, "--until", c.Until)
+	if err != nil {
+		return err
 	}
+	if c.Policy != "" {
+		return c.replayPolicy(e, choice, until)
+	}
+	moments, damage, err := c.LoadStates(e, until)
+	if err != nil {
+		return err
+	}
+	now := moments[0]
+	part, err := choice.Narrow(c.replayScope(), now)
+	if err != nil {
+		return blameDamage(damage, err)
+	}
+	shown, refusal := now.Show(part)
+	if refusal != nil {
+		return blameDamage(damage, cli.MissingAt(refusal, now))
+	}
+	shown.Runs = slices.DeleteFunc(shown.Runs, func(r wire.TenantRun) bool { return isOtherRun(part, &r) })
 	shown.Damage = toWireDamage(damage)
 	e.Show(shown, func(p *cli.Page) { printReplay(p, shown) })
 	return e.ReportDamage(damage)

@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -18,10 +19,9 @@ import (
 
 // replayPolicy re-evaluates the effects in the log under the policy given by `--policy`, and lists
 // those that would have been decided differently.
-func (c *ReplayCmd) replayPolicy(e *cli.Env) error {
-	until, err := cli.ParseReplayPoint("--until", c.Until, e.Now())
-	if err != nil {
-		return err
+func (c *ReplayCmd) replayPolicy(e *cli.Env, choice *cli.EffectChoice, until replay.Point) error {
+	if choice.IsRun() {
+		return clierr.Usage("--policy cannot be limited to a run", "add --step, or select a task with --task")
 	}
 	text, err := home.ReadPolicy(c.Policy)
 	if err != nil {
@@ -31,7 +31,11 @@ func (c *ReplayCmd) replayPolicy(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	trial := replay.Try(other, until, c.replayScope())
+	part, err := c.findTrialScope(e, choice, until)
+	if err != nil {
+		return err
+	}
+	trial := replay.Try(other, until, part)
 	m, damage, err := c.FoldLog(e, trial.Fold)
 	if err != nil {
 		return err
@@ -44,6 +48,24 @@ func (c *ReplayCmd) replayPolicy(e *cli.Env) error {
 	found.PolicySHA256, found.Damage = events.DigestBytes(text), toWireDamage(damage)
 	e.Show(found, func(p *cli.Page) { printPolicyReplay(p, found) })
 	return e.ReportDamage(damage)
+}
+
+// findTrialScope replays the log only if that is needed to find the ID of the chosen effect.
+func (c *ReplayCmd) findTrialScope(e *cli.Env, choice *cli.EffectChoice, until replay.Point) (replay.Part, error) {
+	part := c.replayScope()
+	if choice.RunID == "" && !choice.IsIndirect() {
+		part.Effect = events.EffectID(choice.Effect)
+		return part, nil
+	}
+	moments, damage, err := c.LoadStates(e, until)
+	if err != nil {
+		return part, err
+	}
+	part, err = choice.Narrow(part, moments[0])
+	if err != nil {
+		return part, blameDamage(damage, err)
+	}
+	return part, nil
 }
 
 // parseProposedPolicy parses a policy. If any operations are registered, it also validates the

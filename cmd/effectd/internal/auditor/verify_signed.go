@@ -19,9 +19,6 @@ type signatureCheckFlags struct {
 	Key      string `placeholder:"KEY" help:"The ledger's public key, as printed by \"effectd keys\" (default: the key in the data directory)."`
 }
 
-// latestHead is the special value of --head that selects the ledger's most recently published head.
-const latestHead = "latest"
-
 func printPassportReport(out *cli.Page, p *wire.Passport, r *audit.Report) {
 	out.Row("RULE", "CHECKED", "RESULT")
 	for _, rule := range r.Rules {
@@ -75,21 +72,5 @@ func (c *VerifyCmd) loadSignedHead(e *cli.Env, flag string) (head checkpoint.Hea
 	if c.Head == "" {
 		return head, nil
 	}
-	keys, err := verify.Keys(c.Key, c.Resolver())
-	if err != nil {
-		return head, err
-	}
-	var signed wire.Consistency
-	if c.Head == latestHead {
-		signed, err = verify.LatestHead(e.Ctx, c.Resolver(), c.Anchor)
-	} else {
-		signed, err = verify.ReadHead(e.ResolvePath(c.Head))
-	}
-	if err == nil {
-		head, err = verify.OpenHead(signed, keys)
-	}
-	if err != nil {
-		return head, fmt.Errorf("%s: %w", flag, err)
-	}
-	return head, nil
+	return c.LoadSignedHead(e, flag, c.Head, c.Key, c.Anchor)
 }

@@ -16,27 +16,34 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// WatchCmd follows the log and prints matching events. It reads the log instead of the feed for
-// three reasons: auditors are not allowed to create filtered consumers, the feed can lag or be
-// unavailable, and reading the log also verifies its hash chain.
+// WatchCmd follows the log and prints matching events. It reads the log instead of the feed, because
+// the feed can lag or be unavailable, and reading the log also verifies its hash chain.
 type WatchCmd struct {
-	cli.Target
+	cli.CheckedSourceFlags
+	Effect string `arg:"" optional:"" help:"Show only this effect, given by its ID, idempotency key or intent_sha256 digest."`
 	cli.EventFilterFlags
-	Effect     string `placeholder:"ID" help:"Filter by effect."`
-	From       string `placeholder:"SEQ.N|TIME|1h" help:"Where to start: a log position (the first entry is 1), a time, or a duration such as 1h for one hour ago (default: the time in --since, or else only new events)."`
+	From       string `placeholder:"SEQ.N|TIME|1h" help:"Where to start: a log position (the first entry is 1), a time, or a duration such as 1h for one hour ago (default: --since, or else only new events; all events of an export or a backup)."`
 	CursorFile string `placeholder:"FILE" type:"path" help:"Store the position in this file, and continue after it at the next start. A line may repeat, but none is lost. Without the file, start at --from or at entry 1."`
 	Count      int    `short:"n" placeholder:"N" help:"Exit after this many events."`
 }
 
 // Run implements the command.
 func (c *WatchCmd) Run(e *cli.Env) error {
-	filter, err := c.ParseFilter(e)
+	if err := c.ValidateSource(); err != nil {
+		return err
+	}
+	q, err := c.ParseQuery(e, &c.Target, c.Effect)
 	if err != nil {
 		return err
 	}
-	filter.Effect = events.EffectID(c.Effect)
-	point, err := c.parseStart(e, filter)
+	point, err := c.parseStart(e, q)
 	if err != nil {
+		return err
+	}
+	if c.IsCopy() {
+		return c.printCopy(e, q, point)
+	}
+	if err := c.resolveEffect(e, q.Choice); err != nil {
 		return err
 	}
 	unlock, err := lockCursor(c.CursorFile)
@@ -49,17 +56,14 @@ func (c *WatchCmd) Run(e *cli.Env) error {
 		return err
 	}
 	if _, err := duration.Parse(c.Since); err == nil && stored != nil {
-		filter.Since = 0 // it has chosen the first start, and would now skip the events of a long outage
+		q.Since = 0 // it has chosen the first start, and would now skip the events of a long outage
 	}
-	log, closeLog, err := c.Resolver().OpenLiveLog(e.Ctx)
+	log, closeLog, err := c.OpenLiveLog(e)
 	if err != nil {
 		return err
 	}
 	defer closeLog()
-	reader := &replay.Reader{Filter: filter, Read: e.NewScan("watch").Reading(log), Diffs: c.Changes}
-	if !e.JSON || c.Changes {
-		reader.Units = e.Units()
-	}
+	reader := c.newReader(e, q, e.NewScan("watch").Reading(log))
 	start, stored, err := c.findStart(e, log, reader.Read, point, stored)
 	if err != nil {
 		return err
@@ -84,10 +88,11 @@ func (c *WatchCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
+	end = min(end, q.Last.Seq)
 	if start.Seq <= end {
-		err = c.follow(ctx, e, log, reader, period{start, end}, stored, saver)
+		err = c.follow(ctx, e, log, q, reader, period{start, end}, stored, saver)
 	}
-	if filter.Until != 0 {
+	if q.HasEnd() {
 		for _, caveat := range reader.Caveats() {
 			e.Note("note: %s", caveat)
 		}
@@ -98,14 +103,36 @@ func (c *WatchCmd) Run(e *cli.Env) error {
 	return errors.Join(err, saver.close())
 }
 
+func (c *WatchCmd) newReader(e *cli.Env, q *cli.EventQuery, read replay.ReadFunc) *replay.Reader {
+	reader := &replay.Reader{Filter: q.Filter, Read: read, Diffs: c.Changes}
+	if !e.JSON || c.Changes {
+		reader.Units = e.Units()
+	}
+	return reader
+}
+
+// resolveEffect asks the node for the ID of an effect that is named by its key or its intent.
+func (c *WatchCmd) resolveEffect(e *cli.Env, choice *cli.EffectChoice) error {
+	if !choice.IsIndirect() {
+		return nil
+	}
+	return c.Call(e, events.RoleAuditor, func(ctx context.Context, l *client.Client) error {
+		id, err := choice.ResolveLatest(ctx, l)
+		choice.Effect = string(id)
+		return err
+	})
+}
+
 // parseStart returns the point at which to start without a stored cursor.
-func (c *WatchCmd) parseStart(e *cli.Env, filter replay.Filter) (replay.Point, error) {
+func (c *WatchCmd) parseStart(e *cli.Env, q *cli.EventQuery) (replay.Point, error) {
 	switch {
 	case c.From != "":
-		return cli.ParseReplayPoint("--from", c.From, e.Now())
-	case filter.Since != 0:
-		return replay.AsOf(filter.Since), nil
-	case c.CursorFile != "", filter.Until != 0:
+		return c.ParsePoint(e, "--from", c.From)
+	case q.Since != 0:
+		return replay.AsOf(q.Since), nil
+	case !q.First.IsZero():
+		return replay.At(q.First), nil
+	case c.CursorFile != "", q.HasEnd(), c.IsCopy():
 		return replay.Behind(1), nil
 	}
 	return replay.Point{}, nil
@@ -151,7 +178,7 @@ type period struct {
 
 // follow prints the events of a period. It advances the cursor only over events that have been
 // written or that the filter excludes.
-func (c *WatchCmd) follow(ctx context.Context, e *cli.Env, log eventlog.Log, reader *replay.Reader, p period, stored *cursor, saver *cursorSaver) error {
+func (c *WatchCmd) follow(ctx context.Context, e *cli.Env, log eventlog.Log, q *cli.EventQuery, reader *replay.Reader, p period, stored *cursor, saver *cursorSaver) error {
 	left, start := c.Count, p.start
 	from := start.Seq
 	if stored != nil { // the log may have been replaced since the cursor was checked
@@ -164,10 +191,10 @@ func (c *WatchCmd) follow(ctx context.Context, e *cli.Env, log eventlog.Log, rea
 		if until := reader.Filter.Until; until != 0 && s.Time >= until {
 			return logsource.ErrStop
 		}
-		if reader.Filter.Until == 0 && slices.ContainsFunc(s.Events, recordsGap) {
+		if !q.HasEnd() && slices.ContainsFunc(s.Events, recordsGap) {
 			e.Note("note: entry %d records a gap in the ledger's history, so earlier events may be missing", s.Seq)
 		}
-		for _, item := range reader.Select(&s) {
+		for _, item := range q.Select(reader, &s) {
 			if item.Position.Less(start) {
 				continue
 			}
@@ -179,7 +206,9 @@ func (c *WatchCmd) follow(ctx context.Context, e *cli.Env, log eventlog.Log, rea
 				return logsource.ErrStop
 			}
 		}
-		saver.advance(cursorAt(&s, len(s.Events)-1))
+		if !q.Last.Less(events.Position{Seq: s.Seq, Index: len(s.Events) - 1}) { // a later run must print the rest
+			saver.advance(cursorAt(&s, len(s.Events)-1))
+		}
 		if s.Seq == p.end {
 			return logsource.ErrStop
 		}

@@ -13,9 +13,10 @@ import (
 
 // EventFilterFlags select events of the log, for `history` and `watch`.
 type EventFilterFlags struct {
-	Since      string   `placeholder:"TIME|1h" help:"Show only events at or after this time. A duration such as 1h means one hour ago."`
-	Until      string   `placeholder:"TIME|1h" help:"Show only events before this time. A duration such as 1h means one hour ago."`
-	Timezone   string   `placeholder:"ZONE" help:"Time zone for a date in --since and --until, such as Europe/Berlin (default: UTC)."`
+	EffectChoiceFlags
+	Since string `placeholder:"SEQ.N|TIME|1h" help:"Show only events at or after this log position or time. A duration such as 1h means one hour ago."`
+	Until string `placeholder:"SEQ.N|TIME|1h" help:"Show only events up to and including this log position, or before this time. A duration such as 1h means one hour ago."`
+	TimezoneFlag
 	Actor      string   `placeholder:"NAME" help:"Filter by the user who caused the event, given as NAME or TENANT/NAME. It also matches the author that a change of rules, users or tokens states, which is not authenticated."`
 	Type       []string `placeholder:"TYPE" help:"Filter by event type, such as settled or unknown."`
 	Operation  string   `short:"o" placeholder:"NAME" help:"Filter by operation."`
@@ -24,45 +25,56 @@ type EventFilterFlags struct {
 	Changes    bool     `help:"Show only what was not routine: rules, users, tokens, keys, tasks, pauses, operators' actions, starts and stops."`
 }
 
-// HasFilter reports whether any filter is given.
-func (f *EventFilterFlags) HasFilter() bool {
-	return f.Changes || len(f.Type) > 0 || f.Since+f.Until+f.Actor+f.Operation+f.Task+f.TenantName != ""
+// TimezoneFlag holds the zone of the dates that name a point in the log.
+type TimezoneFlag struct {
+	Timezone string `placeholder:"ZONE" help:"Time zone for a date, or a time without an offset, such as Europe/Berlin (default: UTC)."`
 }
 
-// ParseFilter returns the filter that the flags describe.
-func (f *EventFilterFlags) ParseFilter(e *Env) (replay.Filter, error) {
-	out := replay.Filter{Actor: f.Actor, Operation: events.OperationName(f.Operation), Task: events.TaskID(f.Task), Tenant: events.Tenant(f.TenantName),
-		Changes: f.Changes}
-	for _, t := range f.Type {
-		if !slices.ContainsFunc(events.Types(), func(d events.Data) bool { return string(d.Type()) == t }) {
-			return out, clierr.Usage("--type: unknown event type "+Sanitize(t), "effectd schema --list")
+// ParsePoint is like [ParseReplayPoint], in the flag's zone.
+func (f *TimezoneFlag) ParsePoint(e *Env, name, text string) (replay.Point, error) {
+	zone, err := ParseZone(f.Timezone)
+	if err != nil {
+		return replay.Point{}, err
+	}
+	if exact, err := ParsePastTime(name, text, e.Now(), zone); err == nil && !digitsPattern.MatchString(text) {
+		text = exact
+	}
+	return ParseReplayPoint(name, text, e.Now())
+}
+
+// FiltersByContent reports whether a filter other than the period, the tenant and the effect is given.
+func (f *EventFilterFlags) FiltersByContent() bool {
+	return f.Changes || len(f.Type) > 0 || f.Actor+f.Operation+f.Task != ""
+}
+
+// ParseQuery returns the query that the flags and the effect in the command's argument describe.
+func (f *EventFilterFlags) ParseQuery(e *Env, t *Target, argument string) (*EventQuery, error) {
+	choice, err := f.ParseChoice(argument, t, f.TenantName)
+	if err != nil {
+		return nil, err
+	}
+	q := &EventQuery{Choice: choice, Last: noLastPosition,
+		Filter: replay.Filter{Actor: f.Actor, Operation: events.OperationName(f.Operation), Task: events.TaskID(f.Task), Changes: f.Changes}}
+	if choice.RunID == "" { // otherwise the choice checks the tenant
+		q.Tenant = events.Tenant(f.TenantName)
+	}
+	for _, name := range f.Type {
+		if !slices.ContainsFunc(events.Types(), func(d events.Data) bool { return string(d.Type()) == name }) {
+			return nil, clierr.Usage("--type: unknown event type "+Sanitize(name), "effectd schema --list")
 		}
-		out.Types = append(out.Types, events.Type(t))
+		q.Types = append(q.Types, events.Type(name))
 	}
 	zone, err := ParseZone(f.Timezone)
 	if err != nil {
-		return out, err
+		return nil, err
 	}
-	if out.Since, err = e.parseBound("since", f.Since, zone); err != nil {
-		return out, err
+	if err := q.setStart(e, f.Since, zone); err != nil {
+		return nil, err
 	}
-	if out.Until, err = e.parseBound("until", f.Until, zone); err != nil {
-		return out, err
+	if err := q.setEnd(e, f.Until, zone); err != nil {
+		return nil, err
 	}
-	if out.Until != 0 && out.Until <= out.Since {
-		return out, clierr.Usage("the period is empty, because it does not include the time in --until", "for one whole day, give --until the next day")
-	}
-	return out, nil
-}
-
-// parseBound returns zero if text is empty.
-func (e *Env) parseBound(flag, text string, zone *time.Location) (events.Instant, error) {
-	e.WarnAboutMinutes(flag, text)
-	exact, err := ParsePastTime(flag, text, e.Now(), zone)
-	if err != nil || exact == "" {
-		return 0, err
-	}
-	return events.ParseTime(exact)
+	return q, q.checkNotEmpty()
 }
 
 // A Scan reports the progress of a long read of the log on standard error. It prints lines and no bar,

@@ -8,6 +8,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/projector"
 )
 
@@ -25,10 +26,19 @@ type LogSourceFlags struct {
 
 // Open opens the source. The caller must close the result.
 func (s *LogSourceFlags) Open(e *Env) (*logsource.Entries, error) {
+	return logsource.Source{Ledger: s.resolveLedger(e), Backup: s.Backup, Export: s.Export}.Open(e.Ctx)
+}
+
+// OpenLiveLog opens the log of a running ledger, which can be followed.
+func (s *LogSourceFlags) OpenLiveLog(e *Env) (eventlog.Log, func(), error) {
+	return s.resolveLedger(e).OpenLiveLog(e.Ctx)
+}
+
+func (s *LogSourceFlags) resolveLedger(e *Env) connect.Target {
 	ledger := s.Resolver()
 	ledger.Archive, ledger.IsOwner = s.ArchiveDir, s.IsOwner
 	ledger.OnFallback = func(cause error) { e.Note("Reading archived entries through the ledger, because %v", cause) }
-	return logsource.Source{Ledger: ledger, Backup: s.Backup, Export: s.Export}.Open(e.Ctx)
+	return ledger
 }
 
 // Read calls `use` for each log entry in order, and stops early if `use` returns false. It displays
@@ -46,7 +56,7 @@ func (s *LogSourceFlags) Read(e *Env, what string, use func(*events.Stored) (mor
 func (s *LogSourceFlags) openAsAuditor(e *Env) (*logsource.Entries, error) {
 	log, err := s.Open(e)
 	namesUser := s.As != "" || s.NKey != "" || s.Server.Creds != ""
-	if err != nil && !errors.Is(err, connect.ErrNotRunning) && s.APIURL == "" && namesUser {
+	if err != nil && !errors.Is(err, connect.ErrNotRunning) && s.APIURL == "" && namesUser && !s.IsCopy() {
 		return nil, clierr.Hint(err, "reading the log requires the %s role; pass --as %s", events.RoleAuditor, events.RoleAuditor)
 	}
 	return log, err

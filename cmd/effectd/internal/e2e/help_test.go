@@ -35,7 +35,7 @@ func arguments(x root.HelpExample) []string {
 // readOnlyCommands change no ledger, file or service, so they need no example.
 var readOnlyCommands = []string{
 	"response", "run get", "denials", "ledger usage", "operation render", "policy show", "policy check", "policy test",
-	"user list", "watch", "replay", "diff", "keys show", "archive status", "schema", "completion", "man", "version",
+	"user list", "keys show", "archive status", "schema", "completion", "man", "version",
 }
 
 func TestCommandsThatChangeSomethingHaveExamples(t *testing.T) {

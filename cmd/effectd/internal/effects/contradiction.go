@@ -73,8 +73,8 @@ func printAlarmHints(e *cli.Env, x *wire.Effect) {
 	}
 }
 
-// printCurrentCost follows a view of an effect's past, such as its history or its receipt, with its
-// current cost and alarms. It prints nothing unless something was recorded after the settlement.
+// printCurrentCost follows a view of an effect's past, such as its receipt, with its current cost and
+// alarms. It prints nothing unless something was recorded after the settlement.
 func printCurrentCost(e *cli.Env, id events.EffectID) {
 	if e.JSON || e.Ledger == nil {
 		return
@@ -85,6 +85,7 @@ func printCurrentCost(e *cli.Env, id events.EffectID) {
 	}
 	printLaterState(e, &x)
 	if hasLaterEvidence(&x) {
+		printAlarmHints(e, &x)
 		e.PrintRemedies(&x)
 	}
 }
@@ -93,7 +94,7 @@ func hasLaterEvidence(x *wire.Effect) bool {
 	return len(x.Contradicted)+len(x.Corrections) > 0 || x.Completion != nil || x.Unapplied != nil
 }
 
-// printLaterState is [printCurrentCost] without the remedies.
+// printLaterState is [printCurrentCost] without the hints.
 func printLaterState(e *cli.Env, x *wire.Effect) {
 	if !hasLaterEvidence(x) {
 		return
@@ -104,5 +105,4 @@ func printLaterState(e *cli.Env, x *wire.Effect) {
 		p.Field("cost now", p.Amounts(words.Charged(x)))
 		printLaterEvidence(p, x, e.Now())
 	})
-	printAlarmHints(e, x)
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -17,50 +16,85 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// HistoryCmd shows an effect's events and the time elapsed between them, or the ledger's events that
-// match a filter.
+// HistoryCmd shows an effect's events and the time elapsed between them, the events of a run, or the
+// ledger's events that match a filter.
 type HistoryCmd struct {
-	cli.Target
-	optionalEffectRef
+	cli.CheckedSourceFlags
+	Effect string `arg:"" optional:"" help:"Effect ID, idempotency key or intent_sha256 digest. You can use the idempotency key shown by either effectd or the service."`
 	cli.EventFilterFlags
-	CSV bool `name:"csv" help:"Print the ledger's events as CSV."`
-
-	stopped *replay.Moment // the state of a stopped node whose log is intact
+	From string `placeholder:"SEQ.N|TIME|1h" help:"Same as --since."`
+	CSV  bool   `name:"csv" help:"Print the events of the ledger or of a run as CSV."`
 }
-
-// Validate checks that either an effect or a filter is given. It is called by kong.
-func (c *HistoryCmd) Validate() error {
-	hasEffect := c.EffectRef != cli.EffectRef{}
-	switch {
-	case hasEffect && c.isOfLedger():
-		return clierr.Usage("an effect cannot be combined with filters or --csv", "omit the effect to see the ledger's history")
-	case hasEffect:
-		return c.EffectRef.Validate()
-	case !c.isOfLedger():
-		return clierr.Usage("specify an effect ID, or both --run-id and --step, or a filter for the ledger's history",
-			"for example: effectd history --since 1h --changes")
-	}
-	return nil
-}
-
-func (c *HistoryCmd) isOfLedger() bool { return c.CSV || c.HasFilter() }
 
 // Run implements the command.
 func (c *HistoryCmd) Run(e *cli.Env) error {
-	if c.isOfLedger() {
-		return c.printLedger(e)
+	q, err := c.parseQuery(e)
+	if err != nil {
+		return err
 	}
-	err := c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		attempts, err := c.ResolveAll(ctx, l)
+	if !q.Choice.IsEffect() {
+		return c.printEvents(e, q)
+	}
+	if c.isBeyondNode(q) {
+		return c.printTimelineFromLog(e, q)
+	}
+	err = c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		attempts, err := q.Choice.ResolveAll(ctx, l)
 		if err != nil {
 			return err
 		}
-		return c.printAttempts(e, attempts, func(id events.EffectID) ([]wire.History, error) { return connect.History(ctx, l, id) })
+		t := timeline{query: q, attempts: attempts, hasRemedies: true,
+			read: func(id events.EffectID) ([]wire.History, error) { return connect.History(ctx, l, id) },
+			lookUp: func(id events.EffectID) *wire.Effect {
+				x, err := l.Get(ctx, wire.GetRequest{EffectID: id})
+				if err != nil {
+					return nil
+				}
+				return &x
+			}}
+		return t.print(e)
 	})
 	if errors.Is(err, connect.ErrNotRunning) {
-		return c.runOffline(e)
+		return c.printTimelineFromLog(e, q)
 	}
 	return err
+}
+
+// isBeyondNode reports whether only a log can answer. A node shows its users only their own tenant.
+func (c *HistoryCmd) isBeyondNode(q *cli.EventQuery) bool {
+	return c.IsCopy() || c.TenantName != "" && q.Choice.Tenant != c.Tenant()
+}
+
+func (c *HistoryCmd) parseQuery(e *cli.Env) (*cli.EventQuery, error) {
+	if err := c.ValidateSource(); err != nil {
+		return nil, err
+	}
+	if c.From != "" && c.Since != "" {
+		return nil, clierr.Usage("--from and --since cannot be combined", "give only one of them")
+	}
+	c.Since += c.From
+	q, err := c.ParseQuery(e, &c.Target, c.Effect)
+	if err != nil {
+		return nil, err
+	}
+	isList := c.CSV || c.FiltersByContent()
+	isLimited := q.HasPeriod() || q.Choice.Tenant != "" || c.IsCopy()
+	switch {
+	case q.Choice.IsEffect() && isList:
+		return nil, clierr.Usage("an effect can be combined with a period, but not with other filters or --csv",
+			"omit the effect to see the ledger's history, or give only --run-id to see a run's")
+	case !q.Choice.IsEffect() && !isList && !isLimited:
+		return nil, clierr.Usage("specify an effect ID, --run-id with or without --step, or a filter for the ledger's history",
+			"for example: effectd history --since 1h --changes")
+	}
+	return q, nil
+}
+
+// noteQueueTime applies to every effect, because the log does not record whether one was queued.
+func noteQueueTime(e *cli.Env) {
+	if !e.JSON {
+		e.Note("note: these times omit any wait in the queue before an effect was prepared")
+	}
 }
 
 func printAttemptHeading(e *cli.Env, attempts []events.EffectID, i int) {

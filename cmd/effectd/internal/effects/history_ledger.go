@@ -1,6 +1,7 @@
 package effects
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -11,65 +12,135 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// printLedger prints the log's events that match the filter, oldest first.
-func (c *HistoryCmd) printLedger(e *cli.Env) error {
+// printEvents prints the events of the ledger or of a run that match the query, oldest first.
+func (c *HistoryCmd) printEvents(e *cli.Env, q *cli.EventQuery) error {
 	if err := cli.CheckCSV(e, c.CSV); err != nil {
 		return err
 	}
-	filter, err := c.ParseFilter(e)
-	if err != nil {
-		return err
+	if c.IsCopy() {
+		return c.printEventsOfCopy(e, q)
 	}
-	entries, err := (&cli.LogSourceFlags{Target: c.Target}).Open(e)
+	mayAskNode := q.Choice.IsRun() && !c.isBeyondNode(q)
+	if mayAskNode && c.lacksLogAccess() {
+		return c.printRunFromNode(e, q)
+	}
+	entries, err := c.Open(e)
+	if mayAskNode && (errors.Is(err, client.ErrDenied) || errors.Is(err, home.ErrNoKeyFile)) {
+		return c.printRunFromNode(e, q)
+	}
 	if err != nil {
 		return err
 	}
 	defer entries.Close()
+	return c.printEventsOfLedger(e, q, entries)
+}
+
+func (c *HistoryCmd) newListing(e *cli.Env, q *cli.EventQuery, read replay.ReadFunc) *listing {
+	reader := &replay.Reader{Filter: q.Filter, Read: read, Units: e.Units(), Diffs: (c.Changes || !e.JSON) && !q.Choice.IsRun()}
+	return &listing{query: q, reader: reader, out: eventPrinter{env: e, isCSV: c.CSV, isRun: q.Choice.IsRun()},
+		isWholeRun: q.Choice.IsRun() && !q.HasPeriod() && !c.FiltersByContent()}
+}
+
+func (c *HistoryCmd) printEventsOfCopy(e *cli.Env, q *cli.EventQuery) error {
+	spool, end, err := c.SpoolCopy(e, q)
+	if err != nil {
+		return err
+	}
+	l := c.newListing(e, q, spool.Read)
+	err = spool.Each(e.Ctx, q.First.Seq, l.add)
+	l.out.finish()
+	if err != nil {
+		return err
+	}
+	return l.explain(words.Count(int64(end.Seq), "entry", "entries") + " of the copy")
+}
+
+func (c *HistoryCmd) printEventsOfLedger(e *cli.Env, q *cli.EventQuery, entries *logsource.Entries) error {
 	end, err := entries.Log.Last(e.Ctx)
 	if err != nil {
 		return err
 	}
+	if err := q.CheckEnd(end); err != nil {
+		return err
+	}
 	scan := e.NewScan("history")
-	reader := &replay.Reader{Filter: filter, Read: scan.Reading(entries.Log), Units: e.Units(), Diffs: c.Changes || !e.JSON}
-	first, last, err := reader.Range(end)
+	l := c.newListing(e, q, scan.Reading(entries.Log))
+	first, last, err := l.reader.Range(end)
 	if err != nil {
 		return err
 	}
-	out := &eventPrinter{env: e, isCSV: c.CSV}
+	first, last = min(max(first, q.First.Seq), end+1), min(last, q.Last.Seq)
 	err = entries.Each(e.Ctx, first, func(uint64, uint64) {}, func(s events.Stored) error {
 		if s.Seq > last {
 			return logsource.ErrStop
 		}
-		for _, item := range reader.Select(&s) {
-			out.print(item)
+		if err := l.add(s); err != nil {
+			return err
 		}
 		scan.Report(s.Seq-first+1, last-first+1)
-		isPeriodDone := s.Seq == last && last < end // at the end of the log, Each checks for lost entries
-		if isPeriodDone || e.IsOutputBroken() {
+		if s.Seq == last && last < end { // at the end of the log, Each checks for lost entries
 			return logsource.ErrStop
 		}
 		return nil
 	})
-	out.finish()
-	var damage *eventlog.Distrust
-	if err != nil && !errors.As(err, &damage) {
+	l.out.finish()
+	damage, isDamaged := errors.AsType[*eventlog.Distrust](err)
+	switch {
+	case isDamaged:
+		l.noteCaveats()
+		err = nil
+	case err != nil:
 		return err
-	}
-	if out.count == 0 && damage == nil {
-		e.Note("No event matches in the %s of this period. Requests that were refused without creating an effect are not in the log.",
-			words.Count(int64(last+1-min(first, last+1)), "entry", "entries"))
-	}
-	for _, caveat := range reader.Caveats() {
-		e.Note("note: %s", caveat)
+	default:
+		err = l.explain(words.Count(int64(last+1-min(first, last+1)), "entry", "entries") + " of this period")
 	}
 	c.noteWhatTheNodeKnows(e)
-	return e.ReportDamage(damage)
+	return cmp.Or(err, e.ReportDamage(damage))
+}
+
+// A listing prints the events that match a query, as their entries are read.
+type listing struct {
+	query      *cli.EventQuery
+	reader     *replay.Reader
+	out        eventPrinter
+	isWholeRun bool // an empty result then means that there is no such run
+}
+
+func (l *listing) add(s events.Stored) error {
+	for _, item := range l.query.Select(l.reader, &s) {
+		l.out.print(item)
+	}
+	if l.out.env.IsOutputBroken() {
+		return logsource.ErrStop
+	}
+	return nil
+}
+
+// explain tells what the finished listing lacks.
+func (l *listing) explain(searched string) error {
+	defer l.noteCaveats()
+	switch {
+	case l.out.count == 0 && l.isWholeRun:
+		return l.query.Choice.NotFound()
+	case l.out.count == 0:
+		l.out.env.Note("No event matches in the %s. Requests that were refused without creating an effect are not in the log.", searched)
+	case l.out.isRun:
+		noteQueueTime(l.out.env)
+	}
+	return nil
+}
+
+func (l *listing) noteCaveats() {
+	for _, caveat := range l.reader.Caveats() {
+		l.out.env.Note("note: %s", caveat)
+	}
 }
 
 // noteWhatTheNodeKnows adds the notes that need a running node, and omits them if there is none.
@@ -89,6 +160,7 @@ func (c *HistoryCmd) noteWhatTheNodeKnows(e *cli.Env) {
 type eventPrinter struct {
 	env   *cli.Env
 	isCSV bool
+	isRun bool
 	count int
 
 	rows      strings.Builder // CSV that has not been written yet
@@ -106,10 +178,14 @@ func (p *eventPrinter) print(item replay.Item) {
 		p.addRow(item)
 		return
 	}
-	if p.count == 1 && !p.env.JSON {
-		p.env.Printf("%s", view.EventHeading)
+	heading, printLine := view.EventHeading, view.PrintEvent
+	if p.isRun {
+		heading, printLine = view.RunHeading, view.PrintRunEvent
 	}
-	view.PrintEvent(p.env, item)
+	if p.count == 1 && !p.env.JSON {
+		p.env.Printf("%s", heading)
+	}
+	printLine(p.env, item)
 }
 
 func (p *eventPrinter) addRow(item replay.Item) {

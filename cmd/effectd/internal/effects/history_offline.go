@@ -1,10 +1,8 @@
 package effects
 
 import (
-	"errors"
 	"slices"
 
-	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/events"
@@ -12,97 +10,68 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// runOffline reads an effect's history from the log of a stopped node.
-func (c *HistoryCmd) runOffline(e *cli.Env) error {
-	effect := c.BuildGetRequest().EffectID
-	if effect == "" {
-		var err error
-		if effect, err = c.findUnambiguousID(e); err != nil {
-			return err
-		}
+// explainingTypes are the events that a [replay.Explainer] looks up. An index of all changes would grow
+// with the number of tasks.
+var explainingTypes = []events.Type{events.TypePolicyChanged, events.TypeOperationRegistered, events.TypePaused, events.TypeResumed, events.TypeLedgerOpened}
+
+// printTimelineFromLog shows an effect or a step without asking a node.
+func (c *HistoryCmd) printTimelineFromLog(e *cli.Env, q *cli.EventQuery) error {
+	finder, err := c.NewAttemptFinder(e, q.Choice)
+	if err != nil {
+		return err
 	}
-	attempts, records, topics := []events.EffectID{effect}, map[events.EffectID][]replay.Record{}, replay.MemoryIndex{}
-	moments, damage, err := (&cli.LogSourceFlags{Target: c.Target}).FoldLogWith(e, replay.New(replay.Point{}), func(s *events.Stored) {
-		topics.Add(s)
-		for i := range s.Events {
-			ev := &s.Events[i]
-			if p, ok := ev.Data.(events.Prepared); ok && c.Effect == "" && p.Binding.Retry != nil && p.Binding.Retry.FirstEffectID == effect {
-				attempts = append(attempts, ev.EffectID)
-			}
-			for _, id := range attempts {
-				if id != "" && slices.Contains(ev.Effects(), id) {
-					records[id] = append(records[id], replay.RecordOf(s, i))
-				}
-			}
+	topics := replay.MemoryIndex{}
+	end, damage, err := c.readWholeLog(e, func(s *events.Stored) {
+		finder.Add(s)
+		if slices.ContainsFunc(s.Events, func(ev events.Event) bool { return slices.Contains(explainingTypes, ev.Type) }) {
+			topics.Add(s)
 		}
 	})
 	if err != nil {
 		return err
 	}
-	if len(records) == 0 && damage == nil {
-		return wire.NoSuchEffect()
+	attempts, err := finder.Attempts(end)
+	if err != nil && damage != nil {
+		return e.ReportDamage(damage)
 	}
-	end := moments[0]
-	if damage == nil {
-		c.stopped = &end
+	if err != nil {
+		return err
 	}
-	if err := c.printAttempts(e, attempts, func(id events.EffectID) ([]wire.History, error) {
+	t := timeline{query: q, attempts: attempts, hasRemedies: !c.isBeyondNode(q)}
+	t.read = func(id events.EffectID) ([]wire.History, error) {
 		page := wire.History{Position: end.Position()}
-		for _, r := range records[id] {
+		for _, r := range finder.Records[id] {
 			page.Items = append(page.Items, wire.HistoryItem{Position: r.Position, Event: events.CanonicalOf(r.Event)})
 		}
-		new(replay.Explainer).Explain(end.State, topics.Lookup, records[id], page.Items)
+		new(replay.Explainer).Explain(end.State, topics.Lookup, finder.Records[id], page.Items)
 		return []wire.History{page}, nil
-	}); err != nil {
+	}
+	t.lookUp = func(id events.EffectID) *wire.Effect {
+		if damage != nil {
+			return nil
+		}
+		x, _ := end.Effect(id)
+		return x
+	}
+	if err := t.print(e); err != nil {
 		return err
 	}
 	return e.ReportDamage(damage)
 }
 
-// findUnambiguousID is like [cli.GetUnambiguous] for a stopped node.
-func (c *HistoryCmd) findUnambiguousID(e *cli.Env) (events.EffectID, error) {
-	r := c.BuildGetRequest()
-	if rival, ok := cli.RivalKeyRequest(r); ok {
-		switch id, err := c.findEffectID(e, rival); {
-		case err != nil:
-			return "", err
-		case id != "":
-			return "", cli.NewAmbiguousStepError(r, id)
-		}
+// readWholeLog returns the state at the end of the source. It refuses a damaged copy. A ledger may have no
+// other copy, so it is read up to its damage.
+func (c *HistoryCmd) readWholeLog(e *cli.Env, visit func(*events.Stored)) (replay.Moment, *eventlog.Distrust, error) {
+	if c.IsCopy() {
+		end, err := c.CheckCopy(e, func(s *events.Stored) error {
+			visit(s)
+			return nil
+		})
+		return end, nil, err
 	}
-	return c.findEffectID(e, r)
-}
-
-// isNamedBy reports whether an event belongs to the effect with the request's intent, key or step.
-func isNamedBy(r wire.GetRequest, tenant events.Tenant, ev *events.Event) bool {
-	p, isPrepared := ev.Data.(events.Prepared)
-	switch {
-	case r.IntentSHA256 != "" && ev.IntentSHA256 == r.IntentSHA256:
-		return true
-	case !isPrepared:
-		return false
-	case r.IdempotencyKey != "" && operation.KeyIn(r.IdempotencyKey, p.Binding.IdempotencyKey):
-		return true
+	moments, damage, err := c.FoldLogWith(e, replay.New(replay.Point{}), visit)
+	if err != nil {
+		return replay.Moment{}, nil, err
 	}
-	return r.RunID != "" && ev.Tenant == tenant && ev.RunID == r.RunID && ev.CausalID == r.CausalID
-}
-
-// findEffectID scans the log for the first event that matches the effect reference, and returns
-// that event's effect ID.
-func (c *HistoryCmd) findEffectID(e *cli.Env, r wire.GetRequest) (id events.EffectID, err error) {
-	tenant := c.Tenant()
-	err = (&cli.LogSourceFlags{Target: c.Target}).Read(e, "find", func(s *events.Stored) (bool, error) {
-		for i := range s.Events {
-			if ev := &s.Events[i]; isNamedBy(r, tenant, ev) {
-				id = ev.EffectID
-				return false, nil
-			}
-		}
-		return true, nil
-	})
-	var damage *eventlog.Distrust
-	if err != nil && !errors.As(err, &damage) {
-		return "", err
-	}
-	return id, nil // the caller reports any damage to the log
+	return moments[0], damage, nil
 }

@@ -1,55 +1,44 @@
 package effects
 
 import (
+	"slices"
+
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file frames the timelines of `history` with the present state of their step.
-
-// lookUpPresent returns the present view of an effect, or nil. The timeline does not depend on it.
-func (c *HistoryCmd) lookUpPresent(e *cli.Env, id events.EffectID) *wire.Effect {
-	r := wire.GetRequest{EffectID: id}
-	if e.JSON {
-		return nil
-	}
-	if e.Ledger != nil {
-		x, err := e.Ledger.Get(e.Ctx, r)
-		if err != nil {
-			return nil
-		}
-		return &x
-	}
-	if c.stopped == nil {
-		return nil
-	}
-	x, _ := c.stopped.Find(c.Tenant(), r)
-	return x
+// A timeline has the attempts that `history` shows, whether they come from a node or from a log.
+type timeline struct {
+	query    *cli.EventQuery
+	attempts []events.EffectID
+	read     func(events.EffectID) ([]wire.History, error)
+	// lookUp returns the present view of an effect, or nil. The events do not depend on it.
+	lookUp func(events.EffectID) *wire.Effect
+	// hasRemedies is false for a copy, which may be out of date, and for another tenant than the user's.
+	hasRemedies bool
 }
 
-// printAttempts prints the timeline of each attempt, between the fate of the step and its remedies.
-func (c *HistoryCmd) printAttempts(e *cli.Env, attempts []events.EffectID, read func(events.EffectID) ([]wire.History, error)) error {
-	last := c.lookUpPresent(e, attempts[len(attempts)-1])
+// present returns nil if the output has no place for the present state.
+func (t *timeline) present(e *cli.Env, id events.EffectID) *wire.Effect {
+	if e.JSON || t.query.HasEnd() {
+		return nil
+	}
+	return t.lookUp(id)
+}
+
+// print prints the events of each attempt, between the fate of the step and its remedies.
+func (t *timeline) print(e *cli.Env) error {
+	last := t.present(e, t.attempts[len(t.attempts)-1])
 	if last != nil && last.Fate != "" {
 		e.PrintPage(func(p *cli.Page) {
 			printFate(p, last)
 			p.Line("")
 		})
 	}
-	for i, id := range attempts {
-		pages, err := read(id)
-		if err != nil {
-			return err
-		}
-		printAttemptHeading(e, attempts, i)
-		if err := printHistory(e, pages); err != nil {
-			return err
-		}
-		if i < len(attempts)-1 {
-			printCurrentCost(e, id)
-		}
+	if err := t.printAttempts(e); err != nil {
+		return err
 	}
 	if last == nil {
 		return nil
@@ -61,10 +50,73 @@ func (c *HistoryCmd) printAttempts(e *cli.Env, attempts []events.EffectID, read 
 			p.Field("step now", words.Fate(last))
 		})
 	}
+	if !t.hasRemedies {
+		return nil
+	}
+	if hasLaterEvidence(last) {
+		printAlarmHints(e, last)
+	}
 	e.PrintEffectHints(last)
 	hasOtherAttempts := last.LatestAttempt != "" || last.RetryNumber > 0
-	if c.Effect != "" && hasOtherAttempts && last.RunID != "" {
+	if t.query.Choice.Effect != "" && hasOtherAttempts && last.RunID != "" {
 		printAllAttemptsHint(e, last)
 	}
 	return nil
+}
+
+func (t *timeline) printAttempts(e *cli.Env) error {
+	isEmpty := true
+	for i, id := range t.attempts {
+		pages, err := t.readPeriod(id)
+		if err != nil {
+			return err
+		}
+		if len(pages) == 0 {
+			continue
+		}
+		isEmpty = false
+		printAttemptHeading(e, t.attempts, i)
+		if err := printHistory(e, pages); err != nil {
+			return err
+		}
+		if i < len(t.attempts)-1 {
+			t.printEarlierAttemptsState(e, id)
+		}
+	}
+	if isEmpty {
+		e.Note("The effect has no event in this period.")
+		return nil
+	}
+	noteQueueTime(e)
+	return nil
+}
+
+func (t *timeline) printEarlierAttemptsState(e *cli.Env, id events.EffectID) {
+	x := t.present(e, id)
+	if x == nil || !hasLaterEvidence(x) {
+		return
+	}
+	printLaterState(e, x)
+	if t.hasRemedies {
+		printAlarmHints(e, x)
+		e.PrintRemedies(x)
+	}
+}
+
+// readPeriod returns the pages that have events in the query's period, without their other events.
+func (t *timeline) readPeriod(id events.EffectID) ([]wire.History, error) {
+	pages, err := t.read(id)
+	if err != nil || !t.query.HasPeriod() {
+		return pages, err
+	}
+	if err := t.query.CheckEnd(pages[len(pages)-1].Position.Seq); err != nil {
+		return nil, err
+	}
+	for i := range pages {
+		pages[i].Items = slices.DeleteFunc(pages[i].Items, func(item wire.HistoryItem) bool {
+			ev, err := item.Open()
+			return err == nil && !t.query.IsInPeriod(item.Position, ev.Time) // printing reports the error
+		})
+	}
+	return slices.DeleteFunc(pages, func(page wire.History) bool { return len(page.Items) == 0 }), nil
 }

@@ -42,7 +42,7 @@ type Commands struct {
 	Withdraw effects.WithdrawCmd `cmd:"" group:"effects" help:"Cancel one of your own effects before it is sent, or give up a step that expired or could be retried."`
 	Get      effects.GetCmd      `cmd:"" group:"effects" users:"reader" help:"Show one effect."`
 	List     effects.ListCmd     `cmd:"" group:"effects" users:"reader" help:"List effects, newest first."`
-	History  effects.HistoryCmd  `cmd:"" group:"effects" users:"reader; with a filter: auditor" help:"Show the timeline of an effect, or the ledger's events that match a filter."`
+	History  effects.HistoryCmd  `cmd:"" group:"effects" users:"reader; for the ledger's events: auditor" help:"Show the timeline of an effect or a run, or the ledger's events that match a filter."`
 	Response effects.ResponseCmd `cmd:"" group:"effects" users:"an operator who is a reader; with return_response, its producer" help:"Show the service's response to an effect, if it was stored."`
 	Receipt  effects.ReceiptCmd  `cmd:"" group:"effects" users:"reader" help:"Get proof that an effect was admitted. Anyone with the ledger's public key can verify it."`
 	Run      effects.RunCmd      `cmd:"" group:"effects" help:"Show, cancel and finish runs."`

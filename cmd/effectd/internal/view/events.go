@@ -19,6 +19,22 @@ const eventColumns = "%-24s  %-8s  %-20s  %-26s  %-16s  %s"
 // EventHeading is the heading above the lines of [PrintEvent].
 var EventHeading = fmt.Sprintf(eventColumns, "TIME", "POSITION", "EVENT", "ABOUT", "ACTOR", "WHAT")
 
+const runColumns = "%-24s  %-8s  %-16s  %-17s  %-26s  %-16s  %s"
+
+// RunHeading is the heading above the lines of [PrintRunEvent].
+var RunHeading = fmt.Sprintf(runColumns, "TIME", "POSITION", "STEP", "EVENT", "EFFECT", "ACTOR", "WHAT")
+
+// PrintRunEvent is like [PrintEvent] for an event of a known run, and names its step.
+func PrintRunEvent(e *cli.Env, item replay.Item) {
+	if e.JSON {
+		PrintEvent(e, item)
+		return
+	}
+	ev := item.Event
+	text := fmt.Sprintf(runColumns, display.Time(ev.Time), item.Position, ev.CausalID, ev.Type, ev.EffectID, DescribeActor(ev.Actor), item.Summary)
+	e.Printf("%s", strings.TrimRight(cli.Sanitize(text), " "))
+}
+
 // An eventLine is the JSON form of an event of the log.
 type eventLine struct {
 	Position events.Position `json:"position"`
