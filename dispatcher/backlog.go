@@ -2,7 +2,6 @@ package dispatcher
 
 import (
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -34,9 +33,9 @@ func (d *Dispatcher) heldBy(state *aggregate.State, e *aggregate.Effect) (wire.H
 	held, ok := d.scheduler.WaitReason(d.newDelayedTicket(state, e))
 	held.Until = state.Head().Clock.LedgerTime(held.Until)
 	if held.HeldBy == wire.HeldByFailing {
-		held.Detail, held.OlderVersion = state.HoldDetail(e), state.IsHeldInOlderVersion(e)
-		if !state.IsHeld(e) {
-			held.Detail = words.ResourceHold(e.Operation())
+		held.OlderVersion = state.IsHeldInOlderVersion(e)
+		if state.IsHeld(e) {
+			held.Detail = state.HoldDetail(e)
 		}
 	}
 	return held, ok

@@ -211,7 +211,7 @@ func (d *Dispatcher) abandon(ctx context.Context, e *aggregate.Effect, cause err
 // claimAndSend claims the exclusive right to send the effect, and sends it if the claim succeeds.
 func (d *Dispatcher) claimAndSend(ctx context.Context, t scheduler.Ticket, e *aggregate.Effect, ready renderedSend, slot recordWriter) nextAction {
 	c, nonce := ready.contract, ready.nonce
-	ready.isResourceTest, ready.afterResultOf = t.IsResourceTest, t.Handover.Unreported()
+	ready.isResourceTest, ready.afterResultOf = t.IsTest, t.Handover.Unreported()
 	began := d.cfg.Now()
 	// The timeout starts before the claim is requested (invariant D3).
 	deadline := began.Add(c.Timeout)

@@ -64,6 +64,9 @@ type Config struct {
 	// AwaitReady is called before an effect is dispatched, and blocks during a short wait that must not
 	// count toward the send's timeout. It must return when ctx is canceled. It may be nil.
 	AwaitReady func(ctx context.Context)
+	// ReadLog is [eventlog.Log.Read]. A new leader reads the latest entries, from which it restores
+	// the holds of resources and tasks. If ReadLog is nil, it counts their failures from zero.
+	ReadLog func(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 	// ShutdownBudget is how long in-flight sends may continue after shutdown begins. The default is
 	// 30 s.
 	ShutdownBudget time.Duration
@@ -132,6 +135,8 @@ type Dispatcher struct {
 	followUps sync.WaitGroup // the waits for late replies and the replays, which end with the last send
 	workers   workers.Workers
 	active    atomic.Bool
+	restored  atomic.Bool     // the holds have been restored since this process became the leader
+	term      <-chan struct{} // the [Dispatcher.roleChanged] that the scan saw last
 	intake    context.Context // canceled when the dispatcher must stop claiming effects
 	// used for sends; canceled once the shutdown budget has elapsed after `intake` is canceled
 	sendCtx context.Context
@@ -265,6 +270,14 @@ func (d *Dispatcher) awaitEntry(ctx context.Context, seq uint64) error {
 func (d *Dispatcher) stateChanged() <-chan struct{} {
 	if l, ok := d.ledger.(interface{ Adopted() <-chan struct{} }); ok {
 		return l.Adopted()
+	}
+	return nil
+}
+
+// roleChanged is like [Dispatcher.stateChanged] for a change between leader and standby.
+func (d *Dispatcher) roleChanged() <-chan struct{} {
+	if l, ok := d.ledger.(interface{ RoleChanged() <-chan struct{} }); ok {
+		return l.RoleChanged()
 	}
 	return nil
 }

@@ -72,7 +72,7 @@ func newHarness(t testing.TB, contracts ...string) *harness {
 	b.fire = func(context.Context, Send, time.Time) aggregate.Result { return successResult() }
 	b.cfg = Config{Self: events.Dispatcher{Node: rehearsal.Node, Incarnation: b.world.Life}, Now: b.currentTime, Entropy: rand.Reader,
 		Adapters: map[string]Adapter{"http": b}, Retry: time.Millisecond, SpoolAfter: time.Hour, ShutdownBudget: testTimeout,
-		Secret: func(string) (string, bool) { return "", false }, CredentialKey: []byte("the key of the ledger")}
+		Secret: func(string) (string, bool) { return "", false }, CredentialKey: []byte("the key of the ledger"), ReadLog: b.log.Read}
 	return b
 }
 

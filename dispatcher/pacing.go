@@ -39,6 +39,7 @@ func (d *Dispatcher) pacingOf(name events.OperationName, version int64) schedule
 	if state.Format() >= 6 { // an earlier state does not show the resumes
 		p.HoldAfter = int(of.HoldAfter)
 	}
+	p.AwaitsRestore = p.IsPaced && d.awaitsRestore() // also without a hold, to keep the order across versions
 	return p
 }
 
@@ -49,7 +50,9 @@ func (d *Dispatcher) pacingOf(name events.OperationName, version int64) schedule
 // The scan also queues the writes of wrapped servers.
 func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 	var scanned uint64
+	d.restoreHoldsOncePerTerm(ctx)
 	for delay := pacedScanInterval; wait.For(ctx, delay); {
+		d.restoreHoldsOncePerTerm(ctx)
 		if !d.cfg.Last() || d.ledger.State().Seq() == scanned {
 			d.awaitUnscannedState(ctx, scanned)
 			continue
@@ -87,13 +90,9 @@ func isPaced(s *aggregate.State, e *aggregate.Effect) bool {
 // awaitUnscannedState blocks while there is nothing to scan, because this node is a standby or its
 // state is still at the given entry. It returns at once if the ledger does not announce changes.
 func (d *Dispatcher) awaitUnscannedState(ctx context.Context, scanned uint64) {
-	l, ok := d.ledger.(interface{ RoleChanged() <-chan struct{} })
-	if !ok {
-		return
-	}
 	// Get the channels before the check, so that no change is lost.
-	roleChanged, stateChanged := l.RoleChanged(), d.stateChanged()
-	if d.cfg.Last() && d.ledger.State().Seq() != scanned {
+	roleChanged, stateChanged := d.roleChanged(), d.stateChanged()
+	if roleChanged == nil || d.awaitsRestore() || d.cfg.Last() && d.ledger.State().Seq() != scanned {
 		return
 	}
 	select {
@@ -161,23 +160,15 @@ func (d *Dispatcher) delaySends(name events.OperationName, id scheduler.ServiceI
 func (d *Dispatcher) applyBackoff(t scheduler.Ticket, e *aggregate.Effect, ready renderedSend, x Exchange) {
 	if response := cmp.Or(x.Answer, x.Partial); t.IsPaced && response != nil {
 		delay := max(x.retryAfter, response.RetryAfter(d.cfg.Now()))
-		if delay > 0 && !d.scheduler.DelayOwnResource(t, delay) {
+		if delay > 0 && !d.scheduler.DelayAlone(t, delay) {
 			d.delaySends(t.Operation, t.ServiceID, delay)
 		}
 	}
 	if x.Result.Reason == events.ReasonNotSent && ready.contract.WaitsIfUnreachable {
 		d.markUnreachable(t, ready, x.Result.Evidence.Detail)
 	}
-	if !t.IsPaced || x.Result.Reason == events.ReasonShutdown {
-		return
-	}
-	retry := e.Prepared.Binding.Retry
-	wasHeld, isHeld := d.scheduler.MarkResult(t, scheduler.Result{Result: x.Result, Claim: e.Claim.Position, IsLedgerRetry: retry != nil && retry.By == events.SystemActor})
-	switch { // an effect stands for its resource, whose name can be personal data
-	case isHeld && !wasHeld:
-		d.cfg.Logger.Warn("a resource is held, because its latest sends failed", "operation", t.Operation, "effect_id", t.ID)
-	case wasHeld && !isHeld:
-		d.cfg.Logger.Info("a held resource has answered", "operation", t.Operation, "effect_id", t.ID)
+	if t.IsPaced && x.Result.Reason != events.ReasonShutdown {
+		d.markResult(t, e, x.Result)
 	}
 }
 

@@ -235,7 +235,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	}
 	reader := sealed.Reader{Store: n.payloads, State: n.newestState, Now: n.ledger.Instant}
 	writes, serveResponse := commands.Serve(), reader.ServeResponse(reads[wire.EffectGet])
-	writes[wire.LedgerResume] = n.resumeResources(writes[wire.LedgerResume])
+	writes[wire.LedgerResume] = n.resumeHolds(writes[wire.LedgerResume])
 	maps.Copy(writes, commands.ServeCalls(n.sending.effects))
 	writes[wire.EffectRetry] = n.deferToNewerRequest(writes[wire.EffectRetry])
 	writes[wire.LedgerResume] = n.readCorrectionsFirst(writes[wire.LedgerResume])

@@ -71,7 +71,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 		Self: n.self, Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
 		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.claimsBlockedReason, ShutdownBudget: budget,
 		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
-		AwaitReady: s.gate.await, Logger: n.logger, Tracer: tracer(d.Options),
+		AwaitReady: s.gate.await, ReadLog: n.store.log.Read, Logger: n.logger, Tracer: tracer(d.Options),
 	}, s.gate, n.store, results)
 	s.reconciler = reconciler.New(reconciler.Config{
 		WallClock: func() events.Instant { return n.dir.Options.Private.Clock().Wall },

@@ -16,13 +16,19 @@ func (n *Node) waits(s *aggregate.State, now events.Instant) func(*aggregate.Eff
 	return n.held.Waits(context.Background(), s, now)
 }
 
-// resumeResources is middleware that ends the holds of an operation's resources after a resume for which the
-// ledger had nothing to record.
-func (n *Node) resumeResources(next endpoint.Serve) endpoint.Serve {
+// resumeHolds is middleware that ends the holds of resources and tasks, which the log does not have.
+func (n *Node) resumeHolds(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := next(ctx, r)
 		var request wire.PauseRequest
-		if v, ok := reply.(*wire.PauseReply); ok && v.Repeat && json.Unmarshal(r.Body, &request) == nil && request.Operation != "" {
+		v, ok := reply.(*wire.PauseReply)
+		if !ok || v == nil || json.Unmarshal(r.Body, &request) != nil {
+			return reply, refusal
+		}
+		switch {
+		case request.TaskID != "":
+			v.Repeat = !n.sending.effects.ResumeTask(r.Tenant, request.TaskID) && v.Repeat
+		case request.Operation != "" && v.Repeat: // the dispatcher finds a logged resume by itself
 			v.Repeat = !n.sending.effects.ResumeResources(request.Operation)
 		}
 		return reply, refusal

@@ -18,7 +18,7 @@ func (sch *Scheduler) candidates(q *operationQueue) []*entry {
 	}
 	q.candidates = q.candidates[:0]
 	for _, n := range q.lanes {
-		if n.isConnecting() {
+		if n.isConnecting() || n.AwaitsRestore {
 			continue
 		}
 		var now time.Time
@@ -80,8 +80,8 @@ func (e *entry) givesWayTo(other *entry) bool {
 	return e.lane.WaitsForService && rival != nil && compareAdmissions(rival, e) < 0
 }
 
-// isBehind reports whether the lane's next effect gives way to another lane, because its resource has
-// failed. A probe does not give way to another version, whose effects could never end the hold.
+// isBehind reports whether the lane's next effect gives way to another lane, because its resource or
+// task has failed. A probe does not give way to another version, whose effects could never end the hold.
 func (n *lane) isBehind(other *lane) bool {
 	isOwnProbe := n.Hold.IsInForce && n.service != other.service
 	return n.waiting.isEmpty() && !isOwnProbe
@@ -93,26 +93,10 @@ func (sch *Scheduler) take(q *operationQueue, e *entry, candidates []*entry) *en
 	for _, other := range candidates[:slices.Index(candidates, e)] {
 		other.lane.front().passTurn()
 	}
-	if e.lane.PerResource.IsSet && e.isUntried() {
-		e = sch.chooseProbe(e.lane)
+	if e.lane.Hold.IsInForce {
+		e = sch.chooseProbe(e)
 	}
 	e.lane.pop()
 	q.lanes = append(slices.DeleteFunc(q.lanes, func(n *lane) bool { return n == e.lane }), e.lane)
 	return e
-}
-
-// chooseProbe takes every second probe from the end of the lane, so that a run of broken resources at its front is
-// not mistaken for a long outage. That changes the order, which only `per_resource` allows.
-func (sch *Scheduler) chooseProbe(n *lane) *entry {
-	n.probesFromEnd = !n.probesFromEnd
-	if n.probesFromEnd {
-		now := sch.cfg.Now()
-		isReady := func(t *Ticket) bool {
-			s, _ := n.standingOf(t.resourceKey(), now)
-			return s == standingReady && t.ID != "" && t.NotBefore.IsZero()
-		}
-		sch.loadNewest(n, isReady)
-		n.front().promoteLast(func(e *entry) bool { return isReady(&e.Ticket) })
-	}
-	return n.peek()
 }

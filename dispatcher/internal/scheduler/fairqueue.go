@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"github.com/effectd/effectd/events"
@@ -17,15 +18,19 @@ type fairQueue struct {
 // allTasks is the place of all tasks of a principal with `concurrency: 1`, which keeps the order across them.
 const allTasks events.TaskID = ""
 
+// turn returns the key under which an entry waits among those of its principal.
+func (e *entry) turn() events.TaskID {
+	if e.Slots == 1 {
+		return allTasks
+	}
+	return e.Task
+}
+
 func (q *fairQueue) isEmpty() bool { return q.size == 0 }
 
 // push adds an entry to the queue. An entry that is requeued returns to its original position in its task.
 func (q *fairQueue) push(e *entry) {
-	task := e.Task
-	if e.Slots == 1 {
-		task = allTasks
-	}
-	entries := q.tenants.getOrCreate(e.Tenant).getOrCreate(e.Principal).getOrCreate(task)
+	entries := q.tenants.getOrCreate(e.Tenant).getOrCreate(e.Principal).getOrCreate(e.turn())
 	i, _ := slices.BinarySearchFunc(*entries, e, compareAdmissions)
 	*entries = slices.Insert(*entries, i, e)
 	q.size++
@@ -66,21 +71,46 @@ func (q *fairQueue) discard() {
 // passTurn is like pop, but the entry stays in the queue.
 func (q *fairQueue) passTurn() { q.advance(true) }
 
-// promoteLast moves the last selected entry of the principal whose turn it is to the front, from where the caller
-// must pop it.
-func (q *fairQueue) promoteLast(isSelected func(*entry) bool) {
+// last returns the last selected entry of the principal whose turn it is, or nil.
+func (q *fairQueue) last(isSelected func(*entry) bool) *entry {
 	tasks := q.tenants.first().first()
-	for i, task := range slices.Backward(tasks.turns) {
-		entries := *tasks.values[task]
-		for j, e := range slices.Backward(entries) {
+	for _, task := range slices.Backward(tasks.turns) {
+		for _, e := range slices.Backward(*tasks.values[task]) {
 			if isSelected(e) {
-				copy(entries[1:], entries[:j])
-				copy(tasks.turns[1:], tasks.turns[:i])
-				entries[0], tasks.turns[0] = e, task
-				return
+				return e
 			}
 		}
 	}
+	return nil
+}
+
+// firstOfEachTask yields the oldest entry that each principal has in each task.
+func (q *fairQueue) firstOfEachTask() iter.Seq[*entry] {
+	return func(yield func(*entry) bool) {
+		for _, principals := range q.tenants.values {
+			for _, tasks := range principals.values {
+				seen := map[events.TaskID]bool{}
+				for _, entries := range tasks.values {
+					for _, e := range *entries {
+						if !seen[e.Task] && !yield(e) {
+							return
+						}
+						seen[e.Task] = true
+					}
+				}
+			}
+		}
+	}
+}
+
+// promote moves one of the queue's entries to the front, from where the caller must pop it.
+func (q *fairQueue) promote(e *entry) {
+	moveToFront(*q.tenants.promote(e.Tenant).promote(e.Principal).promote(e.turn()), e)
+}
+
+func moveToFront[T comparable](all []T, x T) {
+	copy(all[1:], all[:slices.Index(all, x)])
+	all[0] = x
 }
 
 func (q *fairQueue) removeFirst() {
@@ -117,6 +147,12 @@ func (r *roundRobin[K, V]) getOrCreate(key K) *V {
 }
 
 func (r *roundRobin[K, V]) first() *V { return r.values[r.turns[0]] }
+
+// promote gives the next turn to a key that is present, and returns its value.
+func (r *roundRobin[K, V]) promote(key K) *V {
+	moveToFront(r.turns, key)
+	return r.values[key]
+}
 
 // get returns the value for key, or nil. It accepts a nil receiver.
 func (r *roundRobin[K, V]) get(key K) *V {

@@ -22,14 +22,15 @@ func (h *Hold) hasTried(resource string) bool {
 // probeTime is [aggregate.Hold.ProbeTime] on the dispatcher's clock. It is zero without a hold.
 func (e *entry) probeTime() time.Time {
 	h := &e.lane.Hold
-	if !h.IsInForce || e.lane.holdsResource(e.resourceKey()) {
+	if !h.IsInForce || e.isHeld() || e.yieldsSchedule() {
 		return h.ProbeAt
 	}
 	return h.ProbeAt.Add(h.Logged.ProbeTime(e.Resource).Sub(h.Logged.ProbeAt))
 }
 
+// isUntried reports whether the effect would be a probe on the schedule of the untried resources.
 func (e *entry) isUntried() bool {
-	return e.lane.Hold.Logged.IsUntried(e.Resource) && !e.lane.holdsResource(e.resourceKey())
+	return e.lane.Hold.Logged.IsUntried(e.Resource) && !e.isHeld() && !e.yieldsSchedule()
 }
 
 // awaitsProbe reports whether an effect must wait for a probe that has already started.
@@ -53,8 +54,11 @@ func (n *lane) observeHold(now time.Time) {
 		s.heldAt = now
 	}
 	s.isHeld = n.Hold.IsInForce
+	if since := n.Hold.Logged.Since; n.Hold.IsInForce && s.heldSince != since {
+		s.heldSince, s.probes, s.hasProbedTried = since, 0, false
+	}
 	for _, resource := range n.Hold.Logged.Resources {
-		if key := n.Route.resourceKey(resource); s.health.records[key] == nil {
+		if key := n.Route.resourceScope(resource); s.health.records[key] == nil {
 			s.healthOf(key, now).failedAt = now
 			n.queue.review(key)
 		}

@@ -18,9 +18,9 @@ type lane struct {
 	service *service // likewise
 	waiting fairQueue
 	delayed []*entry // sorted by notBefore
-	// aside has the resources that were not ready. They are in the heap for their [standing], if it has one.
-	aside                   map[resourceKey]*resourceQueue
-	timed, behind, untested resourceHeap
+	// aside has the scopes that were not ready. They are in the heap for their [standing], if it has one.
+	aside                   map[asideKey]*asideQueue
+	timed, behind, untested asideHeap
 	running                 int
 	probesFromEnd           bool // see [Scheduler.chooseProbe]
 	// ranges has the current ranges, each of which is also in one of the queues.

@@ -6,6 +6,8 @@ import "time"
 type Pacing struct {
 	Settings
 	Hold Hold
+	// AwaitsRestore keeps the effects from starting until [Scheduler.Restore] has been called.
+	AwaitsRestore bool
 }
 
 // Settings is the part of a [Pacing] that does not change with the results of sends.
@@ -13,7 +15,7 @@ type Settings struct {
 	IsPaced         bool          // see [aggregate.Pacing]
 	Interval        time.Duration // minimum time between sends; zero if there is no rate limit
 	PerResource     ResourceLimits
-	HoldAfter       int // for each resource
+	HoldAfter       int // for each resource and task
 	WaitsForService bool
 	ServiceID       ServiceID
 }

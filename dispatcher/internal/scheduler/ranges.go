@@ -135,14 +135,40 @@ func (sch *Scheduler) putInRange(q *operationQueue, n *lane, t Ticket) (created 
 	return nil, true
 }
 
-// compact moves an effect that is set aside into the range of its resource, if it can. It returns the entry that the
-// caller must put into a queue, if any. An effect that has had a slot keeps its entry, because it may have a claim
-// to resolve, and a range reads only admitted effects.
-func (sch *Scheduler) compact(e *entry, resource resourceKey) *entry {
-	key := rangeKey{e.Group, true, resource.name}
+// compact moves an effect that is set aside for a scope into a range, if it can. It returns the entry
+// that the caller must put into a queue, if any. An effect that has had a slot keeps its entry,
+// because it may have a claim to resolve, and a range reads only admitted effects.
+func (sch *Scheduler) compact(e *entry, obstacle scope) *entry {
+	switch {
+	case e.rest != nil, e.Group == "", e.service != nil:
+		return e
+	case !obstacle.isTask:
+		return sch.compactResource(e, obstacle.resource)
+	case e.lane.holds(obstacle):
+		return sch.compactGroup(e)
+	}
+	return e // the wait is short, and the range would have to be read again
+}
+
+// compactGroup makes the range of an effect's group, which has only one task, cover the effect.
+func (sch *Scheduler) compactGroup(e *entry) *entry {
+	key, last := rangeKey{group: e.Group}, e.Admission
+	sch.forget(e)
+	if r := e.lane.ranges[key]; r != nil {
+		r.rest.last = laterOf(r.rest.last, last)
+		if !e.Admission.Less(r.Admission) {
+			return nil
+		}
+		last = r.rest.last // as in [Scheduler.addGroup]
+	}
+	return sch.newRange(e.queue, e.lane, e.Ticket, backlogRange{key: key, last: last})
+}
+
+func (sch *Scheduler) compactResource(e *entry, resource string) *entry {
+	key := rangeKey{e.Group, true, resource}
 	r := e.lane.ranges[key]
 	switch {
-	case e.rest != nil, e.Group == "", e.service != nil, r != nil && e.Admission.Less(r.Admission):
+	case r != nil && e.Admission.Less(r.Admission):
 		return e
 	case r == nil:
 		sch.forget(e)
@@ -157,7 +183,7 @@ func (sch *Scheduler) compact(e *entry, resource resourceKey) *entry {
 
 // covers reports whether one of the lane's ranges has the effect.
 func (n *lane) covers(t Ticket) bool {
-	for _, key := range []rangeKey{{group: t.Group}, {t.Group, true, t.resourceKey().name}} {
+	for _, key := range []rangeKey{{group: t.Group}, {t.Group, true, t.resourceScope().resource}} {
 		if r := n.ranges[key]; r != nil && !t.Admission.Less(r.Admission) && r.rest.has(t.Admission) {
 			return true
 		}
@@ -186,6 +212,7 @@ func (sch *Scheduler) peek(q *operationQueue, n *lane, now time.Time) *entry {
 // readFront replaces the range at the front of a lane by its first effects, and a range for the rest.
 func (sch *Scheduler) readFront(n *lane, r *entry, now time.Time) {
 	q, rest := r.queue, *r.rest
+	defer n.review(r.taskScope())
 	if n.ranges[rest.key] != r {
 		n.replaceFront(nil, now)
 		return
@@ -227,16 +254,19 @@ func (sch *Scheduler) readFront(n *lane, r *entry, now time.Time) {
 	if rest.key.hasResource {
 		n.resourceRanges--
 		if len(entries) == 0 { // the resource's other entries have been waiting for this one's turn
-			n.review(r.resourceKey())
+			n.review(r.resourceScope())
 		}
 	}
 }
 
 // pageSize returns how many effects replace a range. The ranges of a kind share the lane's limit.
 func (sch *Scheduler) pageSize(n *lane, r *entry) int {
+	if n.holds(r.taskScope()) {
+		return 1
+	}
 	sharing := len(n.ranges) - n.resourceRanges
 	if r.rest.key.hasResource {
-		if n.startsSingly(r.resourceKey()) {
+		if n.startsSingly(r.resourceScope()) {
 			return 1
 		}
 		sharing = n.resourceRanges
@@ -266,4 +296,21 @@ func (sch *Scheduler) loadNewest(n *lane, isSelected func(*Ticket) bool) {
 	if newest.ID != "" {
 		n.push(sch.newEntry(n.queue, n, newest))
 	}
+}
+
+// loadFirst gives the first effect of a range in n.waiting an entry there, if it is selected and has
+// none. Otherwise it returns nil.
+func (sch *Scheduler) loadFirst(r *entry, isSelected func(*Ticket) bool) (first *entry) {
+	if r.rest.key.hasResource || r.lane.ranges[r.rest.key] != r {
+		return nil
+	}
+	// After an error, the effect stays in its range.
+	_ = sch.cfg.ReadRange(r.Group, r.Admission, r.rest.last, func(t Ticket) bool {
+		if sch.known[t.ID] == nil && isSelected(&t) {
+			first = sch.newEntry(r.queue, r.lane, t)
+			r.lane.push(first)
+		}
+		return false
+	})
+	return first
 }

@@ -3,12 +3,14 @@ package scheduler
 import (
 	"time"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
 const (
 	resourceLimitDetail = "that is the limit for one resource, and others are not affected"
+	suspectedTaskDetail = "the latest sends of the task failed, so its effects start one at a time"
 	sharedDelayDetail   = "the delay applies to all resources; if the service throttles each separately, set per_resource"
 )
 
@@ -43,7 +45,7 @@ func (sch *Scheduler) WaitReason(t Ticket) (wire.Held, bool) {
 	isHeld := e.lane.Hold.IsInForce && !e.running
 	// A probe that is due but cannot connect is reported with the connection's error.
 	isProbeUnreachable := e.lane.backoff > 0 && !now.Before(e.probeTime())
-	own, ownUntil := e.waitForResource(now)
+	own, ownDetail, ownUntil := e.ownWait(now)
 	var until time.Time
 	switch {
 	case isHeld && !isProbeUnreachable:
@@ -53,13 +55,13 @@ func (sch *Scheduler) WaitReason(t Ticket) (wire.Held, bool) {
 	case e.lane.backoff > 0:
 		held.HeldBy, held.Detail, until = e.lane.heldBy, e.lane.cause, e.lane.until
 	case own == wire.HeldByFailing, own == wire.HeldByRetryAfter:
-		held.HeldBy, until = own, maxTime(ownUntil, e.NotBefore)
+		held.HeldBy, held.Detail, until = own, ownDetail, maxTime(ownUntil, e.NotBefore)
 	case now.Before(e.NotBefore):
 		held.HeldBy, until = wire.HeldByRetryAfter, e.NotBefore
 	case e.running:
 		return wire.Held{}, false
 	case own != "":
-		held.HeldBy, held.Detail, until = own, resourceLimitDetail, ownUntil
+		held.HeldBy, held.Detail, until = own, ownDetail, ownUntil
 	case e.queue.running >= e.Slots:
 		held.HeldBy = wire.HeldByConcurrency
 	case e.lane.Interval > 0:
@@ -77,16 +79,32 @@ func (sch *Scheduler) WaitReason(t Ticket) (wire.Held, bool) {
 	return held, true
 }
 
-// waitForResource is [lane.resourceWait] for a report. A stand-in has no resource.
-func (e *entry) waitForResource(now time.Time) (wire.HeldBy, time.Time) {
-	if e.ID == "" || e.running || !e.lane.IsPaced {
-		return "", time.Time{}
+// ownWait is [lane.waitOf] for a report. A stand-in has a task, but no resource.
+func (e *entry) ownWait(now time.Time) (_ wire.HeldBy, detail string, until time.Time) {
+	n, task, resource := e.lane, e.taskScope(), e.resourceScope()
+	if e.running || !n.IsPaced {
+		return "", "", until
 	}
-	heldBy, until := e.lane.resourceWait(e.resourceKey(), now)
-	if e.lane.holdsResource(e.resourceKey()) {
-		heldBy = wire.HeldByFailing
+	ofTask, until := n.waitOf(task, now)
+	var ofResource wire.HeldBy
+	if e.ID != "" {
+		var at time.Time
+		ofResource, at = n.waitOf(resource, now)
+		until = maxTime(until, at)
 	}
-	return heldBy, until
+	switch {
+	case n.holds(task):
+		return wire.HeldByFailing, words.TaskHold(e.Operation), until
+	case e.ID != "" && n.holds(resource):
+		return wire.HeldByFailing, words.ResourceHold(e.Operation), until
+	case ofResource == wire.HeldByRetryAfter, ofTask == wire.HeldByRetryAfter:
+		return wire.HeldByRetryAfter, "", until
+	case ofResource != "":
+		return ofResource, resourceLimitDetail, until
+	case n.suspects(task) && (ofTask != "" || !n.hasSlotForTest()):
+		return wire.HeldByConcurrency, suspectedTaskDetail, until
+	}
+	return "", "", until
 }
 
 // Holds returns the holds and requested delays that apply to a route apart from its version's. Their
@@ -98,14 +116,16 @@ func (sch *Scheduler) Holds(name events.OperationName, r Route) (all []wire.Hold
 	}
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
-	for key, h := range sch.queueOf(name).serviceOf(p.ServiceID).health.records {
-		hold, until := wire.Hold{Operation: name, Version: r.Version, Resource: key.name}, maxTime(h.testAt, h.retryAfter)
+	s := sch.queueOf(name).serviceOf(p.ServiceID)
+	for key, h := range s.health.records {
+		hold := wire.Hold{Operation: name, Version: r.Version, TaskID: key.task, Resource: key.resource, Status: h.status, Throttled: h.isThrottled}
+		until := maxTime(h.testAt, h.retryAfter)
 		switch {
-		case key.tenant != r.Tenant:
+		case r.Tenant != "" && key.tenant != r.Tenant:
 			continue
-		case h.isHeld() && now.Sub(h.testAt) > time.Hour: // it has no effects, or something else holds them
+		case s.holds(key) && now.Sub(h.testAt) > time.Hour: // it has no effects, or something else holds them
 			continue
-		case h.isHeld() && p.HoldAfter > 0:
+		case s.holds(key) && p.HoldAfter > 0:
 			hold.HeldBy, hold.Since = wire.HeldByFailing, events.InstantOf(h.since)
 		case now.Before(h.retryAfter):
 			hold.HeldBy, hold.Since, until = wire.HeldByRetryAfter, events.InstantOf(h.delayedSince), h.retryAfter

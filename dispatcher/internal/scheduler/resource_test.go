@@ -58,8 +58,8 @@ func TestTwoHeldVersionsProbeWithTheSameResource(t *testing.T) {
 		m := newBacklogModel(defaultRangeLimits)
 		defer m.sch.Stop()
 		m.sch.cfg.PacingOf = func(_ events.OperationName, version int64) Pacing {
-			return Pacing{Settings{IsPaced: true, WaitsForService: true, ServiceID: ServiceID(version)},
-				Hold{IsInForce: true, Logged: aggregate.Hold{Resources: []string{"r"}}}}
+			return Pacing{Settings: Settings{IsPaced: true, WaitsForService: true, ServiceID: ServiceID(version)},
+				Hold: Hold{IsInForce: true, Logged: aggregate.Hold{Resources: []string{"r"}}}}
 		}
 		m.sch.Add(Ticket{ID: "old", Operation: "o", Slots: 2, Resource: "r", Route: Route{Version: 1}},
 			Ticket{ID: "new", Operation: "o", Slots: 2, Resource: "r", Route: Route{Version: 2}})
@@ -132,7 +132,7 @@ func checkNothingIsLeft(t *testing.T, runs int, areVersionsApart bool) {
 				slots[0] = 2
 			}
 			m.sch.cfg.PacingOf = func(_ events.OperationName, version int64) Pacing {
-				p := Pacing{current, holds[version]}
+				p := Pacing{Settings: current, Hold: holds[version]}
 				if areVersionsApart {
 					p.ServiceID = ServiceID(version)
 				}
@@ -191,7 +191,7 @@ func (m *backlogModel) disturb(random *rand.Rand, n int, current *Settings, slot
 		m.running = m.running[1:]
 		m.sch.Requeue(t, 0)
 	case move == 14:
-		m.sch.DelayOwnResource(m.running[0], 3*time.Second)
+		m.sch.DelayAlone(m.running[0], 3*time.Second)
 	case move == 15:
 		m.finish(0, Result{Result: successResult(), Claim: position})
 	default:

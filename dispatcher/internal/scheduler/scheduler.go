@@ -67,7 +67,7 @@ type Ticket struct {
 	Interval        time.Duration
 	PerResource     ResourceLimits
 	IsProbe         bool
-	IsResourceTest  bool
+	IsTest          bool // the claim states `resource_test`, also for the test of a task
 	WaitsForService bool
 	ServiceID       ServiceID
 }
@@ -83,15 +83,16 @@ type Route struct {
 // An entry tracks a ticket's progress through the scheduler.
 type entry struct {
 	Ticket
-	queue   *operationQueue
-	lane    *lane
-	arrival uint64
-	rest    *backlogRange // set if the entry is a range
-	running bool
-	offer   *Handover       // set once it has offered its slot
-	service *service        // as of the latest slot; nil before the first
-	pace    *resourcePace   // set while the effect runs under `per_resource`
-	tested  *resourceHealth // set while it runs for a resource that is held or suspected
+	queue        *operationQueue
+	lane         *lane
+	arrival      uint64
+	rest         *backlogRange // set if the entry is a range
+	running      bool
+	offer        *Handover     // set once it has offered its slot
+	service      *service      // as of the latest slot; nil before the first
+	pace         *resourcePace // set while the effect runs under `per_resource`
+	tested       []*health     // the held or suspected scopes that it runs for
+	usesTestSlot bool
 	// the queue's minimum time between sends, as of when the effect was assigned a slot
 	spacing time.Duration
 	stage   Stage // the next rate-limiting stage that the effect must pass
@@ -103,7 +104,7 @@ type operationQueue struct {
 	lanes       []*lane  // in round-robin order
 	candidates  []*entry // see [Scheduler.candidates]
 	services    map[ServiceID]*service
-	paces       resourceTable[resourcePace]
+	paces       scopeTable[resourcePace]
 	running     int         // the slots in use, including the offered ones
 	offers      []*Handover // those that no effect has taken
 	rate        rateLimiter
@@ -114,9 +115,11 @@ type operationQueue struct {
 	// turnWasLast makes effects and turns alternate, so that neither can starve the other.
 	turnWasLast bool
 	// covered has, for each group, the admission through which its effects have been queued.
-	covered          map[string]events.Position
-	resumed          map[events.Tenant]events.Position // see [operationQueue.applyResume]
-	resourcesResumed events.Position                   // see [Scheduler.Resume]
+	covered         map[string]events.Position
+	resumed         map[events.Tenant]events.Position // see [operationQueue.applyResume]
+	holdsResumed    events.Position                   // see [Scheduler.Resume]
+	firstTask       scope
+	hasSeveralTasks bool
 }
 
 // interval returns the minimum time between sends of rate-limited effects. The lanes differ only if
@@ -148,12 +151,14 @@ func (sch *Scheduler) AddAll(groups []Group, tickets []Ticket) {
 	for _, g := range groups {
 		q := sch.queueOf(g.Operation)
 		q.applyResume(g.Ticket)
+		q.noteTask(&g.Ticket)
 		sch.addGroup(q, g)
 		changed[q] = true
 	}
 	for _, t := range tickets {
 		q := sch.queueOf(t.Operation)
 		q.applyResume(t)
+		q.noteTask(&t)
 		if sch.known[t.ID] == nil {
 			sch.insert(q, t)
 		}
@@ -202,7 +207,7 @@ func (q *operationQueue) findLane(r Route) *lane {
 func (q *operationQueue) laneOf(t Ticket) *lane {
 	n := q.findLane(t.Route)
 	if n == nil {
-		n = &lane{queue: q, Route: t.Route, Slots: t.Slots, ranges: map[rangeKey]*entry{}, aside: map[resourceKey]*resourceQueue{}}
+		n = &lane{queue: q, Route: t.Route, Slots: t.Slots, ranges: map[rangeKey]*entry{}, aside: map[asideKey]*asideQueue{}}
 		q.lanes = append(q.lanes, n)
 	}
 	return n
@@ -298,7 +303,7 @@ func (e *entry) release() {
 		e.service.untriedProbe = nil
 	}
 	if e.IsPaced {
-		e.releaseResource()
+		e.releaseScopes()
 	}
 	e.running, e.stage = false, stageStart
 	e.returnSlot()
@@ -366,31 +371,39 @@ func (sch *Scheduler) DelaySends(name events.OperationName, id ServiceID, delay 
 	return isNew
 }
 
-// DelayOwnResource applies the delay that a response has requested to the resource of a running effect, and reports
-// whether that is enough. It is for a service that throttles each resource, and for the test of one that fails alone.
-func (sch *Scheduler) DelayOwnResource(t Ticket, delay time.Duration) (isEnough bool) {
+// DelayAlone applies the delay that a response has requested to the resource or task of a running
+// effect, and reports whether that is enough. It is for a service that throttles each resource, and
+// for the test of a scope that fails alone.
+func (sch *Scheduler) DelayAlone(t Ticket, delay time.Duration) (isEnough bool) {
 	sch.update(t, func(e *entry) {
-		key := t.resourceKey()
-		isEnough = e.lane.PerResource.IsSet || t.IsResourceTest && e.service.failsAlone(key)
+		key := t.resourceScope()
+		isEnough = e.lane.PerResource.IsSet || t.IsTest && e.service.failsAlone(key)
+		if !isEnough {
+			key = t.taskScope()
+			isEnough = t.IsTest && e.service.failsAlone(key)
+		}
 		if isEnough {
-			e.queue.delayResource(e.service, key, sch.cfg.Now(), delay)
+			e.queue.delayScope(e.service, key, sch.cfg.Now(), delay)
 		}
 	})
 	return isEnough
 }
 
-// IsDelayed reports whether a running effect must return its slot, because a requested delay or the hold of its
-// resource has begun since it got the slot.
+// IsDelayed reports whether a running effect must return its slot, because a requested delay or the
+// hold of its resource or task has begun since it got the slot.
 func (sch *Scheduler) IsDelayed(t Ticket) bool {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
-	n, key := sch.known[t.ID].lane, t.resourceKey()
-	until := n.service.retryAfter
-	if h := n.service.health.records[key]; h != nil {
-		until = maxTime(until, h.retryAfter)
+	e, now := sch.known[t.ID], sch.cfg.Now()
+	n := e.lane
+	for _, key := range t.scopes() {
+		h := n.service.health.records[key]
+		isNewlyHeld := n.holds(key) && !(t.IsTest && slices.Contains(e.tested, h))
+		if isNewlyHeld || h != nil && now.Before(h.retryAfter) {
+			return true
+		}
 	}
-	isNewlyHeld := n.holdsResource(key) && !t.IsResourceTest
-	return sch.cfg.Now().Before(until) || isNewlyHeld
+	return now.Before(n.service.retryAfter)
 }
 
 // Reserve reserves a time at which a running effect can pass the given rate-limiting stage, and
@@ -410,7 +423,7 @@ func (sch *Scheduler) Reserve(t Ticket, s Stage) (wait time.Duration) {
 		}
 		if own > 0 {
 			e.pace.rate.last[s] = now.Add(wait)
-			e.queue.review(t.resourceKey())
+			e.queue.review(t.resourceScope())
 		}
 		e.stage = s + 1
 	})
@@ -440,7 +453,7 @@ func (sch *Scheduler) assignFreeSlots(l *operationQueue) {
 		if blocksOthers && sch.cfg.HasEnded(e.Ticket) {
 			e.lane.pop()
 			sch.forget(e)
-			e.lane.review(e.resourceKey()) // its other entries may have been waiting for this one's turn
+			e.lane.review(e.resourceScope(), e.taskScope())
 			continue
 		}
 		if (!canStart || !l.turnWasLast) && sch.grantTurn(l) {
@@ -460,10 +473,8 @@ func (sch *Scheduler) assignFreeSlots(l *operationQueue) {
 func (sch *Scheduler) acquire(e *entry) {
 	q, n := e.queue, e.lane
 	e.IsProbe, e.WaitsForService, e.ServiceID, e.service = n.Hold.IsInForce, n.WaitsForService, n.ServiceID, n.service
-	if e.isUntried() {
-		e.service.untriedProbe = e
-	} else if e.IsProbe {
-		e.service.probe = e
+	if e.IsProbe {
+		e.acquireProbe()
 	}
 	e.IsPaced, e.Interval, e.PerResource, e.spacing, e.stage = n.IsPaced, n.Interval, n.PerResource, 0, StageClaim
 	if e.Interval > 0 {
@@ -471,7 +482,7 @@ func (sch *Scheduler) acquire(e *entry) {
 		q.rate.reserve(stageStart, sch.cfg.Now(), e.spacing)
 	}
 	if e.IsPaced {
-		e.acquireResource(sch.cfg.Now())
+		e.acquireScopes(sch.cfg.Now())
 	}
 	e.running = true
 	e.takeSlot()

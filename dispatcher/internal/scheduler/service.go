@@ -15,11 +15,18 @@ type service struct {
 	isHeld              bool      // a hold was in force at the last look
 	heldAt              time.Time // when a hold was last in force
 
-	health   resourceTable[resourceHealth]
-	tests    int             // the number of running tests of held resources
+	// These describe the latest hold.
+	heldSince      events.Instant
+	probes         int  // how many have been chosen among the untried resources
+	hasProbedTried bool // so the schedule of the tests has become the slower one
+
+	health   scopeTable[health]
+	tests    int             // the number of the tests' slots that are in use
 	answered events.Position // the latest claim whose send did not fail
-	// unanswered has the held resources that may only be part of an outage, with a claim that no answer has followed.
-	unanswered map[resourceKey]events.Position
+	answers  latestAnswers
+	// unanswered has the scopes whose failures may only be part of an outage, with a claim that no
+	// answer has followed.
+	unanswered map[scope]events.Position
 }
 
 // behindFor is how long a failure puts a resource behind the others, from when it happened or a hold ended. Without
@@ -35,7 +42,7 @@ type ServiceID int64
 
 func (q *operationQueue) serviceOf(id ServiceID) *service {
 	if q.services[id] == nil {
-		q.services[id] = &service{unanswered: map[resourceKey]events.Position{}}
+		q.services[id] = &service{unanswered: map[scope]events.Position{}}
 	}
 	return q.services[id]
 }

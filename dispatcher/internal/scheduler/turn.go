@@ -68,7 +68,7 @@ const queryGrace = time.Second
 // TakeResourceTurn counts a query or resubmission toward the rate of a resource, and returns zero.
 // If the resource is not ready, it returns how long to wait before the next call.
 func (sch *Scheduler) TakeResourceTurn(name events.OperationName, r Route, resource string) (delay time.Duration) {
-	key, p := r.resourceKey(resource), sch.cfg.PacingOf(name, r.Version)
+	key, p := r.resourceScope(resource), sch.cfg.PacingOf(name, r.Version)
 	if !p.IsPaced {
 		return 0
 	}
@@ -107,7 +107,7 @@ func (sch *Scheduler) DelayResource(name events.OperationName, r Route, resource
 	p := sch.cfg.PacingOf(name, r.Version)
 	if p.PerResource.IsSet && delay > 0 {
 		sch.updateQueue(name, func(q *operationQueue) {
-			q.delayResource(q.serviceOf(p.ServiceID), r.resourceKey(resource), sch.cfg.Now(), delay)
+			q.delayScope(q.serviceOf(p.ServiceID), r.resourceScope(resource), sch.cfg.Now(), delay)
 		})
 	}
 	return p.PerResource.IsSet

@@ -53,8 +53,8 @@ stream leader is taken back:
 failed resource stays in front:
   guarantee: A failing resource does not hold the effects of others
   file: dispatcher/internal/scheduler/aside.go
-  old: "for n.IsPaced &&"
-  new: "for false &&"
+  old: "if !n.IsPaced {"
+  new: "if true {"
   test: dispatcher.TestFailedResourceGoesBehind
 
 resource test holds the version:
@@ -73,7 +73,7 @@ resource test delays the untried:
 
 resource tests fill the slots:
   guarantee: A failing resource does not hold the effects of others
-  file: dispatcher/internal/scheduler/resource.go
+  file: dispatcher/internal/scheduler/standing.go
   old: "max(1, n.Slots/slotsPerTest)"
   new: "n.Slots"
   test: dispatcher.TestSimultaneousTestsDelayNoOtherResource
@@ -94,7 +94,7 @@ resource delays the others:
 
 resource is released by another:
   guarantee: A failing resource gets only tests
-  file: dispatcher/internal/scheduler/resourcehold.go
+  file: dispatcher/internal/scheduler/health.go
   old: "h.testAt = h.failedAt.Add(firstTestDelay)"
   new: "h.clearBefore(claim)"
   test: dispatcher.TestOthersDoNotEndTheHoldOfAResource
@@ -108,10 +108,31 @@ resource is hidden in a cohort:
 
 resource outlasts the outage:
   guarantee: The end of an outage releases
-  file: dispatcher/internal/scheduler/resourcehold.go
+  file: dispatcher/internal/scheduler/health.go
   old: "if !failed.Less(claim) {"
   new: "if failed != claim {"
   test: dispatcher.TestEndOfOutageReleasesHeldResources
+
+only task is held:
+  guarantee: A failing task gets only tests
+  file: dispatcher/internal/scheduler/health.go
+  old: "return s.failsAlone(key)"
+  new: "return s.health.records[key].hasFailedEnough()"
+  test: dispatcher.TestTaskIsHeldOnlyForItsOwnFailures
+
+failing task delays the untried:
+  guarantee: A failing task gets only tests
+  file: dispatcher/internal/scheduler/probe.go
+  old: "if !n.Hold.IsInForce || !n.isPoorProbe(task) ||"
+  new: "if true ||"
+  test: dispatcher.TestTaskThatFailsFirstHoldsNobody
+
+new leader sends before it knows the holds:
+  guarantee: A new leader restores the holds
+  file: dispatcher/internal/scheduler/choice.go
+  old: " || n.AwaitsRestore {"
+  new: " {"
+  test: dispatcher.TestNewLeaderRestoresHolds
 
 throttled probe doubles the delay:
   guarantee: The end of an outage releases
@@ -122,7 +143,7 @@ throttled probe doubles the delay:
 
 resource exceeds its concurrency:
   guarantee: Each resource keeps the pace
-  file: dispatcher/internal/scheduler/resource.go
+  file: dispatcher/internal/scheduler/standing.go
   old: "p.running >= n.PerResource.Slots"
   new: "p.running > n.PerResource.Slots"
   test: dispatcher.TestHangingResourceKeepsToItsSlots
