@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
+
+	"github.com/effectd/effectd/events/wire"
 )
 
 // serverLogger forwards the server's log messages to slog. The server's own logger exits the
@@ -23,6 +25,9 @@ func (l *serverLogger) Noticef(format string, v ...any) { l.write(slog.LevelDebu
 func (l *serverLogger) Debugf(format string, v ...any)  { l.write(slog.LevelDebug, format, v) }
 func (l *serverLogger) Warnf(format string, v ...any)   { l.write(slog.LevelWarn, format, v) }
 
+const inboxAdvice = "; this client gets no replies, although its requests can take effect; it must set the inbox prefix " +
+	wire.InboxPrefix + "TENANT.USER, as in the output of effectd user list --nats-contexts"
+
 // Errorf logs an error. Permission violations are client errors, so they are logged as warnings.
 func (l *serverLogger) Errorf(format string, v ...any) {
 	level := slog.LevelError
@@ -31,6 +36,9 @@ func (l *serverLogger) Errorf(format string, v ...any) {
 	}
 	if strings.Contains(format, "Publish Violation") || strings.Contains(format, "Subscription Violation") {
 		level = slog.LevelWarn
+	}
+	if strings.Contains(format, `Subscription Violation - Subject "`+wire.InboxPrefix) {
+		format += inboxAdvice
 	}
 	if isHealthProbe(format, v) {
 		level = slog.LevelDebug

@@ -27,7 +27,7 @@ func (c *MCPCmd) findLedger(e *cli.Env) (who connect.Identity, restart func(cont
 		return who, nil, err
 	}
 	if c.NATS != "" || givenList(e, "api-url", nil) != nil {
-		return who, nil, clierr.Usage("--start starts a local node, so it cannot be used with --nats or --api-url", "specify the ledger with --data DIR")
+		return who, nil, clierr.Usage("--start starts a local node, so it cannot be used with --nats, --nats-context or --api-url", "specify the ledger with --data DIR")
 	}
 	h, err := home.Open(c.Data, "")
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/natscontext"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 )
@@ -45,6 +46,8 @@ type Env struct {
 	target   *Target                     // selects the command's ledger; nil if the command has no connection flags
 	declared func() (words.Units, error) // the result of [Env.LoadUnits]; nil until it is needed
 
+	natsContext natscontext.Context // empty without --nats-context
+
 	cleanups []func() error // cleanup functions that run after the command
 }
 
@@ -69,6 +72,9 @@ func (e *Env) Execute(ctx context.Context, chosen *kong.Context) error {
 	out := &ErrorRecordingWriter{W: e.Out}
 	e.Ctx, e.Out = ctx, out
 	e.SetCommand(chosen)
+	if err := e.applyNATSContext(); err != nil {
+		return err
+	}
 	if t, ok := e.Command.Target.Addr().Interface().(interface{ readEnvironment(*Env) }); ok {
 		t.readEnvironment(e)
 	}

@@ -138,6 +138,8 @@ func (e *Env) PrintErrorWithHint(err error, refusal *wire.Error) {
 	switch remote := remoteAdviceByCode[refusal.Code]; {
 	case remote != "" && next == n.Expand(adviceByCode[refusal.Code]) && e.isRemote():
 		next = remote
+	case refusal.Code == wire.Forbidden && next == string(adviceByCode[wire.Forbidden]) && e.natsContext.InboxPrefix != "":
+		next = "pass --nats-context with the context of a user whose role allows this command"
 	case short.Kind == events.ShortfallParent:
 		next = n.Expand("lower the budget, or raise the parent task's budget first: effectd task amend PARENT --budget UNIT=N")
 	case refusal.Code == wire.BudgetExceeded && n["COMMAND"] == "task amend":
@@ -185,7 +187,7 @@ func (e *Env) rememberProducer(role events.Role, who connect.Identity) {
 
 // inheritedFlagNames lists the flags that are copied into the commands that hints suggest. These
 // are the flags that select the ledger and the user.
-var inheritedFlagNames = []string{"data", "config", "anchor", "as", "nats", "nkey", "creds", "tls-ca", "tls-cert", "tls-key", "js-domain", "api-url", "api-token-file"}
+var inheritedFlagNames = []string{"data", "config", "anchor", "as", "nats", natsContextFlag, "nkey", "creds", "tls-ca", "tls-cert", "tls-key", "js-domain", "api-url", "api-token-file"}
 
 // inheritedFlags returns the connection flags that are set on the command line. It skips --data for
 // the `join` command, because the new data directory is unusable until `join` succeeds.
@@ -274,6 +276,9 @@ func (e *Env) formatInheritedFlags(command *kong.Node, role events.Role, follows
 		isSameFlag := func(g *kong.Flag) bool { return g.Name == f.Name && isConnectionFlag(g) == isConnectionFlag(f) }
 		switch {
 		case strings.Contains(follows, " --"+f.Name) || !slices.ContainsFunc(command.Flags, isSameFlag):
+		case f.Name == natsContextFlag && strings.Contains(follows, " --nats "):
+		case f.Name == natsContextFlag && needsOtherRole:
+			flags += " --" + f.Name + " " + e.selectContextForRole(role)
 		case f.Name == "as" && needsOtherRole:
 			flags += e.selectRoleInTenant(command.Path(), role, f.Target.String())
 		case strings.HasPrefix(f.Name, "api-") && role == events.RoleAuditor:
@@ -299,6 +304,9 @@ func (e *Env) inferRole() events.Role {
 		switch f.Name {
 		case "as":
 			name = name[strings.LastIndexByte(name, '/')+1:]
+		case natsContextFlag:
+			_, user := e.natsContext.User()
+			name = string(user)
 		case "nkey", "creds":
 			name = strings.TrimSuffix(filepath.Base(name), filepath.Ext(name))
 		default:

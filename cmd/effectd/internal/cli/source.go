@@ -55,7 +55,7 @@ func (s *LogSourceFlags) Read(e *Env, what string, use func(*events.Stored) (mor
 // openAsAuditor is like [LogSourceFlags.Open], and names the required role if the flags name a user.
 func (s *LogSourceFlags) openAsAuditor(e *Env) (*logsource.Entries, error) {
 	log, err := s.Open(e)
-	namesUser := s.As != "" || s.NKey != "" || s.Server.Creds != ""
+	namesUser := s.NATSContext == "" && (s.As != "" || s.NKey != "" || s.Server.Creds != "")
 	if err != nil && !errors.Is(err, connect.ErrNotRunning) && s.APIURL == "" && namesUser && !s.IsCopy() {
 		return nil, clierr.Hint(err, "reading the log requires the %s role; pass --as %s", events.RoleAuditor, events.RoleAuditor)
 	}

@@ -27,7 +27,9 @@ type Target struct {
 	NKey   string    `group:"where" name:"nkey" placeholder:"FILE" type:"existingfile" help:"File containing the nkey seed to use for authentication and signing."`
 	Server NATSFlags `embed:"" group:"where"`
 
-	APIURL       string `group:"where" name:"api-url" placeholder:"URL" help:"Connect to this HTTP API instead of the local node (default: $$EFFECTD_URL, unless --data or --nats is given)."`
+	NATSContext string `group:"where" name:"nats-context" placeholder:"NAME" help:"Connect with this context of the nats tool, instead of to the local node. Its inbox prefix, _INBOX.TENANT.USER, names the user."`
+
+	APIURL       string `group:"where" name:"api-url" placeholder:"URL" help:"Connect to this HTTP API instead of the local node (default: $$EFFECTD_URL, unless --data, --nats or --nats-context is given)."`
 	APITokenFile string `group:"where" name:"api-token-file" placeholder:"FILE" type:"existingfile" help:"File with the token for the HTTP API (default: the token in $$EFFECTD_TOKEN)."`
 	apiToken     string
 	isAPIFromEnv bool // the environment specifies both the URL and the token
@@ -50,7 +52,7 @@ func (t *Target) readEnvironment(e *Env) {
 
 // Resolver returns the flags in the form that finds the ledger and the user.
 func (t *Target) Resolver() connect.Target {
-	return connect.Target{Data: t.Data, As: t.As, NATS: t.NATS, NKey: t.NKey, Settings: t.Server.Settings(),
+	return connect.Target{Data: t.Data, As: t.As, NATS: t.NATS, NKey: t.NKey, Settings: t.Server.Settings(), Context: t.NATSContext,
 		API: connect.API{URL: t.APIURL, TokenFile: t.APITokenFile, Token: t.apiToken, FromEnvironment: t.isAPIFromEnv}}
 }
 

@@ -32,6 +32,7 @@ type Identity struct {
 	Settings  natsconn.Settings // includes only the TLS files that the user specified
 	API       API               // used instead of NATS if API.URL is set
 	Archive   string            // the archive directory; defaults to the one recorded in the log
+	Context   string            // see [Target.Context]
 }
 
 // Dial connects to the ledger. If the connection fails and no process holds the lock on the data
@@ -119,6 +120,13 @@ func (i Identity) Sign(text string) (policy.Signed, error) {
 const HowToReadLog = "run this command as an auditor who has access to the log: --as auditor; if you have no such key, the " +
 	"ledger's owner can create one with: effectd user add NAME --role auditor"
 
+func (i Identity) howToReadLog() string {
+	if i.Context != "" {
+		return "pass --nats-context with the context of an auditor who has access to the log"
+	}
+	return HowToReadLog
+}
+
 // pollInterval is how often a reader polls the log for new entries if it is not allowed to create
 // JetStream consumers.
 const pollInterval = 200 * time.Millisecond
@@ -158,7 +166,7 @@ func (i Identity) openLog(ctx context.Context, stream string, newArchive func(*c
 		c.Close()
 		if errors.Is(context.Cause(attaching), client.ErrDenied) {
 			return nil, nil, clierr.Hint(fmt.Errorf("%s is not allowed to read the log: %w", events.ActorOf(i.Tenant, i.Principal), client.ErrDenied),
-				"%s", HowToReadLog)
+				"%s", i.howToReadLog())
 		}
 		return nil, nil, fmt.Errorf("open the log as %s: %w", events.ActorOf(i.Tenant, i.Principal), err)
 	}

@@ -30,6 +30,7 @@ type Target struct {
 	NATS     string            // URL of a NATS server
 	NKey     string            // path of the file that contains the user's nkey seed
 	Settings natsconn.Settings // overrides the connection settings of the local node
+	Context  string            // the NATS context that the fields above came from, if any
 	API      API
 	// Archive is the directory of archived entries. By default, it is taken from the data
 	// directory's settings, or else from the log.
@@ -96,7 +97,7 @@ func (t Target) Identity(role events.Role) (who Identity, err error) {
 	default:
 		_, name := t.splitUser()
 		name = cmp.Or(name, strings.TrimSuffix(filepath.Base(t.NKey), filepath.Ext(t.NKey)))
-		who = Identity{URL: t.NATS, SeedFile: t.NKey, Tenant: t.Tenant(), Principal: events.Principal(name)}
+		who = Identity{URL: t.NATS, SeedFile: t.NKey, Tenant: t.Tenant(), Principal: events.Principal(name), Context: t.Context}
 	}
 	if err == nil || errors.Is(err, ErrNotRunning) {
 		who.Settings = t.Settings.Or(who.Settings)
@@ -162,6 +163,10 @@ func (t Target) ExplainDenial(role events.Role, err error) error {
 	t.NKey = cmp.Or(t.NKey, t.Settings.Creds)
 	if !errors.Is(err, client.ErrDenied) || t.As == "" && t.NKey == "" {
 		return err
+	}
+	if t.Context != "" {
+		return clierr.Hint(err, "this command requires the %s role; also make sure that the NATS context %s has the inbox prefix of the key's "+
+			"owner, _INBOX.TENANT.USER, and that an external server has the permissions from this version's effectd nats-config", role, t.Context)
 	}
 	if t.NKey != "" {
 		return clierr.Hint(err, "this command requires the %s role; also make sure that --as TENANT/NAME specifies the owner of the key, "+

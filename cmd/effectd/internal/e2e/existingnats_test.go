@@ -191,7 +191,8 @@ func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 
 	flags := []string{"--nats", "nats://127.0.0.1:1, " + x.url, "--creds", x.keyPath("ledger.creds")}
 	x.runCommand("init", "--nats", x.url, "--creds", x.keyPath("producer.creds")).want(t, 1).wantStderr(t, "no user JWT", "--nsc")
-	x.runCommand(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--creds")
+	x.runCommand(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--creds").
+		wantStderr(t, " --creds "+display.ShellWord(x.keyPath("producer.creds"))+" --inbox-prefix", "takes the $ in")
 	setUpChargeService(t, x.dir)
 	writeFileInDir(t, x.dir, "operations/ship.yaml", extractCodeBlocks(readDocPage(t, "adapters.md"), "yaml")[0])
 	editFile(t, filepath.Join(x.dir, "policy.cedar"), func(policy string) string {
@@ -332,7 +333,8 @@ func TestLedgerRunsWithAccountsMergedIntoExistingServer(t *testing.T) {
 
 	secure := []string{"--nats", "nats://127.0.0.1:1," + x.url, "--tls-ca", ca.File, "--tls-cert", cert, "--tls-key", key}
 	flags := slices.Concat(secure, []string{"--js-domain", "hub", "--nkey", x.keyPath("ledger.nk")})
-	x.runCommand(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--tls-cert", "--js-domain hub")
+	x.runCommand(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--tls-cert", "--js-domain hub").
+		wantStderr(t, "_INBOX.main.producer --tlsca "+ca.File+" --tlscert "+cert+" --tlskey "+key+" --js-domain hub\n")
 	setUpChargeService(t, x.dir)
 	serve(t, x.dir, flags...)
 	x.runCommand("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)

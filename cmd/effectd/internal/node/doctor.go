@@ -17,6 +17,7 @@ type DoctorCmd struct {
 	NATS   string `name:"nats" placeholder:"URL" help:"External NATS servers to check (default: the servers that the running node uses)."`
 	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats servers (default: keys/ledger.nk in the data directory)."`
 	cli.NATSFlags
+	cli.LedgerContextFlag
 	Monitors []string `name:"nats-monitor" placeholder:"URL" help:"Monitoring URLs of the external NATS servers, such as http://nats-1:8222. Used to check that the servers sync every write."`
 	Replicas bool     `help:"Read the whole log from every server in the cluster, even if the log is large, and fail if a server cannot be read."`
 	Other    string   `arg:"" optional:"" type:"existingdir" placeholder:"DIR" help:"Second data directory to compare with. Requires --bisect."`

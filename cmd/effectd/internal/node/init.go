@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/background"
@@ -10,8 +11,13 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/dev"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/natscontext"
+	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/natsconn"
 )
 
 // InitCmd creates a new ledger in a data directory, along with the JetStream stream for its log.
@@ -20,6 +26,7 @@ type InitCmd struct {
 	NATS string `name:"nats" placeholder:"URL" help:"Create the log on this NATS server instead of the embedded one."`
 	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats server (default: keys/ledger.nk in the data directory, which is generated if missing)."`
 	cli.NATSFlags
+	cli.LedgerContextFlag
 
 	Profile string      `enum:"service,local" default:"service" help:"Capacity profile. With \"service\", the ledger is limited only by log size and disk space. With \"local\", it is limited to 10,000 effects and 64 MiB. The default is \"${default}\"."`
 	Example exampleName `placeholder:"NAME" help:"Add an example operation. The default example, \"note\", publishes notes as files. The other examples are stripe-payment, stripe-refund, paypal-payout, twilio-sms, resend-email, github-merge, s3-put, s3-delete, kubernetes-delete, x402-settle, x402-payment, card-payment, refund, email and delete-object."`
@@ -27,8 +34,14 @@ type InitCmd struct {
 	ForTools bool `hidden:""`
 }
 
+// Help is called by kong.
+func (*InitCmd) Help() string { return view.NATSContextHelp }
+
 // Validate checks that connection flags are given only with --nats. It is called by kong.
 func (c *InitCmd) Validate() error {
+	if c.NATSContext != "" { // it has not been read yet
+		return nil
+	}
 	if c.NATS == "" && c.NKey != "" {
 		return clierr.Usage("--nkey requires --nats", "effectd init --help")
 	}
@@ -102,6 +115,26 @@ func (c *InitCmd) Run(e *cli.Env) error {
 		}
 		p.Line("Start the node: " + serve)
 	})
+	if c.ForTools {
+		return nil
+	}
+	return c.noteNATSContexts(e)
+}
+
+// noteNATSContexts prints the contexts of the users whose keys are in the directory.
+func (c *InitCmd) noteNATSContexts(e *cli.Env) error {
+	h, err := home.Open(c.Data, "")
+	if err != nil {
+		return err
+	}
+	users, _ := h.Users() // an existing ledger's node reports a faulty list
+	users = slices.DeleteFunc(users, func(u events.User) bool { return h.SeedFile(u) == "" || u.Expired(events.InstantOf(e.Now())) })
+	if c.NATS == "" {
+		view.NoteNodeContexts(e, h, users...)
+		return nil
+	}
+	cfg, _ := h.LoadConfig() // the connection has already used these settings
+	view.NoteNATSContexts(e, h, natscontext.Server{URL: c.NATS, Settings: c.Settings().Or(natsconn.Settings{CA: cfg.TLS.CA})}, users...)
 	return nil
 }
 

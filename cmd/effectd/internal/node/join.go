@@ -13,9 +13,11 @@ import (
 // JoinCmd creates the data directory for an additional node of a ledger.
 type JoinCmd struct {
 	cli.DataDirFlag
-	NATS string `name:"nats" required:"" placeholder:"URL" help:"NATS server that stores the log."`
+	NATS string `name:"nats" required:"" xor:"server" placeholder:"URL" help:"NATS server that stores the log."`
 	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats server."`
 	cli.NATSFlags
+	NATSContext string `name:"nats-context" required:"" xor:"server" placeholder:"NAME" help:"Take the server, the ledger's key and the TLS files from this context of the nats tool, instead of from --nats and --nkey."`
+
 	Archive string `placeholder:"DIR" type:"existinglocation" help:"Archive directory on this machine, or an s3:// URL. The value is saved in effectd.yaml. Without this flag, the node reads from the directory recorded in the log, but does not archive entries."`
 }
 

@@ -41,6 +41,7 @@ type RecoverCmd struct {
 	NKey         string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats server."`
 	AcceptLoss   bool   `name:"accept-loss" help:"Recover even if entries are missing or the anchor is lost. No effects are sent until you run \"effectd ledger confirm-place\"."`
 	cli.NATSFlags
+	cli.LedgerContextFlag
 	MirrorServer cli.NATSFlags `embed:"" prefix:"mirror-"`
 
 	isBesideNode bool // a node was running, and restarts automatically

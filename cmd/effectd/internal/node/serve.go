@@ -33,6 +33,7 @@ type nodeFlags struct {
 	NATS   string `name:"nats" placeholder:"URL" help:"Use this NATS server instead of the embedded one. Separate several URLs with commas. Requires --nkey or --creds."`
 	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File containing the nkey seed that the ledger uses to connect to the server specified by --nats."`
 	cli.NATSFlags
+	cli.LedgerContextFlag
 }
 
 func (f *nodeFlags) options(e *cli.Env, log *slog.Logger, p *cli.Progress) (embedded.Options, error) {

@@ -28,6 +28,7 @@ type policyFetchCmd struct {
 	NATS string `name:"nats" placeholder:"URL" help:"External NATS server that stores the log (default: the running node's)."`
 	NKey string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the ledger's nkey seed (default: the running node's, or keys/ledger.nk)."`
 	cli.NATSFlags
+	cli.LedgerContextFlag
 }
 
 // Run implements the command.

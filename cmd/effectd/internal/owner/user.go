@@ -46,6 +46,9 @@ type userAddCmd struct {
 	isAlone bool // load only this user, because another command is adding it
 }
 
+// Help is called by kong.
+func (*userAddCmd) Help() string { return view.NATSContextHelp }
+
 // Run implements the command.
 func (c *userAddCmd) Run(e *cli.Env) error {
 	h, err := home.Open(c.Data, "")
@@ -80,6 +83,7 @@ func (c *userAddCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return clierr.Hint(err, "the user was added to %s but is not active; fix the error, then reload the node: effectd policy apply", h.UsersFile())
 	}
+	defer view.NoteNodeContexts(e, h, u) // also if an external server has yet to accept the key
 	if node.External {
 		if err := checkUserCanConnect(h, u); err != nil {
 			return err
@@ -229,7 +233,10 @@ func (c *userRemoveCmd) Run(e *cli.Env) error {
 }
 
 // userListCmd lists the users.
-type userListCmd struct{ cli.DataDirFlag }
+type userListCmd struct {
+	cli.DataDirFlag
+	NATSContexts bool `name:"nats-contexts" help:"Print a \"nats context add\" command for each user whose key is in the directory, ready for sh. A context has the user's inbox prefix, _INBOX.TENANT.USER. Without that prefix, a request gets no reply, but can still take effect."`
+}
 
 // Run implements the command.
 func (c *userListCmd) Run(e *cli.Env) error {
@@ -245,6 +252,9 @@ func (c *userListCmd) Run(e *cli.Env) error {
 		e.Note("warning: %s may be outdated, because the log could not be read: %v", h.UsersFile(), list.unchecked)
 	}
 	users := list.users
+	if c.NATSContexts {
+		return printNATSContexts(e, h, users)
+	}
 	if e.JSON {
 		for _, u := range users {
 			e.PrintJSON(u)

@@ -8,6 +8,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 )
@@ -21,6 +22,9 @@ type userRotateCmd struct {
 	PublicKey string        `placeholder:"KEY" help:"Public key of a key pair generated elsewhere (default: generate a new key in keys/)."`
 	attributionFlags
 }
+
+// Help is called by kong.
+func (*userRotateCmd) Help() string { return view.NATSContextHelp }
 
 // Run implements the command.
 func (c *userRotateCmd) Run(e *cli.Env) error {
@@ -62,6 +66,7 @@ func (c *userRotateCmd) Run(e *cli.Env) error {
 	if err := r.Finish(); err != nil {
 		return err
 	}
+	defer view.NoteNodeContexts(e, h, r.User) // also if an external server has yet to accept the key
 	if node.External && r.KeyFile != "" {
 		if err := checkUserCanConnect(h, r.User); err != nil {
 			return err

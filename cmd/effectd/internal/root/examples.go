@@ -24,6 +24,7 @@ var WalkthroughExamples = []HelpExample{
 	{"Load the files after you have edited the policy or an operation.", `effectd policy apply`},
 	{"See which operations can be requested.", `effectd operation list`},
 	{"Add an approver who belongs to the group finance.", `effectd user add ann --role approver --group finance`},
+	{"Print the commands that give the nats tool a context for each user.", `effectd user list --nats-contexts`},
 	{"Let the producer publish three notes within an hour.", `effectd task open press --budget notes=3 --holder producer --expires 1h`},
 	{"Allow USD 5,000 in 30 days, and require approval above USD 500 a day.",
 		`effectd task open bills --budget USD=5000 --approve-above USD=500/day --holder producer --expires 30d`},
