@@ -139,6 +139,15 @@ func (l Layout) requirementsComment() string {
 		"always%s }\n#   max_payload: %d\n# A change of sync_interval needs a restart. A reload does not apply it.\n", domain, MaxPayload)
 }
 
+// globalAccountWarning begins each configuration. A server enables JetStream for its global account
+// only if it starts without other accounts.
+const globalAccountWarning = `# WARNING: if a server's application is not in a named account (no accounts block, or only a system account),
+# do not add this file yet. Clients without credentials would be refused, and after the next restart, the
+# application's own streams would answer "JetStream not enabled for account". First move its users and streams
+# into an account: see "A server without accounts" in docs/reference/nats-servers.md.
+#
+`
+
 // AccountsConfig returns only the two account definitions from [Config], for insertion into the
 // accounts block of an existing configuration.
 func AccountsConfig(l Layout) (string, error) {
@@ -146,7 +155,7 @@ func AccountsConfig(l Layout) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return "# effectd's NATS accounts. Include this file inside your accounts block: accounts { include effectd.conf }\n" +
+	return globalAccountWarning + "# effectd's NATS accounts. Include this file inside your accounts block: accounts { include effectd.conf }\n" +
 		"# Do not use either of these names for another account, because the later definition would replace the earlier one.\n" +
 		"# When you first add this file, reload each server twice, or restart it. The first reload does not activate the imports.\n" +
 		l.requirementsComment() + l.formatAccountDefinitions(members), nil

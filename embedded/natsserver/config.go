@@ -46,6 +46,7 @@ func Config(l Layout) (string, error) {
 		return "", err
 	}
 	var b strings.Builder
+	b.WriteString(globalAccountWarning)
 	fmt.Fprintf(&b, "# NATS server configuration for effectd.\n# Add your own listen and cluster settings.\nmax_payload: %d\n\n", MaxPayload)
 	b.WriteString(formatTLSBlock(l))
 	b.WriteString("jetstream {\n")

@@ -88,6 +88,7 @@ func (doc *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (
 				"move that directory to a persistent disk while the server is stopped, and set store_dir; a second \"jetstream\" block replaces the first, "+
 					"so add effectd to an existing configuration with effectd nats-config --accounts-only"))
 		}
+		found = append(found, checkGlobalAccount(ctx, address, name)...)
 		seen = append(seen, name)
 	}
 	for _, r := range replicas {
@@ -116,30 +117,37 @@ func (s storeSettings) isTemporary() bool {
 
 // fetchStoreSettings queries a server's monitoring endpoint, and also returns the server's name.
 func fetchStoreSettings(ctx context.Context, address string) (name string, store *storeSettings, err error) {
-	at, err := url.Parse(strings.TrimSuffix(strings.TrimRight(address, "/"), "/varz") + "/varz")
-	if err != nil || at.Scheme != "http" && at.Scheme != "https" {
-		return "", nil, errors.New("a monitoring address must be an http:// or https:// URL")
-	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String(), http.NoBody)
-	if err != nil {
-		return "", nil, err
-	}
-	request.Close = true
-	resp, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return "", nil, err
-	}
-	defer func() { _ = resp.Body.Close() }()
 	var varz struct {
 		Name      string `json:"server_name"`
 		JetStream struct {
 			Config *storeSettings `json:"config"`
 		} `json:"jetstream"`
 	}
-	if err := json.UnmarshalRead(io.LimitReader(resp.Body, 16<<20), &varz); err != nil || varz.JetStream.Config == nil {
-		return "", nil, fmt.Errorf("%s does not appear to be the monitoring endpoint of a NATS server with JetStream (HTTP status %d)", at.Redacted(), resp.StatusCode)
+	err = fetchMonitoring(ctx, address, "/varz", &varz, func() bool { return varz.JetStream.Config != nil })
+	return varz.Name, varz.JetStream.Config, err
+}
+
+// fetchMonitoring decodes a page of a server's monitoring endpoint into v, which must then be
+// complete.
+func fetchMonitoring(ctx context.Context, address, page string, v any, isComplete func() bool) error {
+	at, err := url.Parse(strings.TrimSuffix(strings.TrimRight(address, "/"), "/varz") + page)
+	if err != nil || at.Scheme != "http" && at.Scheme != "https" {
+		return errors.New("a monitoring address must be an http:// or https:// URL")
 	}
-	return varz.Name, varz.JetStream.Config, nil
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String(), http.NoBody)
+	if err != nil {
+		return err
+	}
+	request.Close = true
+	resp, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if err := json.UnmarshalRead(io.LimitReader(resp.Body, 16<<20), v); err != nil || !isComplete() {
+		return fmt.Errorf("%s does not appear to be the monitoring endpoint of a NATS server with JetStream (HTTP status %d)", at.Redacted(), resp.StatusCode)
+	}
+	return nil
 }

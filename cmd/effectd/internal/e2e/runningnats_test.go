@@ -100,7 +100,7 @@ func TestManualAddsLedgerToRunningServers(t *testing.T) {
 
 	command, file, _ := strings.Cut(block("--accounts-only"), ">")
 	writeFileInDir(t, c.dir, strings.TrimSpace(file), x.runCommand(strings.Fields(command)[1:]...).want(t, 0).out)
-	c.configure(settings, strings.Replace(block("accounts {"), "SHOP { … }", shopAccount, 1))
+	c.configure(settings, strings.Replace(block("SHOP { … }"), "SHOP { … }", shopAccount, 1))
 	reloads := strings.Count(block("--signal reload"), "--signal reload")
 	c.reload(0, reloads)
 	c.reload(1, reloads)

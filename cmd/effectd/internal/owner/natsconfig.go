@@ -29,7 +29,7 @@ type NATSConfigCmd struct {
 	Store  string `placeholder:"DIR" help:"Directory in which the NATS server stores its streams. If omitted, the server uses the system's temporary directory."`
 	Stream bool   `help:"Print the configuration of the log stream instead of the server configuration. You can use this output to create the stream yourself; otherwise, \"effectd init\" creates it."`
 
-	AccountsOnly bool   `xor:"output" help:"Print only effectd's two accounts, so that you can add them to the \"accounts\" block of an existing configuration."`
+	AccountsOnly bool   `xor:"output" help:"Print only effectd's two accounts, so that you can add them to the \"accounts\" block of an existing configuration. If your application is not in a named account, move it into one first, or it loses access to its streams."`
 	NSC          bool   `name:"nsc" xor:"output" help:"Print a shell script of nsc commands, for servers in operator mode. The script also writes the credentials files."`
 	Account      string `placeholder:"NAME" help:"Name of the account that contains the streams (default: EFFECTD)."`
 	UsersAccount string `placeholder:"NAME" help:"Name of the account that contains the users (default: the --account name with the suffix _USERS)."`
