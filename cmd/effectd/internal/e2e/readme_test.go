@@ -39,9 +39,12 @@ import (
 //   - `python` installs the Python client into .venv without using the network, instead of running
 //     the block.
 //   - `clone` continues in a Git clone of the directory, instead of running the block.
-type docShellBlock struct{ mark, text string }
+//
+// A text block that follows it with the comment `<!-- test: output -->` shows what it prints.
+type docShellBlock struct{ mark, text, output string }
 
-var fencedBlockPattern = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$")
+var fencedBlockPattern = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$" +
+	"(?:\n\n<!-- test: output -->\n```text\n((?s:.*?))^```$)?")
 
 // continuesMarkPattern matches the HTML comment which declares that a page's commands continue
 // where another page's commands left off.
@@ -64,7 +67,7 @@ const defaultAPIURL = "http://127.0.0.1:8222"
 
 func parseShellBlocks(text string) (out []docShellBlock) {
 	for _, m := range fencedBlockPattern.FindAllStringSubmatch(text, -1) {
-		out = append(out, docShellBlock{m[1], m[2]})
+		out = append(out, docShellBlock{m[1], m[2], m[3]})
 	}
 	return out
 }
@@ -117,6 +120,9 @@ func TestDocumentedCommandsRun(t *testing.T) {
 			for _, heard := range listeners {
 				heard()
 			}
+			if file == repoDir+"/README.md" {
+				checkReadmeProducer(t, dir, string(text))
+			}
 			if filepath.Base(file) == "quickstart.md" {
 				checkNATSCLIRequest(t, dir, string(text))
 			}
@@ -140,7 +146,7 @@ func (b docShellBlock) run(t *testing.T, dir string) (heard func()) {
 		return nil
 	}
 	if mark, before, ok := strings.Cut(b.mark, "after "); ok {
-		b = docShellBlock{mark: strings.TrimSpace(mark), text: before + "\n" + b.text}
+		b.mark, b.text = strings.TrimSpace(mark), before+"\n"+b.text
 	}
 	// another page's node may be using the default port
 	if strings.Contains(b.text, defaultAPIURL) {
@@ -204,6 +210,9 @@ func (b docShellBlock) run(t *testing.T, dir string) (heard func()) {
 	}
 	if got := strconv.Itoa(cmd.ProcessState.ExitCode()); got != want {
 		t.Fatalf("exit code %s, want %s: %v\n%s\n%s", got, want, err, b.text, out)
+	}
+	if line := findMissingLine(b.output, string(out)); line != "" {
+		t.Errorf("the page shows the line %q, want it in the output of\n%s", line, b.text)
 	}
 	return nil
 }

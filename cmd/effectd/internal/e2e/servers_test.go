@@ -68,7 +68,7 @@ func (c *runbookCluster) runBlock(prefix string) {
 func (c *runbookCluster) blocksForCurrentTest() (own []docShellBlock) {
 	for _, b := range c.blocks {
 		if mark, ok := strings.CutPrefix(b.mark, "skip "+strings.Split(c.Name(), "/")[0]+" runs it"); ok {
-			own = append(own, docShellBlock{strings.TrimPrefix(mark, ": "), b.text})
+			own = append(own, docShellBlock{mark: strings.TrimPrefix(mark, ": "), text: b.text})
 		}
 	}
 	return own
@@ -392,7 +392,7 @@ func TestMigrateToCluster(t *testing.T) {
 					s.run(t, dir)
 				}
 			}
-			docShellBlock{strings.TrimPrefix(mark, ": "), b.text}.run(t, dir)
+			docShellBlock{mark: strings.TrimPrefix(mark, ": "), text: b.text}.run(t, dir)
 		}
 	}
 	if len(cluster) != 5 {
