@@ -22,6 +22,7 @@ type authenticator struct {
 	loaded     chan struct{} // closed once the user list has been loaded
 	markLoaded func()
 	onExpired  atomic.Pointer[func(events.User)] // see [Server.OnExpiredUser]
+	gate       atomic.Pointer[consumerGate]      // that of the most recent server
 
 	mu       sync.Mutex // serializes table updates
 	accounts map[string]*server.Account
@@ -54,8 +55,8 @@ func (a *authenticator) find(key string) *identity {
 type keyTable map[string]*identity // keyed by public key
 
 type identity struct {
-	key         nkeys.KeyPair // public key only
-	account     *server.Account
+	key         nkeys.KeyPair   // public key only
+	account     *server.Account // unless the user [hasOwnAccount]
 	permissions *server.Permissions
 	user        events.User    // zero for a service
 	until       events.Instant // when the key expires, or 0 if it never does
@@ -84,11 +85,28 @@ func (a *authenticator) Check(c server.ClientAuthentication) bool {
 		}
 		return false
 	}
+	account := a.accountOf(id)
+	if account == nil {
+		return false
+	}
 	// Set the permissions in a separate, earlier call. `RegisterUser` does not report an error if
 	// it fails to add the client to the account, and the permissions must apply even then.
 	c.RegisterUser(&server.User{Permissions: id.permissions})
-	c.RegisterUser(&server.User{Permissions: id.permissions, Account: id.account, ConnectionDeadline: deadline})
+	c.RegisterUser(&server.User{Permissions: id.permissions, Account: account, ConnectionDeadline: deadline})
 	return true
+}
+
+// accountOf returns the account that a connection joins, or nil if the server cannot provide it.
+func (a *authenticator) accountOf(id *identity) *server.Account {
+	if !hasOwnAccount(id.user) {
+		return id.account
+	}
+	gate := a.gate.Load()
+	account, err := gate.accountOf(id.user)
+	if err != nil {
+		gate.log.Error("cannot create the NATS account of an auditor", "tenant", id.user.Tenant, "principal", id.user.Principal, "error", err)
+	}
+	return account
 }
 
 // verify reports whether sig is the identity's signature of the connection's nonce.
@@ -145,7 +163,7 @@ func (a *authenticator) addUserKey(to keyTable, u events.User, public string, un
 	if err != nil {
 		return fmt.Errorf("users: %s/%s: %w", u.Tenant, u.Principal, err)
 	}
-	to[public] = &identity{key: key, account: a.accounts[UsersAccount], permissions: PermissionsOf(u).toServerPermissions(), user: u, until: until}
+	to[public] = &identity{key: key, account: a.accounts[UsersAccount], permissions: embeddedPermissionsOf(u).toServerPermissions(), user: u, until: until}
 	return nil
 }
 

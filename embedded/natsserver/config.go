@@ -36,6 +36,10 @@ type Layout struct {
 	// owner must configure TLS.
 	Certificate, Key string
 	Accounts         Accounts
+
+	// hasPublicExports lets every account import from the ledger's. The embedded server sets it,
+	// because it has only effectd's accounts, and adds those of auditors while it runs.
+	hasPublicExports bool
 }
 
 // Config returns a configuration for an external NATS server with the same accounts, users and
@@ -133,10 +137,14 @@ func (l Layout) formatAccountsBlock(members []member) string {
 // formatAccountDefinitions returns the account definitions that go inside the `accounts` block.
 func (l Layout) formatAccountDefinitions(members []member) string {
 	ledger, users := l.Accounts.names()
+	importers := ", accounts: [" + users + "]"
+	if l.hasPublicExports {
+		importers = ""
+	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "  %s {\n    jetstream: enabled\n    exports: [\n", ledger)
 	for _, e := range l.exports() {
-		fmt.Fprintf(&b, "      {service: %s, accounts: [%s]", strconv.Quote(e.subject), users)
+		fmt.Fprintf(&b, "      {service: %s%s", strconv.Quote(e.subject), importers)
 		if e.stream {
 			b.WriteString(", response_type: stream")
 		}
@@ -146,7 +154,7 @@ func (l Layout) formatAccountDefinitions(members []member) string {
 		b.WriteString("}\n")
 	}
 	for _, subject := range streamExports {
-		fmt.Fprintf(&b, "      {stream: %s, accounts: [%s]}\n", strconv.Quote(subject), users)
+		fmt.Fprintf(&b, "      {stream: %s%s}\n", strconv.Quote(subject), importers)
 	}
 	b.WriteString("    ]\n")
 	writeMembers(&b, ledger, members)

@@ -15,6 +15,14 @@
 // store arbitrary data there. With two accounts, the reply goes to the requester's account, which
 // does not have any streams.
 //
+// On the embedded server, auditors who may read the log can also create pull consumers of the feed,
+// which they share. Each of these auditors has a separate account:
+//
+//	account of one auditor    account EFFECTD_ROUTES       account EFFECTD
+//	  own NEXT, ACK ──────────────────────────────────────▶ JetStream
+//	  other NEXT, ACK ───────▶ only if it is shared ──────▶ JetStream
+//	  CREATE, DELETE, … ──────────────────────────────────▶ gate ─ checks, forwards ─▶ JetStream
+//
 // Invariants:
 //
 //	N1  Every connection must authenticate with a signature from a known nkey.
@@ -22,11 +30,16 @@
 //	    `allow_responses` permission is never used.
 //	N3  No user can publish to effects.log, effects.event, effects.denied or effects.node,
 //	    either directly or through a reply subject.
-//	N4  No user can create, change or delete a stream or a consumer.
+//	N4  No user can create, change or delete a stream or a consumer, other than a shared consumer.
 //	N5  No user can read another user's inbox.
 //	N6  The connection that replies to users cannot write to the log, and the connection that
 //	    writes to the log cannot subscribe to users' subjects.
 //	N7  The user list can be changed while the server is handling traffic, without reloading the
 //	    server. Users who are removed or changed are disconnected.
 //	N8  A message is fsynced before it is acknowledged.
+//	N9  No user can ever pull from, acknowledge for, reset, pause, unpin, update or delete a
+//	    consumer of the node or of another user. The name alone tells those from shared consumers,
+//	    and no list of denials exists that a change of users or settings could outdate.
+//	N10 On the embedded server, a reply to an auditor who may read the log reaches only that
+//	    auditor, or a subject on which that auditor may publish.
 package natsserver

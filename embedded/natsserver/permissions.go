@@ -17,6 +17,7 @@ const (
 	sealedSubjects     = wire.PayloadPrefix + ">"
 	monitorSubject     = "$SRV.>"
 	jetStreamAPI       = "$JS.API."
+	consumerAPI        = jetStreamAPI + "CONSUMER."
 	jetStreamAck       = "$JS.ACK."
 	jetStreamSnapshots = "$JS.SNAPSHOT.>" // stream backup and restore
 )

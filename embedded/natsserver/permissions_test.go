@@ -104,6 +104,7 @@ func TestUsersCannotModifyStreams(t *testing.T) {
 	s, people, log := startWithAllRoles(t)
 	consumer := AuditConsumer("main", "auditor")
 	var auditor []string
+	var gated []string // an auditor may publish these, but they reach only a shared consumer
 	var nobody = []string{
 		wire.LogSubject, wire.HeadSubject, "effects.event.main.charge.settled", "effects.denied.main.forbidden", "effects.node.a.claim",
 		"effects.payload.x", "effects.exec.main.charge", "effects.requests.main.other", "effects.requests.main", "effects.other",
@@ -126,9 +127,19 @@ func TestUsersCannotModifyStreams(t *testing.T) {
 		for _, form := range []string{"CREATE.%s", "CREATE.%s.x", "CREATE.%s.x.effects.log", "DURABLE.CREATE.%s.x", "DELETE.%s." + consumer,
 			"PAUSE.%s." + consumer, "RESET.%s." + consumer, "UNPIN.%s." + consumer, "LEADER.STEPDOWN.%s." + consumer,
 			"DELETE.%s.dispatch", "PAUSE.%s.dispatch", "MSG.NEXT.%s.dispatch", "INFO.%s.dispatch", "MSG.NEXT.%s.audit-main-other", "MSG.NEXT.%s.dispatcher", "INFO.%s.dispatcher"} {
-			nobody = append(nobody, "$JS.API.CONSUMER."+fmt.Sprintf(form, stream))
+			subject := "$JS.API.CONSUMER." + fmt.Sprintf(form, stream)
+			switch verb, _, _ := strings.Cut(form, "."); {
+			case verb == "LEADER", verb == "MSG" && stream != wire.FeedStream, verb == "INFO" && !slices.Contains(auditedStreams, stream):
+				nobody = append(nobody, subject)
+			default:
+				gated = append(gated, subject)
+			}
 		}
-		nobody = append(nobody, "$JS.ACK."+stream+".dispatcher.1.1.1.1.0")
+		if ack := "$JS.ACK." + stream + ".dispatcher.1.1.1.1.0"; stream == wire.FeedStream {
+			gated = append(gated, ack)
+		} else {
+			nobody = append(nobody, ack)
+		}
 	}
 	for _, stream := range auditedStreams {
 		for _, form := range []string{"STREAM.INFO.%s", "STREAM.MSG.GET.%s", "DIRECT.GET.%s", "DIRECT.GET.%s.effects.log",
@@ -158,6 +169,7 @@ func TestUsersCannotModifyStreams(t *testing.T) {
 				}
 			}
 			sort(p.Role == events.RoleAuditor, auditor)
+			sort(p.Role == events.RoleAuditor, gated)
 			for _, reader := range []events.Principal{"operator", "auditor"} {
 				own := DenialConsumer("main", reader)
 				sort(p.Principal == reader, []string{"$JS.API.CONSUMER.INFO.EFFECT_DENIALS." + own, "$JS.API.CONSUMER.MSG.NEXT.EFFECT_DENIALS." + own,

@@ -127,6 +127,9 @@ func (s *Server) run(ctx context.Context, port int, users []events.User) error {
 	if err == nil {
 		err = s.waitReady(ctx)
 	}
+	if err == nil {
+		err = s.openGate(ctx)
+	}
 	if err != nil {
 		s.stop()
 		return fmt.Errorf("nats server: start: %w", err)
@@ -170,7 +173,7 @@ func (o Options) withDefaults() Options {
 // build creates the server, its accounts and the initial key table. It does not start listening.
 func (s *Server) build(port int, users []events.User) error {
 	o, so := s.opts, &server.Options{}
-	if err := so.ProcessConfigString(Layout{}.formatAccountsBlock(nil)); err != nil {
+	if err := so.ProcessConfigString(Layout{hasPublicExports: true}.formatAccountsBlock(nil)); err != nil {
 		return err
 	}
 	so.Host, so.Port = o.Host, port
@@ -194,6 +197,11 @@ func (s *Server) build(port int, users []events.User) error {
 		return err
 	}
 	backendOf(s).nats.Store(built)
+	gate, err := newConsumerGate(built, s.log)
+	if err != nil {
+		return err
+	}
+	backendOf(s).authenticator.gate.Store(gate)
 	return s.initAuth(users)
 }
 
@@ -218,8 +226,11 @@ func (s *Server) initAuth(users []events.User) (err error) {
 			return err
 		}
 		permissions := PermissionsOfService(svc)
-		if svc == Answer { // only an embedded server wakes an idle intake
+		switch svc {
+		case Answer: // only an embedded server wakes an idle intake
 			permissions.Subscribe = append(permissions.Subscribe, wire.RequestPrefix+"*.*")
+		case gateService:
+			permissions = gatePermissions()
 		}
 		auth.services[pub] = &identity{key: key, account: auth.accounts[svc.account()],
 			permissions: permissions.toServerPermissions(), local: true}
@@ -240,7 +251,12 @@ func generateServiceKeys() (map[Service]nkeys.KeyPair, error) {
 		return nil, err
 	}
 	defer clear(seed)
-	return ServiceKeys(seed)
+	keys, err := ServiceKeys(seed)
+	if err != nil {
+		return nil, err
+	}
+	keys[gateService], err = nkeys.CreateUser()
+	return keys, err
 }
 
 // waitReady waits until clients can connect and JetStream responds to requests. It sends a real
@@ -265,6 +281,15 @@ func (s *Server) waitReady(ctx context.Context) error {
 	return nil
 }
 
+// openGate starts serving the auditors' requests for shared consumers.
+func (s *Server) openGate(ctx context.Context) error {
+	nc, err := s.Conn(ctx, gateService)
+	if err != nil {
+		return err
+	}
+	return backendOf(s).authenticator.gate.Load().open(ctx, nc)
+}
+
 // ClientURL returns the URL that clients connect to.
 //
 //go:noinline
@@ -276,6 +301,9 @@ func (s *Server) Stuck() bool { return s.serverLog.stuck.Load() }
 
 func (s *Server) stop() {
 	s.restored.Store(false)
+	if gate := backendOf(s).authenticator.gate.Load(); gate != nil {
+		gate.close()
+	}
 	if running := backendOf(s).nats.Swap(nil); running != nil {
 		running.Shutdown()
 		running.WaitForShutdown()

@@ -3,6 +3,7 @@ package feed
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -162,6 +163,7 @@ func (f *Feed) compareWithLog(ctx context.Context, stream jetstream.Stream, at c
 		return at, f.diagnoseMissingMessage(ctx, last)
 	}
 	consumer, err := stream.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{
+		NamePrefix:    "_check-" + rand.Text(), // auditors cannot use a consumer whose name begins with "_"
 		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: at.number})
 	if err != nil {
 		return at, fmt.Errorf("cannot read the most recent messages in the feed: %w", err)

@@ -36,6 +36,10 @@ func TestIntakeIsolatesUsers(t *testing.T) {
 			"$JS.API.CONSUMER.MSG.NEXT.EFFECT_REQUESTS.intake-main-producer", "$JS.API.CONSUMER.DELETE.EFFECT_REQUESTS.intake-main-producer",
 			"$JS.API.STREAM.PURGE.EFFECT_REQUESTS", "$JS.API.STREAM.DELETE.EFFECT_DENIALS", "$JS.API.STREAM.MSG.GET.EFFECT_DENIALS",
 			"$JS.ACK.EFFECT_REQUESTS.intake-main-producer.1.1.1.1.0"} {
+			if who == "auditor" && isConsumerChange(subject) {
+				wantConsumerRefusal(t, conn, subject, "only on EFFECT_FEED")
+				continue
+			}
 			if err := conn.Publish(subject, body); err != nil {
 				t.Fatal(err)
 			}

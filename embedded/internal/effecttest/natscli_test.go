@@ -160,6 +160,10 @@ func TestUsersCannotWriteToLog(t *testing.T) {
 		for _, subject := range []string{"effects.log", "effects.node.x", "effects.event.main.charge.settled", "effects.denied.main.x",
 			"effects.api.main.other.effect.submit", "effects.requests.main.other", "$JS.API.STREAM.DELETE.EFFECTS", "$JS.API.STREAM.PURGE.EFFECTS",
 			"$JS.API.STREAM.MSG.DELETE.EFFECTS", "$JS.API.STREAM.UPDATE.EFFECTS", "$JS.API.CONSUMER.CREATE.EFFECTS.x", "_INBOX.main.x.y", "_R_.x.y", "$SYS.REQ.USER.INFO2"} {
+			if who == "auditor" && isConsumerChange(subject) {
+				wantConsumerRefusal(t, conn, subject, "only on EFFECT_FEED")
+				continue
+			}
 			if err := conn.Publish(subject, []byte("forged")); err != nil {
 				t.Fatal(err)
 			}

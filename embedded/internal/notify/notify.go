@@ -91,6 +91,7 @@ func (n *Notifier) runEach(ctx context.Context, run func(*subscriber, context.Co
 }
 
 // ConsumerPrefix begins the name of each durable feed consumer that tracks delivered notifications.
+// The embedded server denies auditors the names that begin with it.
 const ConsumerPrefix = "notify"
 
 // triggerEvents returns the types of the events that may trigger a notification.

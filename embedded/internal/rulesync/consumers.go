@@ -15,9 +15,8 @@ import (
 	"github.com/effectd/effectd/projector/heads"
 )
 
-// syncConsumers creates the durable consumers through which users read streams, because users are
-// not allowed to create consumers themselves. It also deletes the consumers of users who have been
-// removed.
+// syncConsumers creates the durable consumers through which users read streams, each of which only
+// its user can reach. It also deletes the consumers of users who have been removed.
 //
 // Auditors get consumers for the log, the feed and the signed heads. Both operators and auditors
 // get a consumer for their tenant's denials.
@@ -61,9 +60,10 @@ func (s *Syncer) syncConsumers(ctx context.Context, users []events.User) error {
 	return setConsumers(ctx, js, known, wire.DenialStream, natsserver.DenialConsumers, denials)
 }
 
-// By default, a server allows 1,000 consumers per stream, and the nodes use some of those.
+// By default, a server allows 1,000 consumers per stream, and the nodes and auditors use some of
+// those. New users also get theirs before those of removed users are deleted.
 const (
-	manyConsumersThreshold = 500
+	manyConsumersThreshold = 400
 	maxConsumers           = 100_000 // more than the largest possible number of users
 )
 

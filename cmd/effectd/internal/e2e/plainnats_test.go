@@ -287,14 +287,12 @@ func TestPlainNATSMistakesHaveDocumentedSymptoms(t *testing.T) {
 	_, err := connect("producer").Request(subject, []byte(request("go")), 100*time.Millisecond)
 	wantSymptom(err, "nats: timeout")
 	auditor := connect("auditor", nats.CustomInboxPrefix("_INBOX.main.auditor"))
-	js, err := jetstream.New(auditor, jetstream.WithDefaultTimeout(100*time.Millisecond))
+	js, err := jetstream.New(auditor, jetstream.WithDefaultTimeout(waitTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = js.OrderedConsumer(t.Context(), "EFFECT_FEED", jetstream.OrderedConsumerConfig{})
-	wantSymptom(err, "context deadline exceeded")
-	eventually(t, "the server refuses the consumer", func() bool { return auditor.LastError() != nil })
-	wantSymptom(auditor.LastError(), `Permissions Violation for Publish to "$JS.API.CONSUMER.CREATE`)
+	_, err = js.OrderedConsumer(t.Context(), "EFFECTS", jetstream.OrderedConsumerConfig{})
+	wantSymptom(err, "only on EFFECT_FEED")
 
 	awaitFeed(t, l.dir)
 	lines := strings.Split(runNodeJS(t, l.dir, nil, "--input-type=module", "--eval", `
@@ -309,12 +307,12 @@ func TestPlainNATSMistakesHaveDocumentedSymptoms(t *testing.T) {
 		await report(open(key("producer")));
 		await report((await open(key("producer").trim())).request(subject, request, { timeout }));
 		const auditor = await open(key("auditor").trim(), "_INBOX.main.auditor");
-		await report(jetstream(auditor, { timeout }).consumers.get("EFFECT_FEED"));
+		await report(jetstream(auditor, { timeout }).consumers.get("EFFECTS"));
 		process.exit();
 	`, l.url, subject, request("js")), "\n")
 	wantSymptom(lines[0], "nkeys: invalid encoded key")
 	wantSymptom(lines[1], `Permissions Violation for Subscription to "_INBOX.`)
-	wantSymptom(lines[2], `Permissions Violation for Publish to "$JS.API.CONSUMER.CREATE`)
+	wantSymptom(lines[2], "only on EFFECT_FEED")
 
 	eventually(t, "both requests with the default inbox are carried out", func() bool {
 		return exists(filepath.Join(l.data, "notes", "go.txt")) && exists(filepath.Join(l.data, "notes", "js.txt"))

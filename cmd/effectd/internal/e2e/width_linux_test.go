@@ -127,15 +127,15 @@ func (i invocation) runOnTerminal(t *testing.T, columns uint16, input string, ar
 	return i.runOnTerminalWithStderr(t, columns, input, nil, args...)
 }
 
-// runOnTerminalWithStderr is like [invocation.runOnTerminal], but redirects standard error unless
-// stderr is nil.
-func (i invocation) runOnTerminalWithStderr(t *testing.T, columns uint16, input string, stderr *os.File, args ...string) cmdResult {
+// openTerminal returns a pseudo-terminal with the given width, and the end of it that a program uses.
+// The caller closes that end.
+func openTerminal(t *testing.T, columns uint16) (terminal, end *os.File) {
 	t.Helper()
 	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer terminal.Close()
+	t.Cleanup(func() { terminal.Close() })
 	fd := int(terminal.Fd())
 	number, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
 	if err == nil {
@@ -147,10 +147,18 @@ func (i invocation) runOnTerminalWithStderr(t *testing.T, columns uint16, input 
 	if err != nil {
 		t.Fatal(err)
 	}
-	end, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	end, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return terminal, end
+}
+
+// runOnTerminalWithStderr is like [invocation.runOnTerminal], but redirects standard error unless
+// stderr is nil.
+func (i invocation) runOnTerminalWithStderr(t *testing.T, columns uint16, input string, stderr *os.File, args ...string) cmdResult {
+	t.Helper()
+	terminal, end := openTerminal(t, columns)
 	if _, err := terminal.WriteString(input); err != nil {
 		t.Fatal(err)
 	}

@@ -1616,6 +1616,20 @@ users share the account of the streams:
   new: 'member{account: ledger, name: string(u.Tenant)'
   test: embedded/natsserver.TestGeneratedConfigBehavesLikeEmbeddedServer
 
+every consumer of the feed has a route:
+  guarantee: On the embedded server, an auditor reaches no consumer
+  file: embedded/natsserver/consumergate.go
+  old: 'if checkSharedName(name) == nil {'
+  new: 'if name != "" {'
+  test: embedded/natsserver.TestAuditorCannotReachConsumersOfNode
+
+auditors share an account:
+  guarantee: On the embedded server, an auditor's reply subject
+  file: embedded/natsserver/auditors.go
+  old: 'who := events.ActorOf(u.Tenant, u.Principal)'
+  new: 'who := events.ActorOf(u.Tenant, "auditor")'
+  test: embedded/natsserver.TestRepliesToAuditorReachNobodyElse
+
 new user inherits a name's tasks:
   guarantee: A user who receives a former user's name
   file: aggregate/identity.go
