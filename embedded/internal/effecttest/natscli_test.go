@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -88,6 +89,11 @@ func TestNATSCLICanSubmitAndReadEffects(t *testing.T) {
 	}
 	if again := ask("operator", "effect.get", `{"effect_id":"`+string(e.EffectID)+`"}`); again.EffectID != e.EffectID {
 		t.Fatal(testnode.FormatEffect(again))
+	}
+	ask("producer", "effect.withdraw", `{"effect_id":"x"}`)
+	out, err := runNATSCLI(r, command, "operator", "micro", "stats", "effectd", "--json")
+	if want := regexp.MustCompile(`"effect-withdraw",[^}]*"num_requests": 1,\s*"num_errors": 1,`); err != nil || !want.MatchString(out) {
+		t.Errorf("micro stats = %.2000s, %v; want one request and one error for effect-withdraw", out, err)
 	}
 	for name, probe := range map[string]struct {
 		who   string

@@ -14,4 +14,6 @@
 //	N3  Every request that is not dropped gets exactly one reply, regardless of how its handler
 //	    behaves. If several services receive the same request, exactly one of them replies.
 //	N4  After Stop returns, no handler is running and no new handler will be started.
+//	N5  The statistics count a request once, on the service that replies, with its time from
+//	    arrival to reply.
 package endpoint

@@ -1,10 +1,9 @@
 package endpoint
 
 import (
-	"errors"
 	"strconv"
 	"sync"
-	"sync/atomic"
+	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -14,13 +13,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A responder sends exactly one reply to a request. It does not use the Respond method of the NATS
-// micro package, because that would cause a data race. Respond modifies the request, and micro
-// reads the request as soon as its handler returns, which can be before the reply is sent.
+// A responder sends exactly one reply to a request.
 type responder struct {
-	service *Service
-	name    string // endpoint name
-	to      string
+	service  *Service
+	verb     wire.Verb
+	to       string
+	meter    *meter
+	received time.Time
 }
 
 var marshalOptions = json.JoinOptions(json.Deterministic(true), jsontext.AllowInvalidUTF8(true))
@@ -84,31 +83,29 @@ func (r responder) respond(reply any, refusal *wire.Error) {
 	defer replyBufferPool.Put(buffer)
 	body, err := EncodeReply(buffer[:], reply)
 	if err != nil {
-		r.service.log.Error("cannot encode reply", "endpoint", r.name, "error", err)
+		r.service.log.Error("cannot encode reply", "verb", r.verb, "error", err)
 		r.refuse(wire.NewError(wire.LedgerUnavailable, "the reply could not be encoded"))
 		return
 	}
-	r.send(&nats.Msg{Subject: r.to, Data: body})
-}
-
-func (r responder) refuse(refusal *wire.Error) {
-	if n, ok := r.service.errors.Load(r.name); ok {
-		n.(*atomic.Int64).Add(1)
-	}
-	r.send(&nats.Msg{Subject: r.to, Data: EncodeRefusal(refusal), Header: nats.Header{
-		wire.HeaderErrorCode: {strconv.Itoa(refusal.Code.Status())},
-		wire.HeaderError:     {string(refusal.Code)},
-	}})
-}
-
-func (r responder) send(m *nats.Msg) {
-	err := r.service.conn.PublishMsg(m)
-	if errors.Is(err, nats.ErrMaxPayload) && m.Header == nil {
+	if int64(len(body)) > r.service.conn.MaxPayload() {
 		r.refuse(ReplyTooLarge())
 		return
 	}
-	if err != nil {
-		r.service.log.Warn("cannot send reply", "endpoint", r.name, "error", err)
+	r.send(&nats.Msg{Subject: r.to, Data: body}, "")
+}
+
+func (r responder) refuse(refusal *wire.Error) {
+	r.send(&nats.Msg{Subject: r.to, Data: EncodeRefusal(refusal), Header: nats.Header{
+		wire.HeaderErrorCode: {strconv.Itoa(refusal.Code.Status())},
+		wire.HeaderError:     {string(refusal.Code)},
+	}}, refusal.Code)
+}
+
+// send counts the reply first, so that a caller who has received it finds it in the statistics.
+func (r responder) send(m *nats.Msg, code wire.Code) {
+	r.meter.record(now().Sub(r.received), code)
+	if err := r.service.conn.PublishMsg(m); err != nil {
+		r.service.log.Warn("cannot send reply", "verb", r.verb, "error", err)
 	}
 	if r.service.shared != nil {
 		r.service.shared.Answered(r.to)

@@ -2,12 +2,14 @@ package endpoint
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
 	"strings"
 	"sync"
-	"sync/atomic"
+	"time"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -81,22 +83,22 @@ func Decoded[C ~struct {
 
 // A Service is the NATS micro service that serves the API on one connection.
 type Service struct {
-	ctx     context.Context
-	conn    *nats.Conn
-	log     *slog.Logger
-	micro   micro.Service
-	errors  sync.Map      // refusal counts (*atomic.Int64), keyed by endpoint name
-	shared  Shared        // if nil, this service replies to every request that it receives
-	dropped func(Request) // may be nil
+	ctx      context.Context
+	conn     *nats.Conn
+	log      *slog.Logger
+	identity micro.ServiceIdentity
+	started  time.Time
+	shared   Shared        // if nil, this service replies to every request that it receives
+	dropped  func(Request) // may be nil
 
-	listening []*nats.Subscription // subscriptions that [Service.Listen] created
-
-	limit   int
-	workers workers.Workers
-	running sync.WaitGroup
-	mu      sync.Mutex // guards the fields below, and keeps running.Add from racing with Stop
-	count   int
-	stopped bool
+	limit         int
+	workers       workers.Workers
+	running       sync.WaitGroup
+	mu            sync.Mutex // guards the fields below, and keeps running.Add from racing with Stop
+	count         int
+	stopped       bool
+	subscriptions []*nats.Subscription
+	listed        []listedEndpoint
 }
 
 // Shared decides which service replies when several services receive the same request.
@@ -112,13 +114,10 @@ type Shared interface {
 // New registers the service on a connection, which the caller continues to own. The version must be
 // a semantic version. No requests are served until [Service.Add] is called.
 func New(ctx context.Context, conn *nats.Conn, version string, log *slog.Logger) (*Service, error) {
-	s := &Service{ctx: ctx, conn: conn, log: log, limit: MaxInFlight}
-	var err error
-	s.micro, err = micro.AddService(conn, micro.Config{
-		Name: wire.ServiceName, Version: version, Description: "A gateway for actions that cannot be undone",
-		QueueGroup: wire.ServiceName, StatsHandler: s.stats,
-	})
-	if err != nil {
+	s := &Service{ctx: ctx, conn: conn, log: log, limit: MaxInFlight, started: now().UTC(),
+		identity: micro.ServiceIdentity{Name: wire.ServiceName, ID: rand.Text(), Version: version, Metadata: map[string]string{}}}
+	if err := s.serveDiscovery(); err != nil {
+		_ = s.Stop() // the first error is the cause
 		return nil, fmt.Errorf("register service %s: %w", wire.ServiceName, err)
 	}
 	return s, nil
@@ -135,39 +134,48 @@ func (s *Service) OnDrop(f func(Request)) { s.dropped = f }
 
 // Add registers the handler for a verb. The handler serves requests from all principals.
 func (s *Service) Add(verb wire.Verb, serve Serve) error {
-	name := strings.ReplaceAll(string(verb), ".", "-")
-	s.errors.Store(name, new(atomic.Int64))
-	opts := []micro.EndpointOpt{micro.WithEndpointSubject(wire.APIPattern(verb))}
+	group := wire.ServiceName
 	if s.shared != nil {
-		opts = append(opts, micro.WithEndpointQueueGroupDisabled())
+		group = ""
 	}
-	err := s.micro.AddEndpoint(name, micro.HandlerFunc(func(r micro.Request) {
-		s.accept(name, serve, r.Reply(), Request{Verb: verb, Subject: r.Subject(), Body: r.Data(), Header: nats.Header(r.Headers())})
-	}), opts...)
+	m := &meter{stats: micro.EndpointStats{Name: strings.ReplaceAll(string(verb), ".", "-"), Subject: wire.APIPattern(verb), QueueGroup: group}}
+	sub, err := s.subscribe(wire.APIPattern(verb), group, func(msg *nats.Msg) { s.accept(verb, m, serve, msg) })
 	if err != nil {
 		return fmt.Errorf("serve %s: %w", verb, err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.listed = append(s.listed, listedEndpoint{m, sub})
+	return nil
+}
+
+// Listen registers a read-only handler for subjects that are not part of the API. Discovery does
+// not list it, and the API verbs keep working even if the NATS server does not allow subscribing to
+// these subjects.
+func (s *Service) Listen(name wire.Verb, subjects string, serve Serve) error {
+	m := &meter{}
+	if _, err := s.subscribe(subjects, "", func(msg *nats.Msg) { s.accept(name, m, serve, msg) }); err != nil {
+		return fmt.Errorf("serve %s: %w", name, err)
 	}
 	return nil
 }
 
-// Listen registers a read-only handler for subjects that are not part of the API. It uses a plain
-// subscription rather than a micro endpoint, so that the API verbs keep working even if the NATS
-// server does not allow subscribing to these subjects.
-func (s *Service) Listen(name wire.Verb, subjects string, serve Serve) error {
-	s.errors.Store(string(name), new(atomic.Int64))
-	sub, err := s.conn.Subscribe(subjects, func(m *nats.Msg) {
-		s.accept(string(name), serve, m.Reply, Request{Verb: name, Subject: m.Subject, Body: m.Data, Header: m.Header})
-	})
+// subscribe creates a subscription that lasts until [Service.Stop]. The queue group may be empty.
+func (s *Service) subscribe(subject, group string, handle nats.MsgHandler) (*nats.Subscription, error) {
+	sub, err := s.conn.QueueSubscribe(subject, group, handle)
 	if err != nil {
-		return fmt.Errorf("serve %s: %w", name, err)
+		return nil, err
 	}
-	s.listening = append(s.listening, sub)
-	return nil
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.subscriptions = append(s.subscriptions, sub)
+	return sub, nil
 }
 
 // accept starts handling a request. It must not block, because it is called sequentially for all
 // requests with the same verb.
-func (s *Service) accept(name string, serve Serve, reply string, r Request) {
+func (s *Service) accept(verb wire.Verb, m *meter, serve Serve, msg *nats.Msg) {
+	r, reply := Request{Verb: verb, Subject: msg.Subject, Body: msg.Data, Header: msg.Header}, msg.Reply
 	var named bool
 	r.Tenant, r.Principal, named = wire.CallerOf(r.Subject)
 	// Send replies only to inbox subjects (invariant N2).
@@ -178,7 +186,7 @@ func (s *Service) accept(name string, serve Serve, reply string, r Request) {
 		}
 		return
 	}
-	a := responder{service: s, name: name, to: reply}
+	a := responder{service: s, verb: verb, to: reply, meter: m, received: now()}
 	act := func(refusal *wire.Error) {
 		if !named && strings.HasPrefix(r.Subject, wire.APIPrefix) {
 			refusal = wire.NewError(wire.Forbidden, "the subject does not identify a valid user")
@@ -250,10 +258,15 @@ func (s *Service) endRequest() {
 func (s *Service) Stop() error {
 	s.mu.Lock()
 	s.stopped = true
+	subscriptions := s.subscriptions
+	s.subscriptions = nil
 	s.mu.Unlock()
-	err := s.micro.Stop()
-	for _, sub := range s.listening {
-		_ = sub.Unsubscribe() // fails only if the connection is already closed
+	var err error
+	for _, sub := range subscriptions {
+		// Draining refuses the requests that have already arrived, instead of dropping them.
+		if failed := sub.Drain(); !errors.Is(failed, nats.ErrConnectionClosed) {
+			err = errors.Join(err, failed)
+		}
 	}
 	s.running.Wait()
 	s.workers.Close()
@@ -261,14 +274,4 @@ func (s *Service) Stop() error {
 		return fmt.Errorf("stop service: %w", err)
 	}
 	return nil
-}
-
-// stats returns the custom statistics that `nats micro stats` displays. The micro package cannot
-// count refusals itself, because requests are processed asynchronously, after the micro handler has
-// returned.
-func (s *Service) stats(e *micro.Endpoint) any {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	n, _ := s.errors.LoadOrStore(e.Name, new(atomic.Int64))
-	return map[string]int64{"refused": n.(*atomic.Int64).Load(), "service_in_flight": int64(s.count)}
 }
