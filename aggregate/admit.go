@@ -19,20 +19,23 @@ func (c Admit) decide(t *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	t.d.Repeat = true
 	waiting := e.isBeforeAdmission()
-	if len(differingContextFields(&e.Prepared.Context, c.Request.SealedContext)) > 0 || t.s.hasOtherAuthSource(e, c.TokenID) {
-		if waiting {
-			t.d.Repeat = false
-			t.terminateEffect(e, events.SystemActor, events.ReasonContextMismatch)
-			return RefusalError(events.ReasonContextMismatch)
-		}
-		if e.State != wire.StateRefused {
-			return nil
-		}
+	fields := differingContextFields(&e.Prepared.Context, c.Request.SealedContext)
+	hasOtherSource := t.s.hasOtherAuthSource(e, c.TokenID)
+	isMismatch := len(fields) > 0 || hasOtherSource
+	if waiting && !hasOtherSource && c.Request.SealedContext == (wire.SealedContext{}) {
+		return missingContextError(fields)
 	}
+	if waiting && isMismatch {
+		t.terminateEffect(e, events.SystemActor, events.ReasonContextMismatch)
+		return contextMismatchError(fields, hasOtherSource)
+	}
+	t.d.Repeat = true
 	if e.State == wire.StateRefused {
 		return RefusalError(e.Refused.Reason)
+	}
+	if isMismatch {
+		return nil
 	}
 	if c.Request.BindingDigest != e.Prepared.BindingDigest {
 		return wire.FieldError(wire.BindingMismatch, "binding_digest", "the digest does not match this effect's binding")

@@ -1,6 +1,9 @@
 package aggregate
 
 import (
+	"strconv"
+	"strings"
+
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -68,4 +71,33 @@ func differingContextFields(ctx *events.Context, c wire.SealedContext) (names []
 		}
 	}
 	return names
+}
+
+// missingContextError returns the error for an admission without any context. Such a request claims
+// no other context, so it does not end the effect. Every sealed context has a run and a step.
+func missingContextError(sealedFields []string) *wire.Error {
+	return wire.FieldError(wire.InvalidRequest, "run_id", "is required; the request has no context, so nothing was changed; "+
+		"send it again with "+quoteFields(sealedFields)+" as they were when the effect was prepared")
+}
+
+// contextMismatchError returns the error for an admission that has ended its effect. It names the
+// fields but not their values, which the caller has to prove that it knows.
+func contextMismatchError(fields []string, hasOtherSource bool) *wire.Error {
+	if hasOtherSource {
+		fields = append(fields, "auth.source")
+	}
+	refusal := RefusalError(events.ReasonContextMismatch)
+	refusal.Message += ", in " + quoteFields(fields)
+	if hasOtherSource {
+		refusal.Message += " (a key instead of a token, or the reverse)"
+	}
+	return refusal
+}
+
+func quoteFields(names []string) string {
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = strconv.Quote(name)
+	}
+	return strings.Join(quoted, " and ")
 }

@@ -2,8 +2,6 @@ package aggregate
 
 import (
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -29,10 +27,7 @@ func (c Prepare) repeatMismatch(s *State, e *Effect) string {
 	if len(fields) == 0 {
 		return ""
 	}
-	for i, name := range fields {
-		fields[i] = strconv.Quote(name)
-	}
-	return "its context differs from the first request's in " + strings.Join(fields, " and ")
+	return "its context differs from the first request's in " + quoteFields(fields)
 }
 
 // explainFrozenRepeat returns the error that tells a producer why its repeated submit did not admit
