@@ -98,7 +98,24 @@ func (rs *requestServer) routes(a handlers) map[wire.Verb]endpoint.Serve {
 			rs.withTracing, rs.denials, rs.markCommitUnknown, rs.requireTakeOver)
 	}
 	all[wire.LedgerUpgrade] = chain(a.upgrade, rs.observe, rs.limitInFlight, rs.bandwidth.limit, rs.rejectExpiredUser, rs.refuseNewWork, rs.requireTakeOver)
+	for verb, serve := range all {
+		all[verb] = rs.explainAbsence(serve)
+	}
 	return all
+}
+
+// explainAbsence warns that an effect which was not found may have happened, if the log may have
+// lost it.
+func (rs *requestServer) explainAbsence(next endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		reply, refusal := next(ctx, r)
+		// A request that creates an effect gets unknown_run only for another user's run.
+		createsEffect := r.Verb == wire.EffectPrepare || r.Verb == wire.EffectSubmit || r.Verb == wire.EffectBegin
+		if refusal == nil || createsEffect {
+			return reply, refusal
+		}
+		return reply, rs.ledger.State().ExplainAbsence(refusal, rs.ledger.Distrusted() == "")
+	}
 }
 
 // serveUnsupported refuses the verbs that the protocol defines but this version does not serve.
@@ -244,7 +261,7 @@ func (rs *requestServer) serve(ctx context.Context, conn *nats.Conn, a handlers,
 			return err
 		}
 	}
-	if err := rs.service.Listen(wire.ExecutorAuthority, wire.AuthorityPattern, rs.inWallTime(rs.serveAuthority)); err != nil {
+	if err := rs.service.Listen(wire.ExecutorAuthority, wire.AuthorityPattern, chain(rs.serveAuthority, rs.inWallTime, rs.explainAbsence)); err != nil {
 		return err
 	}
 	// Flush the subscriptions, so that a client that sees "ready" gets a reply.

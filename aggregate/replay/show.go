@@ -26,7 +26,7 @@ func (m Moment) show(part Part, sel *selection) (*wire.Replay, *wire.Error) {
 	out := m.buildReplay(part, sel)
 	switch {
 	case part.Effect != "" && len(out.Effects) == 0:
-		return nil, wire.NoSuchEffect()
+		return nil, m.State.ExplainAbsence(wire.NoSuchEffect(), true)
 	case part.Task != "" && len(out.Tasks) == 0:
 		return nil, wire.NoSuchTask("task_id")
 	}
@@ -183,7 +183,7 @@ func (m Moment) Effect(id events.EffectID) (*wire.Effect, *wire.Error) {
 	if left := m.findCollected(id); left != nil {
 		return m.State.CollectedView(left), nil
 	}
-	return nil, wire.NoSuchEffect()
+	return nil, m.State.ExplainAbsence(wire.NoSuchEffect(), true)
 }
 
 // Named returns the effect with the given run ID and causal ID, as of m.
@@ -191,7 +191,7 @@ func (m Moment) Named(tenant events.Tenant, run events.RunID, causal events.Caus
 	if c := m.State.Causal(tenant, run, causal); c != nil {
 		return m.Effect(c.EffectID)
 	}
-	return nil, wire.NoSuchEffect()
+	return nil, m.State.ExplainAbsence(wire.NoSuchEffect(), true)
 }
 
 // Find returns the effect that a request identifies, as of m. The request may use any kind of

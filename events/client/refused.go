@@ -97,12 +97,14 @@ func newRefusedResult(e *wire.Error) Refused {
 		cause = e.Request.Code
 	}
 	r := Refused{Code: e.Code, Field: e.Field, Message: e.Message, Next: cmp.Or(replacementAdvice(e), adviceByCode[cause]), Again: !stepConsumedCodes[cause], Effect: e.Effect,
-		Request: e.Request, Mismatch: e.Mismatch, NotReplaced: e.NotReplaced}
+		Request: e.Request, Mismatch: e.Mismatch, NotReplaced: e.NotReplaced, DueTo: e.DueTo}
 	r.Limit, r.RetryAfter = e.Limit, time.Duration(e.RetryAfterMS)*time.Millisecond
 	if r.Next == "" {
 		r.Next = "follow the advice in the error message, and keep using the same step"
 	}
 	switch {
+	case e.Request == nil && e.DueTo == wire.CauseGap:
+		r.Next = "the log may have lost this step; if it may have been submitted before, check the service's records first, and never use a new step"
 	case e.Request == nil:
 	case e.Request.Advice != "":
 		r.Advice, r.Again, r.Next = wire.AdviceAskOperator, false, wire.AdviceAskOperator.Meaning()

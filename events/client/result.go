@@ -99,6 +99,8 @@ type (
 		Mismatch *wire.Mismatch
 		// NotReplaced is the open attempt that the request was meant to replace. It can still be sent.
 		NotReplaced events.EffectID
+		// DueTo is [wire.CauseGap] if Code is "unknown_effect", but the log may have lost the effect.
+		DueTo wire.Cause
 	}
 )
 

@@ -44,7 +44,7 @@ const (
 	// Next step: Check the ID. Only its holders can use a task.
 	UnknownTask Code = "unknown_task"
 	// UnknownRun means that the run does not exist, or is not yours.
-	// Next step: Check the ID.
+	// Next step: Check the ID. For new work, choose a run name that no other user has.
 	UnknownRun Code = "unknown_run"
 	// UnknownOperation means that the operation or version is not loaded.
 	// Next step: See `operation.list`.
@@ -258,7 +258,7 @@ type Error struct {
 	// NotReplaced is the open attempt that the refused request was meant to replace. It can still be sent.
 	NotReplaced events.EffectID `json:"not_replaced,omitzero"`
 	// DueTo is [CauseArchive], [CauseNewer] or [CauseStopping] if that is the cause of a
-	// [LedgerUnavailable] error.
+	// [LedgerUnavailable] error, and [CauseGap] if the log may have lost a missing effect or run.
 	DueTo Cause `json:"due_to,omitzero"`
 }
 

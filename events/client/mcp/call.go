@@ -166,7 +166,7 @@ func convertClientResult(step events.CausalID, answer client.Result, err error) 
 		return newWaitingResult(r)
 	case client.Refused:
 		return newRefusedResult(step, &wire.Error{Code: r.Code, Field: r.Field, Message: r.Message, Limit: r.Limit, RetryAfterMS: r.RetryAfter.Milliseconds(), Effect: r.Effect,
-			Request: r.Request, Mismatch: r.Mismatch, NotReplaced: r.NotReplaced})
+			Request: r.Request, Mismatch: r.Mismatch, NotReplaced: r.NotReplaced, DueTo: r.DueTo})
 	}
 	switch {
 	case errors.Is(err, client.ErrInvalid) && errors.As(err, &refusal):

@@ -180,6 +180,13 @@ func TestRunIDCollisionDoesNotSuggestRetry(t *testing.T) {
 	}
 }
 
+func TestStepThatTheLogMayHaveLostIsNotCalledUnsubmitted(t *testing.T) {
+	lost := client.Refused{Code: wire.UnknownEffect, Message: "no such effect", DueTo: wire.CauseGap}
+	if next := convertClientResult("pay-anna", lost, nil).Next; !strings.Contains(next, "check the service's records") {
+		t.Errorf("next = %q, want a check of the service's records", next)
+	}
+}
+
 // Each operation gets a unique tool name, which never collides with the name of a built-in
 // read-only tool.
 func TestToolNamesAreUnique(t *testing.T) {

@@ -290,6 +290,10 @@ func newRefusedResult(step events.CausalID, e *wire.Error) Result {
 		if r.Advice == "" || r.Advice == wire.AdviceRepeat || r.Advice == wire.AdviceWait {
 			r.Next = adviceForCode(e.Code)
 		}
+		if e.DueTo == wire.CauseGap {
+			r.Next = "The ledger cannot tell whether this step was performed. If it may have been requested before, do not request it again " +
+				"in any way, and tell your user that an operator must check the service's records."
+		}
 		if e.NotReplaced != "" {
 			r.failed = false // invariant T4
 			r.Next += " The earlier request can still be sent, so do not request the action under another step."

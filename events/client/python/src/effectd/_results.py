@@ -312,6 +312,11 @@ def refused(error: dict[str, Any]) -> Refused:
         )
     elif denial and again:
         words += ". Never use a new step for this action"
+    elif not denial and error.get("due_to") == "gap":
+        words = (
+            "the log may have lost this step; if it may have been submitted before, check the "
+            "service's records first, and never use a new step"
+        )
     return Refused(
         code=error["code"],
         field=error.get("field"),
