@@ -233,3 +233,18 @@ func TestRefusingLogHasARemedyAndNoDate(t *testing.T) {
 		t.Errorf("findings = %s, want archive run and no date", text)
 	}
 }
+
+func TestSecondsOfGrowthGiveNoDistantDate(t *testing.T) {
+	for f, want := range map[monitor.Forecast]bool{
+		{Left: 300 * day, Window: 20 * time.Second}: false,
+		{Left: time.Hour, Window: 20 * time.Second}: true,
+		{Left: 300 * day, Window: time.Minute}:      true,
+	} {
+		f.Kind = monitor.DiskSpace
+		v := newMonitoredLedger(t).view()
+		v.Space.Forecasts = []monitor.Forecast{f}
+		if got := slices.ContainsFunc(v.Ends(monitor.Owner()), func(e wire.End) bool { return e.Estimated }); got != want {
+			t.Errorf("%+v has a date: %v, want %v", f, got, want)
+		}
+	}
+}

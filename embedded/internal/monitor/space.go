@@ -46,8 +46,14 @@ func (v *View) forecasts() []Forecast {
 	})
 	isRefusing := slices.ContainsFunc(v.Problems, func(p Problem) bool { return p.Check == capacityCheck })
 	return slices.DeleteFunc(slices.Clone(v.Space.Forecasts), func(f Forecast) bool {
-		return f.Kind == ArchiveSpace && !logFills || isRefusing && v.isNearLimit(f)
+		return f.isPremature() || f.Kind == ArchiveSpace && !logFills || isRefusing && v.isNearLimit(f)
 	})
+}
+
+// isPremature reports whether less than a minute of growth, such as a node's start, is the only
+// evidence for a distant date. A store that fills within hours keeps its date.
+func (f Forecast) isPremature() bool {
+	return f.Window < time.Minute && f.Left > max(f.Notice, logHorizonWindows*f.Window)
 }
 
 func (v *View) isNearLimit(f Forecast) bool {

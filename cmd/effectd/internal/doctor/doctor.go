@@ -49,6 +49,9 @@ type Diagnosis struct {
 	Remedy string     `json:"remedy,omitzero"`
 	// Unavailable is set if the fault makes the ledger unreachable or untrusted.
 	Unavailable bool `json:"-"`
+
+	// isCertificateWarning is set if the node's certificate expires soon. Two checks can find that.
+	isCertificateWarning bool
 }
 
 func newOKDiagnosis(check, message string) Diagnosis {
@@ -70,6 +73,7 @@ func (doc *Doctor) Examine(ctx context.Context) []Diagnosis {
 	if silent >= 0 && slices.ContainsFunc(all, func(d Diagnosis) bool { return d.Check == importsCheck }) {
 		all[silent].Do = "first see the fault of the imports below"
 	}
+	all = dropRepeatedCertificateWarning(all)
 	verdict := slices.IndexFunc(all, func(d Diagnosis) bool { return d.Cause != "" })
 	store := slices.IndexFunc(all, func(d Diagnosis) bool { return d.Check == "store" && d.Verdict == Fault })
 	if verdict < 0 || store < 0 {

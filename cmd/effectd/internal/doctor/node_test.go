@@ -2,11 +2,13 @@ package doctor
 
 import (
 	"context"
+	"crypto/x509"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
@@ -101,5 +103,20 @@ func TestDiagnosesComeFromFields(t *testing.T) {
 		if got := f.diagnose(hasSeveralTenants); !slices.Equal(got, want) {
 			t.Errorf("diagnoses = %+v, want %+v", got, want)
 		}
+	}
+}
+
+func TestExpiringCertificateIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	const warning = "this node's certificate expires soon"
+	now := time.Now()
+	fromFile := judgeCertificate("the certificate", &x509.Certificate{NotAfter: now.Add(time.Hour)}, now, "renew it")
+	var f findings
+	f.Warnings, f.Findings = []string{warning}, []wire.Finding{{ID: "certificate_ends", Message: warning}}
+	if got := dropRepeatedCertificateWarning(append(f.diagnose(false), fromFile)); len(got) != 1 || got[0] != fromFile {
+		t.Errorf("diagnoses = %+v, want only %+v", got, fromFile)
+	}
+	if got := dropRepeatedCertificateWarning(f.diagnose(false)); len(got) != 1 {
+		t.Errorf("diagnoses = %+v, want the node's warning", got)
 	}
 }

@@ -189,6 +189,7 @@ func (f findings) diagnose(hasSeveralTenants bool) (found []Diagnosis) {
 	for _, w := range f.Warnings {
 		of := findingOf(w, f.Findings)
 		d := newWarningDiagnosis("ledger", nameTenant(w, of), "")
+		d.isCertificateWarning = of.ID == "certificate_ends"
 		// The ledger still works, but a node that cannot take over is not set up correctly.
 		if of.ID == "equipment" {
 			d.Verdict = Fault

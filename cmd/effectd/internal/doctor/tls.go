@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/x509"
 	"encoding/pem"
+	"slices"
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
@@ -68,7 +69,17 @@ func judgeCertificate(subject string, c *x509.Certificate, now time.Time, remedy
 	case left <= 0:
 		return newFaultDiagnosis("tls", subject+" has expired; it was valid until "+expiry, remedy)
 	case left < certExpiryWarningPeriod:
-		return newWarningDiagnosis("tls", message, remedy)
+		d := newWarningDiagnosis("tls", message, remedy)
+		d.isCertificateWarning = true
+		return d
 	}
 	return newOKDiagnosis("tls", message)
+}
+
+// dropRepeatedCertificateWarning drops the node's own warning if [checkTLS] has already given it.
+func dropRepeatedCertificateWarning(all []Diagnosis) []Diagnosis {
+	if !slices.ContainsFunc(all, func(d Diagnosis) bool { return d.isCertificateWarning && d.Check == "tls" }) {
+		return all
+	}
+	return slices.DeleteFunc(all, func(d Diagnosis) bool { return d.isCertificateWarning && d.Check != "tls" })
 }
