@@ -98,7 +98,7 @@ func TestHelpListsEveryCommand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	help := effectd(t, "--help").want(t, 0)
+	help := effectd(t, "--help", "--all").want(t, 0)
 	for _, command := range parser.Model.Leaves(true) {
 		help.wantStdout(t, "\n  "+command.Path()+" ")
 	}

@@ -28,28 +28,31 @@ type Commands struct {
 	JSON bool `name:"json" help:"Print JSON objects, one per line, instead of tables."`
 
 	Demo   lab.DemoCmd    `cmd:"" group:"start" users:"anyone" help:"Run a short demo of effectd's guarantees against a local payment service."`
-	Dev    node.DevCmd    `cmd:"" group:"start" users:"owner" help:"Run a node for development, which creates this project's ledger and its operation files."`
-	Guard  agent.GuardCmd `cmd:"" group:"start" users:"owner" help:"Stand between an agent and its MCP servers, so that writes are logged and each step runs at most once."`
 	Init   node.InitCmd   `cmd:"" group:"start" users:"owner" help:"Create a ledger in a data directory, or on an external NATS server."`
 	Serve  node.ServeCmd  `cmd:"" group:"start" users:"owner" help:"Run a node for the ledger in a data directory."`
 	Stop   agent.StopCmd  `cmd:"" group:"start" users:"owner" help:"Stop a data directory's node, and wait until it has exited."`
 	Doctor node.DoctorCmd `cmd:"" group:"start" users:"owner" help:"Check a data directory and its node, and suggest fixes."`
 
-	Once     effects.OnceCmd     `cmd:"" group:"effects" help:"Run a program at most once for a key."`
 	Submit   effects.SubmitCmd   `cmd:"" group:"effects" help:"Request an effect: prepare it, admit it, and send it at most once."`
 	Prepare  effects.PrepareCmd  `cmd:"" group:"effects" help:"Prepare an effect without admitting or sending it."`
 	Admit    effects.AdmitCmd    `cmd:"" group:"effects" help:"Admit a prepared effect, so that it is sent."`
 	Withdraw effects.WithdrawCmd `cmd:"" group:"effects" help:"Cancel one of your own effects before it is sent, or give up a step that expired or could be retried."`
 	Get      effects.GetCmd      `cmd:"" group:"effects" users:"reader" help:"Show one effect."`
 	List     effects.ListCmd     `cmd:"" group:"effects" users:"reader" help:"List effects, newest first."`
-	History  effects.HistoryCmd  `cmd:"" group:"effects" users:"reader; for the ledger's events: auditor" help:"Show the timeline of an effect or a run, or the ledger's events that match a filter."`
 	Response effects.ResponseCmd `cmd:"" group:"effects" users:"an operator who is a reader; with return_response, its producer" help:"Show the service's response to an effect, if it was stored."`
 	Receipt  effects.ReceiptCmd  `cmd:"" group:"effects" users:"reader" help:"Get proof that an effect was admitted. Anyone with the ledger's public key can verify it."`
 	Run      effects.RunCmd      `cmd:"" group:"effects" help:"Show, cancel and finish runs."`
 	Denials  effects.DenialsCmd  `cmd:"" group:"effects" users:"operator, auditor" help:"List requests that were denied without being recorded in the log, newest first."`
-	MCP      agent.MCPCmd        `cmd:"" name:"mcp" group:"effects" help:"Run a Model Context Protocol server that exposes a task's operations to an agent."`
 
-	Console     node.ConsoleCmd        `cmd:"" group:"people" users:"any user" help:"Open the web console to review unknown effects, pending approvals and past decisions."`
+	Watch   auditor.WatchCmd   `cmd:"" group:"log" help:"Print events as they are appended to the log."`
+	History effects.HistoryCmd `cmd:"" group:"log" users:"reader; for the ledger's events: auditor" help:"Show the timeline of an effect or a run, or the ledger's events that match a filter."`
+	Replay  auditor.ReplayCmd  `cmd:"" group:"log" users:"for a stopped node: owner" help:"Show the ledger's state at any point in the log, or test another policy against the log."`
+	Diff    auditor.DiffCmd    `cmd:"" group:"log" users:"for a stopped node: owner" help:"Show what changed between two points in the log."`
+	Verify  auditor.VerifyCmd  `cmd:"" group:"log" users:"for a stopped node: owner; for a file: anyone" help:"Verify the whole log: hash chain, digests, decisions and budgets."`
+	Export  auditor.ExportCmd  `cmd:"" group:"log" users:"for a stopped node: owner; for a file: anyone" help:"Export the log exactly as stored, or export one effect's events and proofs as a passport."`
+	Witness auditor.WitnessCmd `cmd:"" group:"log" help:"Track the log's signed heads to detect a fork or a rollback."`
+	Keys    owner.KeysCmd      `cmd:"" group:"log" help:"Show and rotate the ledger's own keys."`
+
 	Attention   effects.AttentionCmd   `cmd:"" group:"people" users:"operator, auditor" help:"Show the work that is not done, not proceeding normally and not decided. Exits with 1 if there is any."`
 	Retry       effects.RetryCmd       `cmd:"" group:"people" help:"Send work that provably did not happen, without its producer."`
 	Dismiss     effects.DismissCmd     `cmd:"" group:"people" help:"Silence work that needs attention, by effect ID, step or --cause. For work that was done by hand, use revoke."`
@@ -68,19 +71,19 @@ type Commands struct {
 	Acknowledge effects.AcknowledgeCmd `cmd:"" group:"people" help:"Accept the risk of an unknown effect, or close the alarms of a settled one. Its outcome does not change."`
 	Ledger      node.LedgerCmd         `cmd:"" group:"people" help:"Inspect and maintain the ledger."`
 
+	Once    effects.OnceCmd `cmd:"" group:"tools" help:"Run a program at most once for a key."`
+	Dev     node.DevCmd     `cmd:"" group:"tools" users:"owner" help:"Run a node for development, which creates this project's ledger and its operation files."`
+	Guard   agent.GuardCmd  `cmd:"" group:"tools" users:"owner" help:"Stand between an agent and its MCP servers, so that writes are logged and each step runs at most once."`
+	MCP     agent.MCPCmd    `cmd:"" name:"mcp" group:"tools" help:"Run a Model Context Protocol server that exposes a task's operations to an agent."`
+	Wrap    agent.WrapCmd   `cmd:"" group:"tools" users:"owner" help:"Move an agent's MCP servers and their credentials into the node. To leave them in place, use guard."`
+	Unwrap  agent.UnwrapCmd `cmd:"" group:"tools" users:"owner" help:"Restore the MCP servers that wrap has replaced in a client's configuration."`
+	Console node.ConsoleCmd `cmd:"" group:"tools" users:"any user" help:"Open the web console to review unknown effects, pending approvals and past decisions."`
+
 	Operation owner.OperationCmd `cmd:"" group:"owner" help:"List, check, test and retire operations."`
 	Policy    owner.PolicyCmd    `cmd:"" group:"owner" help:"Show, check, test and apply the policy."`
 	User      owner.UserCmd      `cmd:"" group:"owner" help:"Manage users and their keys, passkeys and tokens."`
 	Payload   owner.PayloadCmd   `cmd:"" group:"owner" help:"Shred protected payloads."`
 	Chaos     lab.ChaosCmd       `cmd:"" group:"owner" users:"anyone" help:"Test an operation by injecting faults at every stage of an effect, and produce a signed report."`
-
-	Watch   auditor.WatchCmd   `cmd:"" group:"log" help:"Print events as they are appended to the log."`
-	Verify  auditor.VerifyCmd  `cmd:"" group:"log" users:"for a stopped node: owner; for a file: anyone" help:"Verify the whole log: hash chain, digests, decisions and budgets."`
-	Replay  auditor.ReplayCmd  `cmd:"" group:"log" users:"for a stopped node: owner" help:"Show the ledger's state at any point in the log, or test another policy against the log."`
-	Diff    auditor.DiffCmd    `cmd:"" group:"log" users:"for a stopped node: owner" help:"Show what changed between two points in the log."`
-	Export  auditor.ExportCmd  `cmd:"" group:"log" users:"for a stopped node: owner; for a file: anyone" help:"Export the log exactly as stored, or export one effect's events and proofs as a passport."`
-	Witness auditor.WitnessCmd `cmd:"" group:"log" help:"Track the log's signed heads to detect a fork or a rollback."`
-	Keys    owner.KeysCmd      `cmd:"" group:"log" help:"Show and rotate the ledger's own keys."`
 
 	Join       node.JoinCmd        `cmd:"" group:"node" users:"owner" help:"Create a data directory for a new node, so that it can join a ledger on an external NATS server."`
 	NATSConfig owner.NATSConfigCmd `cmd:"" name:"nats-config" group:"node" users:"owner" help:"Print the configuration for an external NATS server."`
@@ -88,8 +91,6 @@ type Commands struct {
 	Recover    node.RecoverCmd     `cmd:"" group:"node" users:"owner" help:"Restore a damaged store from a copy of the log, or a whole ledger from a backup. Works beside a node that is not writing."`
 	Rebuild    node.RebuildCmd     `cmd:"" group:"node" users:"owner" help:"Rebuild the projection from the log. The node must be stopped."`
 	Archive    node.ArchiveCmd     `cmd:"" group:"node" help:"Move old entries from the log's stream to compressed, signed segments."`
-	Wrap       agent.WrapCmd       `cmd:"" group:"node" users:"owner" help:"Move an agent's MCP servers and their credentials into the node. To leave them in place, use guard."`
-	Unwrap     agent.UnwrapCmd     `cmd:"" group:"node" users:"owner" help:"Restore the MCP servers that wrap has replaced in a client's configuration."`
 	Monitoring node.MonitoringCmd  `cmd:"" group:"node" users:"anyone" help:"Write Prometheus alert rules and a Grafana dashboard."`
 	Bench      lab.BenchCmd        `cmd:"" group:"node" users:"anyone" help:"Measure effects per second on a temporary ledger."`
 	Schema     schemaCmd           `cmd:"" group:"node" users:"anyone" help:"Print the JSON Schemas of events, requests and replies, or the OpenAPI or AsyncAPI document."`
@@ -101,16 +102,24 @@ type Commands struct {
 	Launch   node.LaunchCmd `cmd:"" hidden:""`
 }
 
+// commandGroups lists the groups in the order of the README. `effectd --help` shows the label, and
+// the longer lists the title.
+var commandGroups = []struct{ key, label, title string }{
+	{"start", "Start here:", "Start here:"},
+	{"effects", "Produce:", "Effects:"},
+	{"log", "Audit:", "Log and audit:"},
+	{"people", "Operate:", "Approvals and administration:"},
+	{"tools", "Tools:", "Functions, agents and the console:"},
+	{"owner", "Configure:", "Operations, policy and users:"},
+	{"node", "Nodes:", "Nodes, repair and integration:"},
+}
+
 func helpGroups() []kong.Group {
-	return []kong.Group{
-		{Key: "start", Title: "Start here:"},
-		{Key: "effects", Title: "Effects:"},
-		{Key: "people", Title: "Approvals and administration:"},
-		{Key: "owner", Title: "Operations, policy and users:"},
-		{Key: "log", Title: "Log and audit:"},
-		{Key: "node", Title: "Nodes, repair and integration:"},
-		{Key: cli.ConnectionGroup, Title: "Connection flags:"},
+	all := []kong.Group{{Key: cli.ConnectionGroup, Title: "Connection flags:"}}
+	for _, g := range commandGroups {
+		all = append(all, kong.Group{Key: g.key, Title: g.title})
 	}
+	return all
 }
 
 // NewParser returns a parser that stores the parsed arguments in c. In help output,

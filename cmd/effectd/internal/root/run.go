@@ -39,12 +39,17 @@ func Run(ctx context.Context, args []string, e *cli.Env) (code int) {
 		return e.ReportError(clierr.Usage("no command specified", "to see effectd in action, run: effectd demo"))
 	}
 	exited := -1
-	args = normalizeArgs(args)
+	args, describesAll := cutAllFlag(normalizeArgs(args))
+	help := printBriefHelp
+	if describesAll {
+		help = printHelp
+	}
 	// set before parsing, so that usage errors are also printed as JSON
 	e.JSON = slices.Contains(args, "--json")
 	parser, err := NewParser(RestrictToCommand(args[0]), append(e.ParserOptions(),
 		node.ExampleOption(e.Bundled),
 		kong.Writers(e.Out, e.Err),
+		kong.Help(help),
 		// called by kong after it prints --help
 		kong.Exit(func(n int) { exited = n; panic(cli.ExitStatus(n)) }),
 	)...)
