@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
@@ -12,7 +11,6 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/effectd/effectd/aggregate/operation"
-	"github.com/effectd/effectd/events/atomicfile"
 )
 
 // ContractNames returns the sorted names of the operation files that "init --example" can write.
@@ -28,7 +26,7 @@ func ContractNames(bundled fs.FS) []string {
 	return names
 }
 
-// An exampleName is the name of an example operation that `init` can add to a new ledger.
+// An exampleName is the name of an example operation that `init` can add to a ledger.
 type exampleName string
 
 // noteExample is the default example because it does not require an external service.
@@ -64,19 +62,6 @@ func (m exampleMapper) Decode(ctx *kong.DecodeContext, target reflect.Value) err
 	}
 	ctx.Scan.Pop()
 	return nil
-}
-
-// write creates the example's operation file in a data directory and returns the file's path.
-func (n exampleName) write(bundled fs.FS, dir string) (string, error) {
-	if n == noteExample {
-		return writeNoteExample(dir)
-	}
-	text, err := fs.ReadFile(bundled, "contracts/"+string(n)+".yaml")
-	file := filepath.Join(dir, "operations", string(n)+".yaml")
-	if err := errors.Join(err, atomicfile.Write(file, text, 0o600), atomicfile.MkdirAll(filepath.Join(dir, "secrets"), 0o700)); err != nil {
-		return "", fmt.Errorf("the ledger was created, but writing the example failed: %w", err)
-	}
-	return file, nil
 }
 
 // secretPaths returns the paths of the files from which the node reads the example operation's

@@ -29,7 +29,7 @@ type InitCmd struct {
 	cli.LedgerContextFlag
 
 	Profile string      `enum:"service,local" default:"service" help:"Capacity profile. With \"service\", the ledger is limited only by log size and disk space. With \"local\", it is limited to 10,000 effects and 64 MiB. The default is \"${default}\"."`
-	Example exampleName `placeholder:"NAME" help:"Add an example operation. The default example, \"note\", publishes notes as files. The other examples are stripe-payment, stripe-refund, paypal-payout, twilio-sms, resend-email, github-merge, s3-put, s3-delete, kubernetes-delete, x402-settle, x402-payment, card-payment, refund, email and delete-object."`
+	Example exampleName `placeholder:"NAME" help:"Add an example operation, also to an existing ledger. The default example, \"note\", publishes notes as files. The other examples are stripe-payment, stripe-refund, paypal-payout, twilio-sms, resend-email, github-merge, s3-put, s3-delete, kubernetes-delete, x402-settle, x402-payment, card-payment, refund, email and delete-object."`
 	// ForTools is set by [background.Create].
 	ForTools bool `hidden:""`
 }
@@ -73,15 +73,18 @@ func (c *InitCmd) Run(e *cli.Env) error {
 		}
 	}
 	var example string
-	if c.Example != "" && existing == nil {
-		if example, err = c.Example.write(e.Bundled, created.Data); err != nil {
+	var isNewExample bool
+	if c.Example != "" {
+		example, isNewExample, err = c.Example.add(e.Bundled, created.Data)
+		if err != nil {
 			return err
 		}
 	}
 	e.Show(struct {
 		embedded.InitResult
-		Existing bool `json:"existing,omitzero"`
-	}{created, existing != nil}, func(p *cli.Page) {
+		Existing     bool `json:"existing,omitzero"`
+		ExampleAdded bool `json:"example_added,omitzero"`
+	}{created, existing != nil, isNewExample}, func(p *cli.Page) {
 		p.Field("ledger", created.LedgerID)
 		p.Field("directory", created.Data)
 		p.Field("operation", example)
@@ -97,11 +100,14 @@ func (c *InitCmd) Run(e *cli.Env) error {
 		if c.NATS != "" {
 			serve += c.FormatFlags(c.NATS, created.NKeyFile)
 		}
-		if existing != nil {
+		if example != "" && !isNewExample {
+			p.Line("The directory already has that operation, so the example was not added.")
+		}
+		if existing != nil && !isNewExample {
 			p.Line("The ledger already exists, so nothing was changed. Start the node: " + serve)
 			return
 		}
-		if isClone && example == "" {
+		if isClone && !isNewExample {
 			p.Line("The ledger uses the rules in that directory. It has no tasks and no record of earlier calls, so every key runs again.")
 			p.Line("Start the node: " + serve)
 			return
@@ -112,6 +118,9 @@ func (c *InitCmd) Run(e *cli.Env) error {
 		}
 		if c.Example != noteExample {
 			p.Line("Check the URLs and account details in the operation file. Then write the credentials to " + strings.Join(c.Example.secretPaths(e.Bundled, created.Data), " and ") + ", and make sure that only you can read them (chmod 600). For details, see docs/reference/contracts.md.")
+		}
+		if existing != nil {
+			p.Line("The ledger already exists, so only the example was added. If its node is running, run: effectd policy apply --data " + display.ShellWord(created.Data))
 		}
 		p.Line("Start the node: " + serve)
 	})
