@@ -13,6 +13,7 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,17 +118,20 @@ func Check(ctx context.Context, l *client.Client, f *table.File, o Options) (*Pl
 		return nil, err
 	}
 	p.format, p.terms.recordBytes, p.terms.whole = status.Format, status.Limits.RecordBytes, p.terms.findContract(o.Contracts)
-	task, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: o.Request.TaskID})
-	if err != nil {
-		return nil, err
+	task, taskErr := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: o.Request.TaskID})
+	if taskErr != nil && !hasCode(taskErr, wire.UnknownTask) {
+		return nil, taskErr
 	}
 	if err := p.readRows(); err != nil {
-		return nil, err
+		return nil, cmp.Or(taskErr, err)
 	}
 	if err := p.compareWithLedger(ctx); err != nil {
-		return nil, err
+		return nil, cmp.Or(taskErr, err)
 	}
 	p.summarize(task)
+	if taskErr != nil {
+		return nil, p.explainMissingTask(taskErr)
+	}
 	return p, nil
 }
 

@@ -103,7 +103,7 @@ func (p Placeholders) addMissingObjectName(refusal *wire.Error, isReplacement bo
 	}
 	switch refusal.Code {
 	case wire.UnknownRun:
-		if p["COMMAND"] == "submit" || p["COMMAND"] == "prepare" { // the run exists, and belongs to another user
+		if p.createsEffect() {
 			return refusal
 		}
 	case wire.UnknownTask:
@@ -113,7 +113,7 @@ func (p Placeholders) addMissingObjectName(refusal *wire.Error, isReplacement bo
 	}
 	detailed := *refusal
 	detailed.Message += ": " + name
-	if isReplacement { // the message can go on about the old request
+	if isReplacement || refusal.DueTo != "" { // the message goes on about the old request, or the log
 		detailed.Message = name + ": " + refusal.Message
 	}
 	return &detailed
@@ -146,6 +146,8 @@ func (e *Env) PrintErrorWithHint(err error, refusal *wire.Error) {
 		next = "--budget is the new total, which includes the amounts that are already spent and reserved"
 	case refusal.Code == wire.UnknownTask && (RoleByCommand[n["COMMAND"]] == events.RoleOperator || n["COMMAND"] == "report") && n["COMMAND"] != "task open":
 		next = "list the tasks: effectd task tree"
+	case refusal.Code == wire.UnknownTask && next == n.Expand(adviceByCode[refusal.Code]):
+		next += n.budgetFlags(err)
 	}
 	// Suggest `effectd init` only if the user did not specify a directory. If they did, the path is
 	// probably mistyped, and creating a new ledger there would hide the mistake.

@@ -29,8 +29,8 @@ var adviceByCode = map[wire.Code]HintTemplate{
 	wire.ApprovalInvalid: "the signature must cover the exact approval statement provided by the ledger; run effectd pending, " +
 		"then effectd approve EFFECT",
 	wire.PolicyDenied: "review the policy with effectd policy show; to test a change to the policy, run: effectd policy test",
-	wire.EffectContextMismatch: "use the same user, kind of credential (key or token), run, step, service, session, process and " +
-		"host that were used to prepare the effect",
+	wire.EffectContextMismatch: "use the same user, kind of credential (key or token), run, step, service, session, process, " +
+		"host and subject that were used to prepare the effect",
 	wire.Forbidden: "use --as NAME to select a user whose role allows this command; to list the users, run: " +
 		"effectd user list",
 	wire.SelfApproval: "ask another approver to approve or deny the effect",
@@ -40,8 +40,8 @@ var adviceByCode = map[wire.Code]HintTemplate{
 		"open it: effectd task open TASK --holder TENANT/NAME",
 	wire.UnknownOperation: "list the operations with effectd operation list; to load a file that was added to " +
 		"operations/, run: effectd policy apply",
-	wire.UnknownRun: "a run is created by its first effect and belongs to the producer that requested the " +
-		"effect; use --as NAME to act as that producer",
+	wire.UnknownRun: "check the run's name; a run is created by its first effect, and other producers cannot see it; " +
+		"to see your own effects and their runs, run: effectd list",
 	wire.BindingMismatch: "this step was already used for a different request; to see that request, run effectd get --run-id RUN --step " +
 		"STEP; to repeat the step, submit the original request unchanged; a different action needs its own --step",
 	wire.PermitRequired:    "the effect needs approval first; an approver can run effectd pending, then effectd approve EFFECT",
@@ -123,6 +123,11 @@ func (p Placeholders) adviceForRefusal(refusal *wire.Error) string {
 		return adviceForMismatch(refusal.Mismatch)
 	case refusal.Code == wire.BindingMismatch && refusal.Field == "replaces":
 		return p.Expand("keep the run and step of the original request; to see this step's latest attempt, run: effectd get --run-id RUN --step STEP")
+	case refusal.DueTo == wire.CauseGap:
+		return "check the service's records before you request the action again, and never use a new step for it; " +
+			"to see what the log may lack, run: effectd ledger status"
+	case refusal.Code == wire.UnknownRun && p.createsEffect():
+		return p.adviceForForeignRun()
 	case refusal.Limit != nil:
 		return adviceForLimit(refusal.Limit, x)
 	case refusal.Code == wire.BudgetExceeded && strings.HasPrefix(refusal.Field, "max_cost."):
@@ -143,6 +148,31 @@ func (p Placeholders) adviceForRefusal(refusal *wire.Error) string {
 		return EffectHint(x)
 	}
 	return p.Expand(adviceByCode[refusal.Code])
+}
+
+// createsEffect reports whether the command names a run for a new effect. That run need not exist, so
+// `unknown_run` then means that it belongs to another user.
+func (p Placeholders) createsEffect() bool {
+	return p["COMMAND"] == "submit" || p["COMMAND"] == "prepare"
+}
+
+// adviceForForeignRun does not name the run's owner, whom the caller may not know.
+func (p Placeholders) adviceForForeignRun() string {
+	_, principal, _ := strings.Cut(p["TENANT/NAME"], "/")
+	return "if another service may have requested the same action, ask an operator to check that first, because a new run would repeat it; " +
+		"for different work, use a run of your own, such as --run-id " + cmp.Or(principal, "SERVICE") + "-" + cmp.Or(p["RUN"], "RUN")
+}
+
+// budgetFlags returns the flags that let a new task cover the work that was refused with `unknown_task`.
+func (p Placeholders) budgetFlags(err error) string {
+	var work interface{ BudgetFlags() string }
+	switch {
+	case errors.As(err, &work):
+		return work.BudgetFlags()
+	case p["COMMAND"] == "once": // a program has no cost
+		return ""
+	}
+	return " --budget UNIT=N"
 }
 
 // IsStoredRefusal reports whether the error gives the reason for which its effect was refused.

@@ -3,6 +3,7 @@ package effects
 import (
 	"context"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/batch"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -22,8 +23,9 @@ func (c *PrepareCmd) Run(e *cli.Env) error {
 	}
 	return c.Call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
 		x, err := l.Prepare(ctx, r)
+		err = batch.ExplainMissingTask(ctx, l, r, err)
 		if err = showEffect(e, &x, cli.MarkOutcomeUnknown(err), false); err == nil && !e.JSON && !x.State.Terminal() {
-			e.Note("to admit and send the effect, run: effectd admit %s", x.EffectID)
+			e.Note("to admit and send the effect, run: effectd admit %s%s", x.EffectID, cli.Sanitize(c.formatOptionalFlags()))
 		}
 		return err
 	})

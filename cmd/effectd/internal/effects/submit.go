@@ -9,8 +9,10 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/batch"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -31,6 +33,19 @@ type provenance struct {
 func (p *provenance) sealedContext() wire.SealedContext {
 	run, causal := events.RunID(p.RunID), events.CausalID(p.CausalID)
 	return wire.SealedContext{RunID: &run, CausalID: &causal, Service: p.Service, Session: p.Session, Process: p.Process, HostBinding: p.HostBinding, Subject: p.Subject}
+}
+
+// formatOptionalFlags returns the flags that `admit` must repeat, because it cannot look them up.
+func (p *provenance) formatOptionalFlags() (flags string) {
+	for _, f := range []struct {
+		name  string
+		value *string
+	}{{"service", p.Service}, {"session", p.Session}, {"process", p.Process}, {"host-binding", p.HostBinding}, {"subject", p.Subject}} {
+		if f.value != nil {
+			flags += " --" + f.name + "=" + display.ShellWord(*f.value)
+		}
+	}
+	return flags
 }
 
 // effectFlags holds the flags that are common to the `submit` and `prepare` commands.
@@ -164,6 +179,7 @@ func (c *SubmitCmd) submit(e *cli.Env) error {
 			return c.enqueue(ctx, e, l, request)
 		}
 		x, err := c.submitAndWait(ctx, e, l, request)
+		err = batch.ExplainMissingTask(ctx, l, r, err)
 		return showEffect(e, &x, cli.MarkOutcomeUnknown(err), true)
 	})
 }
