@@ -76,6 +76,9 @@ func (f *AttemptFinder) Attempts(end replay.Moment) ([]events.EffectID, error) {
 	if err := f.choice.checkUnambiguous(end); err != nil {
 		return nil, err
 	}
+	if len(f.found) == 0 && end.State.HasGapDuring(0, 0) {
+		return nil, end.State.ExplainAbsence(wire.NoSuchEffect(), true)
+	}
 	if len(f.found) == 0 {
 		return nil, f.choice.NotFound()
 	}

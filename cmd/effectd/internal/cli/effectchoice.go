@@ -154,8 +154,11 @@ func (c *EffectChoice) Narrow(part replay.Part, m replay.Moment) (replay.Part, e
 	return part, nil
 }
 
-// MissingAt adds the position of a past state to a not-found error.
+// MissingAt adds the position of a past state to a not-found error, and a warning if that state has a gap.
 func MissingAt(refusal *wire.Error, m replay.Moment) error {
+	if refusal.DueTo == wire.CauseGap { // the position would read as that of the gap
+		return refusal
+	}
 	refusal.Message += " at " + m.Position().String()
-	return refusal
+	return m.State.ExplainAbsence(refusal, true)
 }

@@ -132,7 +132,11 @@ func TestMissingEffectMayHaveHappenedAfterARollback(t *testing.T) {
 	stopNode(t, node)
 	do("recover", "--accept-loss").want(t, 0)
 	do("ledger", "confirm-place").want(t, 0)
-	serve(t, dir)
+	node = serve(t, dir)
 	wantWarnings()
 	do("revoke", string(x.EffectID)).want(t, 1).wantStderr(t, "unknown_effect", warning, "history was lost")
+	stopNode(t, node)
+	for _, args := range [][]string{{"history", string(x.EffectID)}, {"replay", "--effect", string(x.EffectID)}, {"replay", "--run-id", "r"}} {
+		do(args...).want(t, 1).wantStderr(t, "unknown_", warning, "history was lost")
+	}
 }
