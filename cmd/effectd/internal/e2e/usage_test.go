@@ -84,8 +84,8 @@ func TestOverviewFitsOneScreen(t *testing.T) {
 		}
 	}
 	rows := regexp.MustCompile(`(?m)^  ([a-z].*?)  `).FindAllStringSubmatch(screen, -1)
-	if len(rows) != 12 {
-		t.Errorf("the overview has %d commands, want 12", len(rows))
+	if len(rows) != 14 {
+		t.Errorf("the overview has %d commands, want 14", len(rows))
 	}
 	for _, row := range rows {
 		effectd(t, append(strings.Fields(row[1]), "--help")...).want(t, 0).wantStdout(t, "Usage: effectd "+row[1], "Examples:")

@@ -4,22 +4,22 @@ package root
 // follows it, it must fit on a screen of 24 lines and 80 columns.
 const overview = `Usage: effectd <command> [flags]
 
-A gateway for actions that cannot be undone. Each effect is sent at most once.
+A gateway on NATS JetStream for actions that cannot be undone.
 
   demo        See a payment survive a crash, without any setup
-  dev         Run a node that keeps your own functions from running twice
-  guard       Log an agent's MCP writes, and catch its retries
   init        Create a ledger; add --example for a first operation
-  serve       Run the ledger's node
-  task open   Open a task with a budget
-  submit      Request an effect, such as a payment
-  list        List effects, newest first
-  approve     Approve a pending effect
+  serve       Run the ledger's node, which producers reach over NATS
+  task open   Give a producer a budget
+  submit      Request an effect, which is sent at most once
+  watch       Follow the audit log
+  history     Show the timeline of an effect
+  replay      Show the state at any position of the log
+  verify      Check the log, and recompute every decision
   attention   See unfinished work, and how to finish it
+  once        Keep your own program from running twice
+  guard       Log an agent's MCP writes, and catch its retries
   console     Open the web console
   doctor      Find problems and suggest fixes
 
-Run "effectd --help" to list all commands.
-Run "effectd <command> --help" for a command's flags and examples.
-
+Run "effectd --help" for all commands, or "effectd <command> --help" for one.
 `
