@@ -47,6 +47,35 @@ func (w *worker) applyQuotaRule(ctx context.Context, refusal *wire.Error) (_ *wi
 	return newQuotaDenial(refusal.Shortfall), read > maxBatchRequests
 }
 
+// decideSingly decides the next requests one at a time, for as long as invariant I17 denies them. Thousands may
+// be ahead of another task's request, and [worker.processBatches] would read ahead in vain after each.
+func (w *worker) decideSingly(ctx context.Context, removals *remover) error {
+	for plan := firstPlan(w.decided); ; {
+		batch, err := w.readBatch(ctx, plan)
+		if len(batch) == 0 {
+			return err
+		}
+		if err := w.markDenied(ctx, batch); err != nil {
+			return err
+		}
+		for _, r := range batch {
+			// The denial of a retry would have to be indexed before the next acceptance (invariant I12).
+			if ctx.Err() != nil || r.wasDenied || r.isCorrection() || r.Request.RetryOf != "" {
+				return context.Cause(ctx)
+			}
+			r.refusal = w.acceptAlone(ctx, r)
+			op, err := w.resolve(ctx, r)
+			if err != nil {
+				return err
+			}
+			if w.finish(r, op, removals); !r.hasGivenWay {
+				return nil
+			}
+		}
+		plan = plan.following(batch)
+	}
+}
+
 func newQuotaDenial(s *events.Shortfall) *wire.Error {
 	code := wire.BudgetExceeded
 	if s.Kind == events.ShortfallLimit {

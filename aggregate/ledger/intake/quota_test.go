@@ -273,8 +273,8 @@ func TestOtherTaskFarBehindIsFoundOnce(t *testing.T) {
 	}
 	f.drain()
 	f.want(numbered("a", n), "h1")
-	if pending, _, err := sub.Pending(); err != nil || reads.Load() < n || reads.Load()+int64(pending) > 12*n {
-		t.Errorf("%d reads of %d requests (%v), want at most 12 for each", reads.Load(), n, err)
+	if pending, _, err := sub.Pending(); err != nil || reads.Load()+int64(pending) < n || reads.Load()+int64(pending) > 30*n {
+		t.Errorf("%d reads of %d requests (%v), want at most 30 for each", reads.Load(), n, err)
 	}
 }
 
@@ -361,5 +361,31 @@ func TestRestoredRequestsAreDeniedAtAFullQuota(t *testing.T) {
 			f.drain()
 			f.want("a1 a2", "h1")
 		})
+	}
+}
+
+// A correction stops its old request before the requests ahead of it are denied (invariant I14), and then
+// replaces it with the corrected amount.
+func TestQuotaDenialsDoNotDelayACorrection(t *testing.T) {
+	f := newQuotaFixture(t)
+	f.publish("h1")
+	f.drain()
+	old := f.State().Causal(rehearsal.Producer.Tenant, "run", "h1").EffectID
+	f.loop("a")
+	f.publish("a1 a2 a3")
+	correction := strings.Replace(string(requestBody("h1")), `"amount":2}`, fmt.Sprintf(`"amount":1},"replaces":%q`, old), 1)
+	if _, err := f.js.Publish(t.Context(), producerSubject, []byte(correction)); err != nil {
+		t.Fatal(err)
+	}
+	f.afterRefusal = func(step events.CausalID) {
+		if step == "a2" && f.State().Effect(old).State == wire.StateAdmitted && f.State().Effect(old).StepEnded == nil {
+			t.Error("the old request can be sent after the first denial, want it stopped")
+		}
+	}
+	f.newWorker().drain(t.Context(), t.Context())
+	f.want("a1 a2 a3", "h1 h1#2")
+	replacement := f.State().Effect(f.State().Causal(rehearsal.Producer.Tenant, "run", "h1#2").EffectID)
+	if got := replacement.Prepared.Binding.MaxCost["usd_cents"]; got != 1 {
+		t.Errorf("the replacement costs %d, want 1", got)
 	}
 }

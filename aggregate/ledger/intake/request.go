@@ -21,6 +21,7 @@ type request struct {
 	refusal     *wire.Error // why the request cannot be decoded, or the ledger's first refusal
 	isMalformed bool        // the request cannot be decoded
 	wasDenied   bool        // its denial was stored before it was read
+	hasGivenWay bool        // invariant I17 has denied it at its first refusal
 }
 
 func newRequest(c aggregate.Caller, header nats.Header, body []byte, at events.Instant, seq uint64) *request {

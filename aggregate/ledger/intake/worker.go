@@ -91,12 +91,17 @@ func (w *worker) processBatches(ctx context.Context, removals *remover) error {
 			continue
 		}
 		// The request may have to wait for a long time, so the later ones are read again afterward.
-		batch, plan = nil, firstPlan(refused.seq)
 		op, err := w.resolve(ctx, refused)
 		if err != nil {
 			return err
 		}
 		w.finish(refused, op, removals)
+		if refused.hasGivenWay {
+			if err := w.decideSingly(ctx, removals); err != nil {
+				return err
+			}
+		}
+		batch, plan = nil, firstPlan(w.decided)
 	}
 }
 
@@ -185,8 +190,10 @@ func (w *worker) resolve(ctx context.Context, r *request) (events.OperationName,
 			refusal = w.acceptAlone(ctx, r)
 			continue
 		}
+		givesWay := verdict != refusal
 		if refusal = verdict; !isTransient(refusal.Code) {
 			if refusal = w.deny(ctx, r, refusal); refusal == nil {
+				r.hasGivenWay = givesWay && n == 0
 				return "", nil
 			}
 		}
