@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// relayPrefix is prepended to an auditor's requests about shared consumers when they leave the auditor's
-// account, so that JetStream does not see them.
+// relayPrefix is prepended to an auditor's requests about shared consumers when they leave the
+// auditor's account, so that JetStream does not see them.
 const relayPrefix = "effects.auditors."
 
 // gatedSubjects returns the subjects on which the [consumerGate] answers auditors.
@@ -55,9 +55,9 @@ func embeddedPermissionsOf(u events.User) Permissions {
 	return p
 }
 
-// auditorAccounts gives each auditor of one running server an account that imports only the subjects
-// that this auditor may publish (invariant N10). The imports depend on the auditor's name alone, so
-// no change of the user list can outdate them.
+// auditorAccounts gives each auditor of one running server an account that imports only the
+// subjects that this auditor may publish (invariant N10). The imports depend on the auditor's name
+// alone, so no change of the user list can outdate them.
 type auditorAccounts struct {
 	server *server.Server
 	ledger *server.Account

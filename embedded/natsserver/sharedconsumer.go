@@ -20,7 +20,8 @@ import (
 // These limits bound the resources of the shared consumers, which are those that auditors create.
 const (
 	maxSharedConsumers = 100
-	// maxSharedConfigBytes keeps the list of the feed's consumers small, which the node reads often.
+	// maxSharedConfigBytes keeps the list of the feed's consumers small, which the node reads
+	// often.
 	maxSharedConfigBytes = 8 << 10
 	maxSharedAckPending  = 10_000
 	// minSharedAckWait is needed because the server scans the unacknowledged messages this often,
@@ -119,8 +120,8 @@ func isPushConsumer(c server.ConsumerConfig) bool {
 	return c.DeliverSubject != "" || c.DeliverGroup != "" || c.Heartbeat != 0 || c.FlowControl || c.RateLimit != 0 || c.Direct || c.Sourcing
 }
 
-// boundPullConfig returns the settings that a shared consumer may have, within their limits. It names
-// each one, so that a setting of a later server is not accepted without a review.
+// boundPullConfig returns the settings that a shared consumer may have, within their limits. It
+// names each one, so that a setting of a later server is not accepted without a review.
 func boundPullConfig(name string, c server.ConsumerConfig) server.ConsumerConfig {
 	out := server.ConsumerConfig{
 		Name: name, Durable: c.Durable, Description: c.Description, Metadata: c.Metadata,

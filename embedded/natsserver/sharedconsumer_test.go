@@ -64,7 +64,8 @@ func listConsumers(t testing.TB, s jetstream.Stream) (all []string) {
 	return all
 }
 
-// pullFirst checks that a consumer delivers the feed's first message, and accepts its acknowledgement.
+// pullFirst checks that a consumer delivers the feed's first message, and accepts its
+// acknowledgement.
 func pullFirst(t testing.TB, c jetstream.Consumer) {
 	t.Helper()
 	m := must(c.Next(jetstream.FetchMaxWait(waitTimeout)))(t)
@@ -282,7 +283,8 @@ func TestAuditorCannotReachConsumersOfNode(t *testing.T) {
 	}
 }
 
-// Whatever reply subject an auditor names, no other user, queue or command gets the reply (invariant N10).
+// Whatever reply subject an auditor names, no other user, queue or command gets the reply
+// (invariant N10).
 func TestRepliesToAuditorReachNobodyElse(t *testing.T) {
 	people := newUsersForAllRoles(t)
 	second := newTestUser(t, "main", "second", events.RoleAuditor)

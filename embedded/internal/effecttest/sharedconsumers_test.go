@@ -34,7 +34,8 @@ func wantConsumerRefusal(t *testing.T, nc *nats.Conn, subject, want string) {
 	}
 }
 
-// tryConsumers makes every kind of request to the named consumers of the feed, none of which may arrive.
+// tryConsumers makes every kind of request to the named consumers of the feed, none of which may
+// arrive.
 func tryConsumers(t *testing.T, nc *nats.Conn, names []string) {
 	for _, name := range names {
 		for subject, body := range map[string]string{
@@ -51,8 +52,8 @@ func tryConsumers(t *testing.T, nc *nats.Conn, names []string) {
 	}
 }
 
-// An auditor who keeps trying reaches neither another user's consumer nor the notifier's (invariant N9
-// of natsserver).
+// An auditor who keeps trying reaches neither another user's consumer nor the notifier's (invariant
+// N9 of natsserver).
 func TestAuditorTakesNothingWhileUsersAndSettingsChange(t *testing.T) {
 	t.Parallel()
 	receiver := newNotifyReceiver(t)

@@ -76,7 +76,8 @@ const orderedConsumerScript = `
 	const consumer = await jetstream(nc, { timeout: 60_000 }).consumers.get("EFFECT_FEED");
 	for await (const m of await consumer.consume({ expires: 2000, idle_heartbeat: 1000 })) console.log(m.seq, m.subject);`
 
-// On the embedded server, an auditor's usual tools read the feed, and continue after the node restarts.
+// On the embedded server, an auditor's usual tools read the feed, and continue after the node
+// restarts.
 func TestAuditorToolsReadFeedAcrossRestart(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -158,7 +159,8 @@ func connectAuditor(t *testing.T, url, keyFile string) *nats.Conn {
 	return nc
 }
 
-// readInOrder follows the feed with an ordered consumer of nats.go, and returns a line for each event.
+// readInOrder follows the feed with an ordered consumer of nats.go, and returns a line for each
+// event.
 func readInOrder(t *testing.T, nc *nats.Conn) *syncBuffer {
 	t.Helper()
 	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(waitTimeout))
@@ -230,7 +232,8 @@ func TestFeedCanBeMirroredOnExternalServer(t *testing.T) {
 	}
 	shell(url, scripts[1])
 
-	// wantMirrored compares what an ordered consumer of the mirror delivers with the auditor's direct gets.
+	// wantMirrored compares what an ordered consumer of the mirror delivers with the auditor's
+	// direct gets.
 	wantMirrored := func(lastType string) {
 		t.Helper()
 		awaitFeed(t, dir)
