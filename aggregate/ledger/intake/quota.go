@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file keeps one child task from stopping its producer's queue at a full quota (invariant I17).
+// This file keeps one child task from stopping its producer's queue at a full quota (invariant
+// I17).
 
 // A stateSource is an acceptor whose state can be read, like [ledger.Endpoints].
 type stateSource interface{ State() *aggregate.State }
@@ -27,15 +28,15 @@ type search struct {
 	isFound bool   // that request belongs to another task
 }
 
-// applyQuotaRule returns the final refusal of the principal's oldest request if invariant I17 denies it,
-// and otherwise the ledger's. After a long search, it reports instead that the ledger must be asked again,
-// because the task may have room by now.
+// applyQuotaRule returns the final refusal of the principal's oldest request if invariant I17
+// denies it, and otherwise the ledger's. After a long search, it reports instead that the ledger
+// must be asked again, because the task may have room by now.
 func (w *worker) applyQuotaRule(ctx context.Context, refusal *wire.Error) (_ *wire.Error, isOutdated bool) {
 	if refusal.Code != wire.QuotaExceeded || refusal.Shortfall == nil || w.states == nil {
 		return refusal, false
 	}
-	// The later corrections must not wait for thousands of denials (invariant I14). After an error, the
-	// next call continues where this one stopped.
+	// The later corrections must not wait for thousands of denials (invariant I14). After an error,
+	// the next call continues where this one stopped.
 	if w.canLogStops() {
 		_, _ = w.logStops(ctx, math.MaxUint64, batchesPerReadAhead)
 	}
@@ -47,8 +48,9 @@ func (w *worker) applyQuotaRule(ctx context.Context, refusal *wire.Error) (_ *wi
 	return newQuotaDenial(refusal.Shortfall), read > maxBatchRequests
 }
 
-// decideSingly decides the next requests one at a time, for as long as invariant I17 denies them. Thousands may
-// be ahead of another task's request, and [worker.processBatches] would read ahead in vain after each.
+// decideSingly decides the next requests one at a time, for as long as invariant I17 denies them.
+// Thousands may be ahead of another task's request, and [worker.processBatches] would read ahead in
+// vain after each.
 func (w *worker) decideSingly(ctx context.Context, removals *remover) error {
 	for plan := firstPlan(w.decided); ; {
 		batch, err := w.readBatch(ctx, plan)
@@ -59,7 +61,8 @@ func (w *worker) decideSingly(ctx context.Context, removals *remover) error {
 			return err
 		}
 		for _, r := range batch {
-			// The denial of a retry would have to be indexed before the next acceptance (invariant I12).
+			// The denial of a retry would have to be indexed before the next acceptance (invariant
+			// I12).
 			if ctx.Err() != nil || r.wasDenied || r.isCorrection() || r.Request.RetryOf != "" {
 				return context.Cause(ctx)
 			}
@@ -86,10 +89,11 @@ func newQuotaDenial(s *events.Shortfall) *wire.Error {
 		"publish the request again once the task has room"}
 }
 
-// findOtherTask reports whether the principal has an undecided request outside a task, and how many requests
-// it has read for that. After an error, the next call continues where this one stopped.
+// findOtherTask reports whether the principal has an undecided request outside a task, and how many
+// requests it has read for that. After an error, the next call continues where this one stopped.
 func (w *worker) findOtherTask(ctx context.Context, task events.TaskID) (isFound bool, read int) {
-	// The subtasks share the task's limits, and a request for an unknown task is going to be denied.
+	// The subtasks share the task's limits, and a request for an unknown task is going to be
+	// denied.
 	isOther := func(id events.TaskID) bool {
 		s := w.states.State().Reading()
 		other := s.Task(w.caller.Tenant, id)
@@ -129,8 +133,8 @@ func (w *worker) resumeSearch(task events.TaskID) *search {
 	return w.searches[task]
 }
 
-// fillsQuota reports whether a producer's unadmitted effects in a task and its subtasks take at least
-// 1/quotaShares of its quota.
+// fillsQuota reports whether a producer's unadmitted effects in a task and its subtasks take at
+// least 1/quotaShares of its quota.
 func fillsQuota(s *aggregate.State, c aggregate.Caller, task events.TaskID) bool {
 	quota := s.Head().Limits.PreparedPerPrincipal
 	missing, isInside := (quota+quotaShares-1)/quotaShares, map[events.TaskID]bool{}

@@ -117,7 +117,8 @@ func (f *quotaFixture) newWorker() *worker {
 	return &worker{Intake: New(f.t.Context(), f.js, Config{QueuedPerPrincipal: 20_000}, f, f.denials, discardLogger), caller: rehearsal.Producer, requests: stream}
 }
 
-// drain runs a new worker until the queue is empty, or a request has been refused three times. It returns that request.
+// drain runs a new worker until the queue is empty, or a request has been refused three times. It
+// returns that request.
 func (f *quotaFixture) drain() (waiting string) {
 	ctx, stop := context.WithCancel(f.t.Context())
 	defer stop()
@@ -288,8 +289,8 @@ func TestRoomThatAppearsDuringTheSearchIsUsed(t *testing.T) {
 	f.want("", queue)
 }
 
-// A worker crashes between the denials and the removals, and the task then gets room. The denied requests take
-// effect only when they are published again, and then once (invariants I1 and I11).
+// A worker crashes between the denials and the removals, and the task then gets room. The denied
+// requests take effect only when they are published again, and then once (invariants I1 and I11).
 func TestQuotaDenialSurvivesACrash(t *testing.T) {
 	f := newQuotaFixture(t)
 	f.loop("a")
@@ -364,8 +365,8 @@ func TestRestoredRequestsAreDeniedAtAFullQuota(t *testing.T) {
 	}
 }
 
-// A correction stops its old request before the requests ahead of it are denied (invariant I14), and then
-// replaces it with the corrected amount.
+// A correction stops its old request before the requests ahead of it are denied (invariant I14),
+// and then replaces it with the corrected amount.
 func TestQuotaDenialsDoNotDelayACorrection(t *testing.T) {
 	f := newQuotaFixture(t)
 	f.publish("h1")

@@ -12,13 +12,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file explains the queued requests that were denied so that their task would not stop the queue.
+// This file explains the queued requests that were denied so that their task would not stop the
+// queue.
 
 // maxNamedQuotaTasks is the number of tasks that can fill a tenth of a quota at the same time.
 const maxNamedQuotaTasks = 10
 
-// isQuotaDenial reports whether a request was denied at a full quota, for its own task's limit or budget. Any
-// other request over a task's whole limit or budget has an effect, or is a correction.
+// isQuotaDenial reports whether a request was denied at a full quota, for its own task's limit or
+// budget. Any other request over a task's whole limit or budget has an effect, or is a correction.
 func isQuotaDenial(d *wire.Denial) bool {
 	s := d.Shortfall
 	if s == nil || d.EffectID != "" || d.Replaces != "" {
@@ -27,7 +28,8 @@ func isQuotaDenial(d *wire.Denial) bool {
 	return s.Limit == nil || s.Limit.Per != events.PerResource
 }
 
-// hasAttemptAfter reports whether the attempt that a denied request was to retry has been followed by another.
+// hasAttemptAfter reports whether the attempt that a denied request was to retry has been followed
+// by another.
 func hasAttemptAfter(s *aggregate.State, d *wire.Denial) bool {
 	request := aggregate.Prepare{Caller: aggregate.Caller{Tenant: d.Tenant, Principal: d.Principal}}
 	request.Request.RunID, request.Request.CausalID = &d.RunID, &d.CausalID
@@ -35,8 +37,9 @@ func hasAttemptAfter(s *aggregate.State, d *wire.Denial) bool {
 	return latest != nil && latest.EffectID != d.RetryOf
 }
 
-// explainQuotaDenials names the tasks of such denials, those with the most first, and tells how their work goes on.
-// After a gap, the item has its own advice, because the requests may have taken effect.
+// explainQuotaDenials names the tasks of such denials, those with the most first, and tells how
+// their work goes on. After a gap, the item has its own advice, because the requests may have taken
+// effect.
 func (b *builder) explainQuotaDenials(denials []*wire.Denial, isBeforeGap bool) (details []string, choices []choice) {
 	byTask := map[events.TaskID][]*wire.Denial{}
 	for _, d := range denials {

@@ -30,7 +30,8 @@ func (b *books) awaitQueued(step string) cmdResult {
 
 var omissionCommand = regexp.MustCompile(`(?m)^note: this list omits .*run: effectd (.*)$`)
 
-// followNotDone returns the output of `list --not-done`, and of each command that it names for its omissions.
+// followNotDone returns the output of `list --not-done`, and of each command that it names for its
+// omissions.
 func (b *books) followNotDone(flags ...string) string {
 	b.t.Helper()
 	r := b.do(append([]string{"list", "--not-done"}, flags...)...).want(b.t, 0)
@@ -97,7 +98,8 @@ func TestNotDoneLeadsToEveryUnpaidStepOfACustomer(t *testing.T) {
 	b.do("list", "--not-done", "--as", "producer").want(t, 0).wantStderr(t, "their producer can look one up")
 }
 
-// A customer loops past its limit. The others are paid, and so is each denied invoice once it is requested again.
+// A customer loops past its limit. The others are paid, and so is each denied invoice once it is
+// requested again.
 func TestRequestsDeniedAtFullQuotaCanBeRequestedAgain(t *testing.T) {
 	t.Parallel()
 	b := openBooks(t, uniqueInvoice, "")

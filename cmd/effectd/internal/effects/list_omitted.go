@@ -28,7 +28,8 @@ const (
 	decidedSteps = "steps that a person or a rule ended, as by closing their task or by a policy; to find them among the "
 )
 
-// notDoneComplements are in the order of an effect's life, so that a lookup does not miss one that moves on.
+// notDoneComplements are in the order of an effect's life, so that a lookup does not miss one that
+// moves on.
 var notDoneComplements = []notDoneComplement{
 	{state: wire.StatePrepared, text: openSteps + "await approval"},
 	{state: wire.StatePermitted, text: openSteps + "have not been admitted"},
@@ -77,7 +78,8 @@ func (c *ListCmd) noteOmittedSteps(e *cli.Env, r wire.ListRequest, list func(wir
 	}
 }
 
-// noteOmittedRequests tells where the requests are that have no effect, unless there is known to be none.
+// noteOmittedRequests tells where the requests are that have no effect, unless there is known to be
+// none.
 func (c *ListCmd) noteOmittedRequests(ctx context.Context, e *cli.Env, l *client.Client, r wire.ListRequest) {
 	if e.IsForbidden(wire.DenialsRead) {
 		e.Note("note: this list omits requests that are still in the queue or were denied there; their producer can look one up: " +
