@@ -24,7 +24,8 @@ type DiffCmd struct {
 	Projection bool `help:"Compare the data directory's projection with one rebuilt from the log, instead of comparing two points in the log."`
 }
 
-// Validate checks that either a comparison of two points or --projection is given. It is called by kong.
+// Validate checks that either a comparison of two points or --projection is given. It is called by
+// kong.
 func (c *DiffCmd) Validate() error {
 	hasPoint := c.From+c.FromFlag+c.Until != ""
 	hasChoice := c.EffectChoiceFlags != cli.EffectChoiceFlags{}
@@ -34,7 +35,8 @@ func (c *DiffCmd) Validate() error {
 	return nil
 }
 
-// parseArguments returns the two points and the effect, whichever arguments and flags have named them.
+// parseArguments returns the two points and the effect, whichever arguments and flags have named
+// them.
 func (c *DiffCmd) parseArguments(e *cli.Env) (points [2]replay.Point, effect string, err error) {
 	texts := [2]string{c.FromFlag, c.Until}
 	for _, argument := range []string{c.From, c.To, c.Effect} {

@@ -17,7 +17,7 @@ import (
 // sends an effect.
 type ReplayCmd struct {
 	cli.LogSourceFlags
-	Effect string `arg:"" optional:"" help:"Show only this effect, its run, and the tasks that it is charged to. Give its ID, idempotency key or intent_sha256 digest."`
+	Effect string `arg:"" optional:"" help:"Show only this effect, its run, and the tasks that it is charged to. Give its ID, idempotency key or intent_sha256 digest. A position or a time here means --until."`
 	Until  string `placeholder:"SEQ.N|TIME|1h" help:"Where to stop: a log position, a time, or a duration (for example, 1h means one hour ago). Defaults to the end of the log."`
 	Policy string `placeholder:"FILE" type:"existingfile" help:"List the effects that would have been decided differently under this policy file, instead of showing the ledger's state."`
 	scopeFlags
@@ -25,6 +25,9 @@ type ReplayCmd struct {
 
 // Run implements the command.
 func (c *ReplayCmd) Run(e *cli.Env) error {
+	if _, err := c.ParsePoint(e, "", c.Effect); err == nil && c.Until == "" { // as in `diff`, an argument may be a point
+		c.Until, c.Effect = c.Effect, ""
+	}
 	choice, err := c.ParseChoice(c.Effect, &c.Target, c.Tenant)
 	if err != nil {
 		return err

@@ -26,7 +26,8 @@ func isOtherRun(part replay.Part, r *wire.TenantRun) bool {
 	return part.RunID != "" && r != nil && r.RunID != part.RunID
 }
 
-// blameDamage replaces a not-found error by the damage, if any, because the object may lie beyond it.
+// blameDamage replaces a not-found error by the damage, if any, because the object may lie beyond
+// it.
 func blameDamage(damage *eventlog.Distrust, notFound error) error {
 	if damage == nil {
 		return notFound

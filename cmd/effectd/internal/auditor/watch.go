@@ -16,8 +16,8 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// WatchCmd follows the log and prints matching events. It reads the log instead of the feed, because
-// the feed can lag or be unavailable, and reading the log also verifies its hash chain.
+// WatchCmd follows the log and prints matching events. It reads the log instead of the feed,
+// because the feed can lag or be unavailable, and reading the log also verifies its hash chain.
 type WatchCmd struct {
 	cli.CheckedSourceFlags
 	Effect string `arg:"" optional:"" help:"Show only this effect, given by its ID, idempotency key or intent_sha256 digest."`

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An AttemptFinder collects the events of a chosen effect, or of every attempt of a chosen step, while
-// a log is read from its first entry. It selects the same effects as a node.
+// An AttemptFinder collects the events of a chosen effect, or of every attempt of a chosen step,
+// while a log is read from its first entry. It selects the same effects as a node.
 type AttemptFinder struct {
 	Records map[events.EffectID][]replay.Record
 

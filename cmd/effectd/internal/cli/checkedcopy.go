@@ -18,8 +18,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// CheckedSourceFlags select the log for a command that prints events. An altered entry may be noticed
-// only at a later one, so such a command checks a copy to its end before it prints anything.
+// CheckedSourceFlags select the log for a command that prints events. An altered entry may be
+// noticed only at a later one, so such a command checks a copy to its end before it prints
+// anything.
 type CheckedSourceFlags struct {
 	LogSourceFlags
 	Head string `placeholder:"FILE|latest" help:"Check the export or backup against a signed head: a file that contains one, such as a witness's state file, or \"latest\"."`
@@ -58,7 +59,8 @@ func (t *Target) LoadSignedHead(e *Env, flag, name, key, anchorDir string) (head
 	return head, nil
 }
 
-// loadExpectation returns what the flags tell about the copy: a signed head, only its ledger, or nothing.
+// loadExpectation returns what the flags tell about the copy: a signed head, only its ledger, or
+// nothing.
 func (s *CheckedSourceFlags) loadExpectation(e *Env) (checkpoint.Head, error) {
 	if s.Head != "" {
 		return s.LoadSignedHead(e, "--head", s.Head, s.Key, "")
@@ -126,7 +128,8 @@ func (s *CheckedSourceFlags) explainRefusedCopy(err error) error {
 	return clierr.Hint(err, "no event is shown, because the copy cannot be verified; use an unmodified copy of this ledger's log that begins at entry 1")
 }
 
-// noteExtentOfCopy tells what the check cannot prove: a copy that was cut between two entries is valid.
+// noteExtentOfCopy tells what the check cannot prove: a copy that was cut between two entries is
+// valid.
 func noteExtentOfCopy(e *Env, end replay.Moment, head checkpoint.Head) {
 	extent := fmt.Sprintf("the copy ends at position %s, of %s, and breaks no rule", end.Position(), display.Time(end.Time))
 	switch {

@@ -23,8 +23,8 @@ type EffectChoiceFlags struct {
 	CausalID   string `name:"step" aliases:"causal-id" placeholder:"ID" help:"Show only this step of the run in --run-id."`
 }
 
-// ParseChoice combines the flags with the effect in the command's argument. A run belongs to the given
-// tenant, or else to that of the target's user.
+// ParseChoice combines the flags with the effect in the command's argument. A run belongs to the
+// given tenant, or else to that of the target's user.
 func (f *EffectChoiceFlags) ParseChoice(argument string, t *Target, tenant string) (*EffectChoice, error) {
 	if argument != "" && f.EffectFlag != "" && argument != f.EffectFlag {
 		return nil, clierr.Usage("the argument and --effect name different effects", "give only one of them")
@@ -39,7 +39,8 @@ func (f *EffectChoiceFlags) ParseChoice(argument string, t *Target, tenant strin
 	return c, c.Validate()
 }
 
-// IsEffectName reports whether text has the form of an effect's ID, idempotency key or intent digest.
+// IsEffectName reports whether text has the form of an effect's ID, idempotency key or intent
+// digest.
 func IsEffectName(text string) bool {
 	_, err := ulid.ParseStrict(text)
 	return err == nil || text != "" && (&EffectRef{Effect: text}).BuildGetRequest().EffectID == ""
@@ -108,7 +109,7 @@ func (c *EffectChoice) NotFound() error {
 		err = wire.NoSuchRun()
 	}
 	if c.otherTenant == "" {
-		return err
+		return clierr.Hint(err, "check the name; a request has no events while it is in the queue, or if it was refused without creating an effect")
 	}
 	return clierr.Hint(err, "only tenant %s was searched; another tenant has a run of this name, so try --tenant %s",
 		Sanitize(string(c.Tenant)), Sanitize(display.ShellWord(string(c.otherTenant))))
@@ -132,7 +133,7 @@ func (c *EffectChoice) Narrow(part replay.Part, m replay.Moment) (replay.Part, e
 	switch {
 	case c.IsRun():
 		if m.State.Run(c.Tenant, events.RunID(c.RunID)) == nil {
-			return part, MissingAt(wire.NoSuchRun(), m)
+			return part, clierr.Hint(MissingAt(wire.NoSuchRun(), m), "check the name, the point and --tenant; only tenant %s was searched", Sanitize(string(c.Tenant)))
 		}
 		part.Tenant, part.RunID = c.Tenant, events.RunID(c.RunID)
 		return part, nil

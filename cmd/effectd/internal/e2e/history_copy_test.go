@@ -137,6 +137,7 @@ func TestLogCommandsShareNamesAndPoints(t *testing.T) {
 		}
 	}
 	p.do("replay", p.b, "--until", prepared.Time.String()).want(t, 0).wantStdout(t, p.b)
+	wantSameOutput(t, "replay with a position as its argument", p.do("replay", entry).want(t, 0), p.do("replay", "--until", entry))
 	p.do("history", p.b, "--until", entry).want(t, 0).wantStdout(t, "admitted").wantNoStdout(t, "fate", "settled")
 
 	cursor := filepath.Join(t.TempDir(), "cursor")
@@ -224,5 +225,23 @@ func TestHistoryReadsExportsOfEveryFormat(t *testing.T) {
 			got := p.offline(export, args...).want(t, 0).wantStdout(t, string(ev.ID))
 			wantSameOutput(t, fmt.Sprint("format ", format, args), got, p.do(args...).want(t, 0))
 		}
+		if backup := filepath.Join(p.dir, "..", "backup"); format >= 4 {
+			effectd(t, append(run, "--backup", backup)...).want(t, 0).wantStdout(t, string(ev.ID))
+		}
 	}
+}
+
+func TestHistoryOfExportHasCollectedEffects(t *testing.T) {
+	t.Parallel()
+	dir := unpackFixture(t, "format5.tgz")
+	p := &pastRun{books: &books{t: t, dir: filepath.Join(dir, "ledger")}}
+	serve(t, p.dir)
+	for want, args := range map[string][]string{
+		"attempt 2 of 2":      {"history", "--run-id", "keyless", "--step", "collected-retried"},
+		"collected-retried#2": {"history", "--run-id", "keyless", "--until", "100"},
+	} {
+		got := p.offline(filepath.Join(dir, "log.jsonl.zst"), args...).want(t, 0).wantStdout(t, want)
+		wantSameOutput(t, fmt.Sprint(args), got, p.do(args...).want(t, 0))
+	}
+	p.do("history", "--run-id", "keyless", "--as", "operator").want(t, 0).wantStderr(t, "have been collected")
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// HistoryCmd shows an effect's events and the time elapsed between them, the events of a run, or the
-// ledger's events that match a filter.
+// HistoryCmd shows an effect's events and the time elapsed between them, the events of a run, or
+// the ledger's events that match a filter.
 type HistoryCmd struct {
 	cli.CheckedSourceFlags
 	Effect string `arg:"" optional:"" help:"Effect ID, idempotency key or intent_sha256 digest. You can use the idempotency key shown by either effectd or the service."`

@@ -1,6 +1,7 @@
 package effects
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/effectd/effectd/aggregate/replay"
@@ -10,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// explainingTypes are the events that a [replay.Explainer] looks up. An index of all changes would grow
-// with the number of tasks.
+// explainingTypes are the events that a [replay.Explainer] looks up. An index of all changes would
+// grow with the number of tasks.
 var explainingTypes = []events.Type{events.TypePolicyChanged, events.TypeOperationRegistered, events.TypePaused, events.TypeResumed, events.TypeLedgerOpened}
 
 // printTimelineFromLog shows an effect or a step without asking a node.
@@ -31,6 +32,7 @@ func (c *HistoryCmd) printTimelineFromLog(e *cli.Env, q *cli.EventQuery) error {
 		return err
 	}
 	attempts, err := finder.Attempts(end)
+	err = cmp.Or(err, q.CheckEnd(end.Position().Seq))
 	if err != nil && damage != nil {
 		return e.ReportDamage(damage)
 	}
@@ -59,8 +61,8 @@ func (c *HistoryCmd) printTimelineFromLog(e *cli.Env, q *cli.EventQuery) error {
 	return e.ReportDamage(damage)
 }
 
-// readWholeLog returns the state at the end of the source. It refuses a damaged copy. A ledger may have no
-// other copy, so it is read up to its damage.
+// readWholeLog returns the state at the end of the source. It refuses a damaged copy. A ledger may
+// have no other copy, so it is read up to its damage.
 func (c *HistoryCmd) readWholeLog(e *cli.Env, visit func(*events.Stored)) (replay.Moment, *eventlog.Distrust, error) {
 	if c.IsCopy() {
 		end, err := c.CheckCopy(e, func(s *events.Stored) error {

@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// lacksLogAccess reports whether the user is known not to read the log. An attempt would be logged by
-// the NATS server as a violation.
+// lacksLogAccess reports whether the user is known not to read the log. An attempt would be logged
+// by the NATS server as a violation.
 func (c *HistoryCmd) lacksLogAccess() bool {
 	if c.APIURL != "" {
 		return true
@@ -33,7 +33,7 @@ func (c *HistoryCmd) printRunFromNode(e *cli.Env, q *cli.EventQuery) error {
 			return err
 		}
 		if len(items) == 0 && len(omissions) == 0 {
-			return wire.NoSuchRun()
+			return q.Choice.NotFound()
 		}
 		if err := c.printFetchedEvents(e, q, items); err != nil {
 			return err

@@ -16,7 +16,8 @@ type timeline struct {
 	read     func(events.EffectID) ([]wire.History, error)
 	// lookUp returns the present view of an effect, or nil. The events do not depend on it.
 	lookUp func(events.EffectID) *wire.Effect
-	// hasRemedies is false for a copy, which may be out of date, and for another tenant than the user's.
+	// hasRemedies is false for a copy, which may be out of date, and for another tenant than the
+	// user's.
 	hasRemedies bool
 }
 
@@ -108,9 +109,6 @@ func (t *timeline) readPeriod(id events.EffectID) ([]wire.History, error) {
 	pages, err := t.read(id)
 	if err != nil || !t.query.HasPeriod() {
 		return pages, err
-	}
-	if err := t.query.CheckEnd(pages[len(pages)-1].Position.Seq); err != nil {
-		return nil, err
 	}
 	for i := range pages {
 		pages[i].Items = slices.DeleteFunc(pages[i].Items, func(item wire.HistoryItem) bool {

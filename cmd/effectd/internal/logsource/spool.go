@@ -23,7 +23,8 @@ type Spool struct {
 
 const indexSlotBytes = 16
 
-// NewSpool returns an empty spool. Its files have no names, so a killed process leaves nothing behind.
+// NewSpool returns an empty spool. Its files have no names, so a killed process leaves nothing
+// behind.
 func NewSpool() (*Spool, error) {
 	bodies, err := createUnlinked()
 	if err != nil {
