@@ -13,10 +13,11 @@ import (
 
 const (
 	// The delay between the leader's scans for paced effects is pacedScanInterval, plus
-	// pacedScanDelayPerEffect for each group, and each admitted effect without one. The scans therefore
-	// become less frequent as their cost grows.
+	// pacedScanDelayPerEffect for each admitted effect without a group. A scan includes the groups only
+	// after pacedScanDelayPerGroup for each. The scans therefore become less frequent as their cost grows.
 	pacedScanInterval       = 50 * time.Millisecond
 	pacedScanDelayPerEffect = 20 * time.Microsecond
+	pacedScanDelayPerGroup  = time.Millisecond
 )
 
 // pacingOf returns the current pacing of an operation version. It changes when another version is
@@ -50,6 +51,7 @@ func (d *Dispatcher) pacingOf(name events.OperationName, version int64) schedule
 // The scan also queues the writes of wrapped servers.
 func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 	var scanned uint64
+	var groupDelay time.Duration
 	d.restoreHoldsOncePerTerm(ctx)
 	for delay := pacedScanInterval; wait.For(ctx, delay); {
 		d.restoreHoldsOncePerTerm(ctx)
@@ -58,7 +60,7 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 			continue
 		}
 		state := d.ledger.State()
-		scanned, delay = state.Seq(), pacedScanInterval
+		scanned, delay, groupDelay = state.Seq(), pacedScanInterval, max(0, groupDelay-delay)
 		d.applyLoggedResumes(state)
 		d.scheduler.Reassign(d.ledgerTime(d.cfg.Now()))
 		writes := map[string][]*aggregate.Effect{}
@@ -71,10 +73,15 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 			}
 			delay += pacedScanDelayPerEffect
 		})
-		groups := d.groupTickets(state, func(e *aggregate.Effect) bool {
-			delay += pacedScanDelayPerEffect
-			return isPaced(state, e)
-		})
+		var groups []scheduler.Group
+		if groupDelay > 0 {
+			scanned = 0
+		} else {
+			groups = d.groupTickets(state, func(e *aggregate.Effect) bool {
+				groupDelay += pacedScanDelayPerGroup
+				return isPaced(state, e)
+			})
+		}
 		d.scheduler.AddAll(groups, d.effectTickets(state, unqueued))
 		if d.enqueueNextWrites(state, writes) {
 			scanned = 0

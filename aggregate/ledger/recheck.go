@@ -20,6 +20,8 @@ const (
 	searchStep = 64
 	// maxCanceledRuns is how many canceled runs can wait for the sweeper. The search finds the effects of further ones.
 	maxCanceledRuns = 1024
+	// The look for expired tasks visits every task with waiting effects, so it becomes rarer as they grow in number.
+	lookDelayPerTask = time.Millisecond
 )
 
 // A recheck is the progress of the sweeper. Its numbers are values of [aggregate.Head.Retractions].
@@ -40,7 +42,9 @@ func (r *recheck) noticeExpiredTasks(s *aggregate.State, now events.Instant) {
 	if now < r.tasksDue {
 		return
 	}
-	r.tasksDue = now.Add(wait.IdleInterval)
+	var delay time.Duration
+	s.EachOpenTask(now, func(*aggregate.Task) bool { delay += lookDelayPerTask; return true })
+	r.tasksDue = now.Add(max(delay, wait.IdleInterval))
 	if s.Reading().HasOutlivedTask(now) {
 		r.sampled, r.searched = -1, -1
 	}
