@@ -13,7 +13,7 @@ import (
 
 // markResult passes the result of a send to the scheduler. e is the effect with its claim.
 func (d *Dispatcher) markResult(t scheduler.Ticket, e *aggregate.Effect, r aggregate.Result) {
-	before, after, heldTasks := d.scheduler.MarkResult(t, sendResult(d.ledger.State().Reading(), e, r))
+	before, after, heldTasks := d.scheduler.MarkResult(t, sendResult(d.ledger.State(), e, r))
 	switch { // an effect stands for its resource, whose name can be personal data
 	case after.Resource && !before.Resource:
 		d.cfg.Logger.Warn("a resource is held, because its latest sends failed", "operation", t.Operation, "effect_id", t.ID)
@@ -35,7 +35,7 @@ func sendResult(s *aggregate.State, e *aggregate.Effect, r aggregate.Result) sch
 	retry := e.Prepared.Binding.Retry
 	result := scheduler.Result{Result: r, Claim: e.Claim.Position, IsLedgerRetry: retry != nil && retry.By == events.SystemActor}
 	if result.HasFailed() {
-		task := s.Task(e.Tenant, e.TaskID())
+		task := s.Reading().Task(e.Tenant, e.TaskID())
 		result.IsChildTask = task != nil && task.Parent != ""
 	}
 	return result

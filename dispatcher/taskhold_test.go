@@ -121,6 +121,21 @@ func TestFailingTaskGetsOnlyTests(t *testing.T) {
 	}
 }
 
+func TestFailuresInFlightDoNotPostponeTheFirstTest(t *testing.T) {
+	runWithContract(t, accountContract(""), func(t *testing.T, p *pacedHarness) {
+		p.breakAccounts(time.Second, operation.Response{Status: 500})
+		p.startDispatcher()
+		p.submitIn("bad", 1)
+		p.sleepAndGetRequests(time.Second)
+		p.assertTaskServedAtOnce()
+		p.submitIn("bad", 30)
+		p.sleepAndGetRequests(10 * time.Second)
+		if got := p.requestsIn("bad"); got[len(got)-1] != 7*time.Second {
+			t.Errorf("requests at %v, want a test at 7s", got)
+		}
+	})
+}
+
 func TestTaskIsHeldOnlyForItsOwnFailures(t *testing.T) {
 	for name, disturb := range map[string]func(*pacedHarness){
 		"the only task": func(p *pacedHarness) {

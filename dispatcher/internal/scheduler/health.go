@@ -15,6 +15,8 @@ const (
 	// The delay before a test starts at firstTestDelay, and doubles up to maxTestDelay.
 	firstTestDelay = 5 * time.Second
 	maxTestDelay   = 5 * time.Minute
+	// testTolerance is how early the result of a due test can seem to be by the times in the log.
+	testTolerance = time.Second
 	// FailuresKeptFor is the least time for which a scope without further sends is remembered.
 	FailuresKeptFor = 24 * time.Hour
 	// minTaskResources is how many of a task's resources must fail, whatever `hold_after` is.
@@ -155,7 +157,9 @@ func (s *service) markFailed(key scope, t *Ticket, r Result, threshold int, now 
 	}
 	switch {
 	case h.hasFailedEnough() && t.IsTest:
-		h.postponeTest(now)
+		if h.testAt.Sub(now) < testTolerance { // else it has left before the hold, together with others
+			h.postponeTest(now)
+		}
 		if t.IsProbe {
 			s.unanswered[key] = r.Claim
 		}

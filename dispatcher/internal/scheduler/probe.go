@@ -78,7 +78,10 @@ func (sch *Scheduler) chooseProbe(e *entry) *entry {
 	if !n.Hold.Logged.IsUntried(e.Resource) || e.isHeld() {
 		return e
 	}
-	place, _ := n.obstacleOf(e, now)
+	var place asideKey // where a better probe waits
+	if key, _ := n.obstacleOf(e, now); key.isTask {
+		place = key
+	}
 	isLike := func(t *Ticket) bool {
 		other, _ := n.obstacleOf(&entry{Ticket: *t}, now)
 		return other == place && t.ID != "" && t.NotBefore.IsZero()

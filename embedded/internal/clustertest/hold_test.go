@@ -76,3 +76,41 @@ func TestHoldOfResourceOnTwoNodes(t *testing.T) {
 		t.Errorf("resume = %+v, %v, want it to end the hold", reply, err)
 	}
 }
+
+// A new leader restores the hold of a task from the log, and a resume of the task ends it.
+func TestHoldOfTaskOutlastsFailover(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	s := testnode.NewService(t)
+	s.SetHandler(func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(testnode.PeekBody(r), "broken") {
+			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		s.RespondOK(w, r)
+	})
+	x, writer, standby := testnode.StartLeaderAndStandby(t, s, "concurrency: 32", "hold_after: 2")
+	writer.OpenTask("customer", 100)
+	send := func(task events.TaskID, account string) {
+		request := testnode.NewChargeRequest(string(task), account, 5)
+		request.TaskID, request.Payload = task, events.Raw(`{"account":"`+account+`","amount":5}`)
+		id := testnode.RetryAcrossFailover(t, func(context.Context) (wire.Effect, error) { return writer.TrySubmit(request, wire.WaitNone) }).EffectID
+		testnode.Eventually(t, "the send has a result", func() bool {
+			state := writer.GetEffect(id).State
+			return state == wire.StateUnknown || state == wire.StateSettled
+		})
+	}
+	send("customer", "broken-1")
+	send("shop", "healthy-1")
+	send("customer", "broken-2")
+
+	x.Promote(standby)
+	send("shop", "healthy-2") // the new leader restores the holds before it sends
+	for _, wantRepeat := range []bool{false, true} {
+		reply, err := writer.UserClient("operator").Resume(t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{TaskID: "customer"}})
+		if err != nil || reply.Repeat != wantRepeat {
+			t.Errorf("resume = %+v, %v, want repeat = %t", reply, err, wantRepeat)
+		}
+	}
+	testnode.FoldAndCheck(t, testnode.ReadAll(t, writer.AttachLog()))
+}
