@@ -136,6 +136,32 @@ func TestFailuresInFlightDoNotPostponeTheFirstTest(t *testing.T) {
 	})
 }
 
+func TestSuspectedTaskPassesTheTestsOfHeldOnes(t *testing.T) {
+	runWithContract(t, accountContract("concurrency: 4"), func(_ *testing.T, p *pacedHarness) {
+		p.respondByAccount(func(account string) operation.Response {
+			switch isLater := time.Since(p.epoch) > 7*time.Second; {
+			case strings.HasPrefix(account, "good"), strings.HasPrefix(account, "brief") && isLater:
+				return operation.Response{Status: 200}
+			case strings.HasPrefix(account, "bad") && time.Since(p.epoch) > 0:
+				time.Sleep(9 * time.Second)
+			}
+			return operation.Response{Status: 500}
+		})
+		p.startDispatcher()
+		for i := range 4 {
+			p.holdTask(taskName("bad", i))
+			p.submitIn(taskName("bad", i), 2)
+		}
+		p.sleepAndGetRequests(6 * time.Second)
+		p.submitIn("brief", 2)
+		p.sleepAndGetRequests(2 * time.Second)
+		p.assertTaskServedAtOnce()
+		healthy := p.submitIn("brief", 1)
+		p.sleepAndGetRequests(7 * time.Second)
+		p.assertAllSucceeded(healthy)
+	})
+}
+
 func TestTaskIsHeldOnlyForItsOwnFailures(t *testing.T) {
 	for name, disturb := range map[string]func(*pacedHarness){
 		"the only task": func(p *pacedHarness) {

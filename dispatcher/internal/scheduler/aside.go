@@ -34,7 +34,7 @@ type asideQueue struct {
 	heap  *asideHeap
 	index int
 	at    time.Time // see [lane.standingOf]
-	rank  int       // see [lane.rankOf]
+	rank  int       // the lowest goes first, whatever the times are
 }
 
 // moveTo puts the queue into another heap, which may be nil.
@@ -179,7 +179,11 @@ func (n *lane) place(q *asideQueue, now time.Time) {
 	case standingBehind:
 		q.moveTo(&n.behind, at, n.rankOf(q.key))
 	case standingUntested:
-		q.moveTo(&n.untested, at, 0)
+		rank := 0
+		if n.holds(q.key.scope) { // a task that is only suspected is more likely to be healthy
+			rank = 1
+		}
+		q.moveTo(&n.untested, at, rank)
 	case standingBusy:
 		q.moveTo(nil, at, 0)
 	case standingReady:
