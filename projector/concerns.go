@@ -38,6 +38,9 @@ type ConcernGroup struct {
 	Samples   []events.EffectID // the first of the effects, and the last few
 	// Resources counts the open effects of each resource, as far as their records were read.
 	Resources map[string]int64
+	// Tasks and Runs do the same for each task and run.
+	Tasks map[events.TaskID]int64
+	Runs  map[events.RunID]int64
 	// Waits tells why the admitted ones among the samples wait.
 	Waits map[events.EffectID]aggregate.Wait
 }
@@ -155,9 +158,11 @@ func (x *concernCounter) addOpen(c *aggregate.Concern, now events.Instant) {
 		return
 	}
 	if g.Resources == nil {
-		g.Resources = map[string]int64{}
+		g.Resources, g.Tasks, g.Runs = map[string]int64{}, map[events.TaskID]int64{}, map[events.RunID]int64{}
 	}
 	g.Resources[c.Step.Resource]++
+	g.Tasks[c.Step.TaskID]++
+	g.Runs[c.Step.RunID]++
 	if e.State == wire.StateAdmitted {
 		g.Waits[e.ID] = x.waitOf(e)
 	}

@@ -78,7 +78,7 @@ func TestAttentionOfEvictedBacklog(t *testing.T) {
 					if g.Count > 0 && len(g.Samples) == 0 {
 						t.Errorf("the group of cause %s has no samples", g.Cause)
 					}
-					g.Samples, g.Waits, g.Resources, causes[g.Cause] = nil, nil, nil, true
+					g.Samples, g.Waits, g.Resources, g.Tasks, g.Runs, causes[g.Cause] = nil, nil, nil, nil, nil, true
 					found[i] = append(found[i], g)
 				}
 			}
