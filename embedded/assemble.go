@@ -100,7 +100,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	}
 	n.held = &holdreason.Annotator{Dispatcher: n.sending.effects, State: n.newestState, HasWriter: n.ledger.HasWriter, Conn: n.connections.Ledger,
 		Subject: wire.NodeSubject(d.Home.LedgerID(), holdreason.Verb), Logger: n.logger, Fingerprint: n.sending.currentFingerprint,
-		EachHeldResource: n.sending.effects.EachHeldResource, IsBlocked: n.isBlocked, InvalidCertificate: n.describeInvalidCertificate}
+		Holds: n.sending.effects.Holds, IsBlocked: n.isBlocked, InvalidCertificate: n.describeInvalidCertificate}
 	if n.connections.IsShared() {
 		n.peers = &peerHealth{conn: n.connections.Ledger, subject: wire.NodeSubject(d.Home.LedgerID(), site.VerbHealth),
 			self: n.self.Incarnation, own: n.buildReport, credentials: &n.monitor.Credentials, now: n.ledger.Instant, sightings: loadSightings(d.Home.Dir()),

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/internal/attention"
+	"github.com/effectd/effectd/embedded/internal/holdreason"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
@@ -20,21 +22,23 @@ import (
 // attentionTimeout limits how long `ledger.attention` waits for the streams and the projection's store.
 const attentionTimeout = 10 * time.Second
 
+type holdSource = func(context.Context, events.OperationName) (*attention.HoldPage, error)
+
 // findAttention returns what needs the attention of a user, or of the owner if the caller is nil. After an
 // error, the report contains what is known.
-func (n *Node) findAttention(ctx context.Context, c *aggregate.Caller, timeout time.Duration) (attention.Report, error) {
+func (n *Node) findAttention(ctx context.Context, c *aggregate.Caller, timeout time.Duration, holds holdSource) (attention.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	x := attention.Sources{Projection: n.store.projection, Now: n.ledger.Instant(), Waits: n.waits, Fingerprint: n.sending.currentFingerprint,
 		Concurrency: monitor.AdviseOnConcurrency, OperationFiles: n.dir.Home.OperationFiles, Units: n.dir.Config.DisplayUnits(),
-		Refusals: n.allRefusals(), InvalidCertificate: n.describeInvalidCertificate}
+		Refusals: n.allRefusals(), InvalidCertificate: n.describeInvalidCertificate, Holds: holds}
 	queueErr := n.addRequests(ctx, &x, timeout/2)
 	report, err := x.Report(ctx, c)
 	return report, errors.Join(queueErr, err)
 }
 
 func (n *Node) findAttentionForHealth(c *aggregate.Caller) (attention.Report, error) {
-	return n.findAttention(context.Background(), c, droppedTimeout)
+	return n.findAttention(context.Background(), c, droppedTimeout, nil)
 }
 
 // addRequests adds the queued and the denied requests to x.
@@ -64,8 +68,7 @@ const lowStorageRatio = 0.9
 func (n *Node) describeStorageAbove(ratio float64) string {
 	var all []string
 	for _, l := range n.capacity.collectLimitUsage() {
-		isStorage := slices.Contains([]string{"effect_records", "live_bytes", "log_bytes", "payload_bytes", "disk_reserve"}, l.Name)
-		if isStorage && l.Ratio() >= ratio {
+		if l.IsStorage() && l.Ratio() >= ratio {
 			all = append(all, l.Usage)
 		}
 	}
@@ -76,10 +79,14 @@ func (n *Node) describeStorageAbove(ratio float64) string {
 // can refuse requests without being completely full.
 func (n *Node) describeFullStorage() string {
 	causes := n.monitor.Refusals.FullCauses()
-	if len(causes) == 0 {
-		return n.describeStorageAbove(1)
+	if len(causes) == 0 && n.describeStorageAbove(1) == "" {
+		return ""
 	}
-	if usage := n.describeStorageAbove(lowStorageRatio); usage != "" {
+	usage := n.describeStorageAbove(lowStorageRatio) // one full store hides the refusals of another
+	if len(causes) == 0 {
+		return usage
+	}
+	if usage != "" {
 		causes = append(causes, usage)
 	}
 	return "a recent request was refused: " + strings.Join(causes, "; ")
@@ -97,7 +104,7 @@ func (n *Node) describeFullQueue(tenant events.Tenant) string {
 }
 
 // serveAttention handles `ledger.attention`.
-func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, _ wire.EmptyRequest) (any, *wire.Error) {
+func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, r wire.AttentionRequest) (any, *wire.Error) {
 	s := n.store.projection.State()
 	if user, _ := s.User(c.Actor()); !canReadDenials(user.Role) {
 		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor can read what needs attention")
@@ -105,11 +112,16 @@ func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, _ wire.Em
 	if s.Format() < 6 {
 		return nil, wire.NewError(wire.Unsupported, "the list of what needs attention requires log format 6; run effectd ledger upgrade")
 	}
+	if r.Held {
+		return n.serveHolds(ctx, holdreason.HoldQuery{Caller: c, Cursor: r.Cursor})
+	}
 	if n.peers != nil {
 		n.peers.refreshReports(ctx)
 	}
 	outage := n.checkQueue(ctx)
-	report, err := n.findAttention(ctx, &c, attentionTimeout)
+	report, err := n.findAttention(ctx, &c, attentionTimeout, func(ctx context.Context, name events.OperationName) (*attention.HoldPage, error) {
+		return n.held.List(ctx, holdreason.HoldQuery{Caller: c, Operation: name})
+	})
 	failure, failedAt := n.checkStore()
 	if err != nil && failure == "" {
 		n.logger.Warn("cannot determine what needs attention", "error", err)
@@ -130,6 +142,27 @@ func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, _ wire.Em
 		reply.Items = append(reply.Items, outage.item())
 	}
 	return reply, nil
+}
+
+// serveHolds handles `ledger.attention` with `held`.
+func (n *Node) serveHolds(ctx context.Context, q holdreason.HoldQuery) (any, *wire.Error) {
+	position := n.newestState().Head().Last
+	page, err := n.held.List(ctx, q)
+	switch {
+	case errors.Is(err, holdreason.ErrCursor):
+		return nil, wire.FieldError(wire.InvalidRequest, "cursor", err.Error())
+	case err != nil:
+		return nil, wire.NewError(wire.LedgerUnavailable, "the node cannot list the holds: "+err.Error()+"; run effectd ledger status, and retry the request")
+	}
+	return &wire.Attention{Items: []wire.AttentionItem{}, Holds: page.Holds, Cursor: page.Cursor, MayOmit: n.omissionsOfLog(), Position: position}, nil
+}
+
+// recentSends returns a sample of an operation's sends, or none if they cannot be read in time.
+func (n *Node) recentSends(s *aggregate.State, t events.Tenant, name events.OperationName) []attention.Send {
+	ctx, cancel := context.WithTimeout(context.Background(), droppedTimeout)
+	defer cancel()
+	all, _ := attention.RecentSends(ctx, n.store.projection, s, t, name, math.MaxInt)
+	return all
 }
 
 // watchQueue observes whether the queue moves, until ctx is canceled.

@@ -192,6 +192,7 @@ func (n *Node) healthSnapshot() monitor.View {
 	}
 	n.addEnds(&v)
 	v.CountDropped, v.FindAttention, v.CountFailing = n.countDropped, n.findAttentionForHealth, n.held.CountFailing
+	v.FailsAlone, v.RecentSends = n.held.FailsAlone, n.recentSends
 	v.Overflows, v.IsQueueOut = n.queue.intake.Overflows(), n.queue.outage.Load() != nil
 	v.Problems, v.TaskRefusals = n.problems(&v), n.monitor.Tasks.Recent(at)
 	if n.backup != nil {

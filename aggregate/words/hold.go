@@ -23,12 +23,16 @@ func Hold(by wire.HeldBy) string {
 	return "the node gives the reason " + string(by) // it is newer than this program
 }
 
+// ResumeRisk is the risk of ending a hold before a test has succeeded.
+const ResumeRisk = "if the cause remains, more sends fail and can become unknown"
+
 // ResourceHold is the `held_detail` of an effect whose resource is held, while its version is not.
-func ResourceHold(name events.OperationName) string {
-	return "only the failing resources are held; after a repair, effectd resume --operation " + string(name) + " ends their holds at once"
-}
+func ResourceHold(name events.OperationName) string { return describeOwnHolds("resources", name) }
 
 // TaskHold is the `held_detail` of an effect whose task is held, while its version is not.
-func TaskHold(name events.OperationName) string {
-	return "only the failing tasks are held; after a repair, effectd resume --operation " + string(name) + " ends their holds at once"
+func TaskHold(name events.OperationName) string { return describeOwnHolds("tasks", name) }
+
+func describeOwnHolds(scopes string, name events.OperationName) string {
+	return "only the failing " + scopes + " are held, and effectd attention --held lists them; effectd resume --operation " +
+		string(name) + " ends their holds at once, but " + ResumeRisk
 }

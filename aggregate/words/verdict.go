@@ -108,6 +108,8 @@ func RemedyPurpose(r wire.Remedy) string {
 		return "replace it"
 	case r.Verb == wire.EffectSubmit && r.Retry:
 		return "retry it"
+	case r.Verb == wire.LedgerResume && slices.Contains(r.After, wire.AfterRepair):
+		return "end the hold (" + ResumeRisk + ")"
 	case r.ReleaseKey:
 		return "record that it was returned, undone or never performed, so that it can be done again"
 	case r.Method == events.MethodResubmitSameKey:

@@ -22,7 +22,7 @@ type incident struct {
 	Causes     []*unknownCause   // largest first
 	Exceptions []*exceptionGroup // largest first
 	Ungrouped  int               // the calls whose exceptions were not read
-	// HoldsOnlyResources is set if single resources are held, while the others are served.
+	// HoldsOnlyResources is set if single resources or tasks are held, while the others are served.
 	HoldsOnlyResources bool
 }
 

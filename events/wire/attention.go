@@ -30,9 +30,27 @@ const (
 	AttentionQueued       AttentionCause = "queued"  // a queued request has not been decided
 )
 
+// AttentionRequest is the request of `ledger.attention`. Versions before 0.9.0 reject both members.
+type AttentionRequest struct {
+	// Held requests a page of [Attention.Holds] instead of the items.
+	Held   bool   `json:"held,omitzero"`
+	Cursor string `json:"cursor,omitzero"` // from the previous page
+}
+
+func (r *AttentionRequest) check() *Error {
+	if r.Cursor != "" && !r.Held {
+		return FieldError(InvalidRequest, "cursor", `requires "held"`)
+	}
+	return nil
+}
+
 // Attention is the reply to `ledger.attention`.
 type Attention struct {
 	Items []AttentionItem `json:"items"`
+	// Holds has the holds for which the caller's effects wait, if the request has `held`. Cursor is
+	// set if there are more.
+	Holds  []Hold `json:"holds,omitempty"`
+	Cursor string `json:"cursor,omitzero"`
 	// Restricted is set if more work needs attention, which the policy hides from the caller.
 	Restricted bool `json:"restricted,omitzero"`
 	// MayOmit has the other reasons why Items may be incomplete. Versions before 0.7.0 omit it.

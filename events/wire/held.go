@@ -40,11 +40,12 @@ type Held struct {
 }
 
 // A Hold is the wait of one task or resource, apart from the other effects of its operation's version.
+// If it names neither, the whole version is held.
 type Hold struct {
 	Operation events.OperationName `json:"operation"`
 	Version   int64                `json:"version"`
 	TaskID    events.TaskID        `json:"task_id,omitzero"`  // set if a task is held
-	Resource  string               `json:"resource,omitzero"` // otherwise the resource, normalized
+	Resource  string               `json:"resource,omitzero"` // set if a resource is held
 	// HeldBy is "failing", or "retry_after" if the service has only requested a delay.
 	HeldBy HeldBy         `json:"held_by"`
 	Since  events.Instant `json:"since"`

@@ -21,6 +21,7 @@ type Projection interface {
 	State() *aggregate.State
 	Concerns(context.Context, *aggregate.Caller, func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait) (
 		[]projector.ConcernGroup, *aggregate.State, error)
+	SettledSends(ctx context.Context, t events.Tenant, name events.OperationName, perResource int) ([]*aggregate.Effect, error)
 }
 
 // Sources are the places in which a node can have work. Only Projection and Now are required.
@@ -30,6 +31,9 @@ type Sources struct {
 	// Waits tells why admitted effects wait, and Fingerprint with which secrets they would be sent.
 	Waits       func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait
 	Fingerprint func(*operation.Contract) events.Digest
+	// Holds returns the first page of the caller's holds of an operation. Without it, no item names
+	// the work to set aside.
+	Holds func(context.Context, events.OperationName) (*HoldPage, error)
 	// InvalidCertificate, if set, tells why a contract's client certificate cannot be used, or returns "".
 	InvalidCertificate func(*operation.Contract) string
 	// Concurrency, if set, tells how a higher `concurrency` would send an operation's backlog in time.
@@ -58,8 +62,11 @@ type Item struct {
 	Samples   []events.EffectID // some of its effects
 	// IsRunnable is set if Remedy continues its effects, and does not only list them.
 	IsRunnable bool
-	HasQuota   bool     // it reports a full quota
-	risks      []string // of the recommended choices
+	HasQuota   bool // it reports a full quota
+	// IsThrottled is set if its effects wait because the service throttles most resources.
+	IsThrottled bool
+	risks       []string // of the recommended choices
+	resources   string   // the detail that names its resources
 }
 
 type choice = wire.AttentionChoice
@@ -112,7 +119,8 @@ func (x Sources) Report(ctx context.Context, c *aggregate.Caller) (Report, error
 		return Report{}, nil
 	}
 	groups, s, err := x.Projection.Concerns(ctx, c, x.Waits)
-	b := &builder{Sources: x, state: s, caller: c, namesResources: c != nil, report: Report{Position: s.Head().Last}}
+	b := &builder{Sources: x, state: s, caller: c, namesResources: c != nil, report: Report{Position: s.Head().Last},
+		coverage: map[versionKey]policy.Coverage{}}
 	for _, g := range groups {
 		if g.Cause == "" {
 			b.report.Restricted = true
@@ -120,6 +128,7 @@ func (x Sources) Report(ctx context.Context, c *aggregate.Caller) (Report, error
 			b.report.Items = append(b.report.Items, b.describeEffects(g))
 		}
 	}
+	b.explainFailures(ctx)
 	b.fullQuotas = b.findFullQuotas(c)
 	b.addQuotaItems()
 	denied := b.deniedItems()
@@ -161,6 +170,7 @@ type builder struct {
 	// namesResources is false for the owner's report, which also goes to notifications and health checks.
 	namesResources bool
 	fullQuotas     []fullQuota
+	coverage       map[versionKey]policy.Coverage // what the caller may observe
 }
 
 // A scope groups requests. Its operation is empty for all names that are not registered.

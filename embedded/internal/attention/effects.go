@@ -52,11 +52,12 @@ func (b *builder) describeEffects(g projector.ConcernGroup) Item {
 	advice := groupAdvice{group: g, samples: samples, isRejected: b.state.RejectedCredential(g.Operation) != ""}
 	advice.room = b.adviseOnRoom(advice)
 	runnable, list := advice.runnableCommand(), listing(g.Cause, g.Operation)
-	item := Item{Tenant: g.Tenant, IsDropped: g.Dropped == g.Count, IsRunnable: runnable != "", Samples: g.Samples, risks: advice.describeRisks()}
+	item := Item{Tenant: g.Tenant, IsDropped: g.Dropped == g.Count, IsRunnable: runnable != "", Samples: g.Samples, risks: advice.describeRisks(),
+		resources: b.nameResources(g)}
 	item.AttentionItem = wire.AttentionItem{Cause: g.Cause, Operation: g.Operation, Count: g.Count, Amounts: g.Amounts, Since: g.Since,
 		Remedy:  cmp.Or(runnable, list.Command),
 		Summary: words.Count(int(g.Count), "effect", "effects") + " " + words.Cause(g.Cause),
-		Details: slices.Concat([]string{b.nameResources(g)}, b.describeDetails(advice), []string{describeGap(advice), b.describeExpiry(g)}),
+		Details: slices.Concat([]string{b.nameOrigin(g), item.resources}, b.describeDetails(advice), []string{describeGap(advice), b.describeExpiry(g)}),
 		Choices: slices.Concat(adviseOnCorrections(g, samples), b.adviseOnPace(g), advice.room, advice.continuations(), advice.closings(), []choice{list})}
 	if g.Uncosted == 0 {
 		item.Corrected = g.Corrected
@@ -90,7 +91,7 @@ func (b *builder) describeDetails(a groupAdvice) []string {
 		return []string{describePace(g)}
 	case wire.AttentionCause(wire.HeldByPause):
 		return []string{"the ledger paused the operation after unknown outcomes (pause_after_unknown); find their cause"}
-	case wire.AttentionCause(wire.HeldByFailing):
+	case causeFailing:
 		return []string{words.DuringHold}
 	case wire.AttentionRetrying:
 		return []string{b.describeLatestFailure(g)}

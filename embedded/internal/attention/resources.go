@@ -4,44 +4,65 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 )
 
-// maxNamedResources limits the length of a message. The list has the resource of each effect.
-const maxNamedResources = 5
+// maxNames limits the length of a message. The list has the task and the resource of each effect.
+const maxNames = 5
 
-// resourceCauses can be the trouble of single resources.
-var resourceCauses = []wire.AttentionCause{wire.AttentionUnknown, wire.AttentionRetrying,
-	wire.AttentionCause(wire.HeldByFailing), wire.AttentionCause(wire.HeldByRetryAfter)}
+// resourceCauses can be the trouble of single resources or tasks.
+var resourceCauses = append([]wire.AttentionCause{wire.AttentionUnknown}, waitCauses...)
 
-// nameResources names the resources with the most effects in a group, if its operation treats resources separately.
-func (b *builder) nameResources(g projector.ConcernGroup) string {
+// mayName reports whether the reader gets the names in a group, whose operation must treat resources separately.
+func (b *builder) mayName(g projector.ConcernGroup) bool {
 	o := b.state.Operation(g.Operation, 0)
 	if !b.namesResources || o == nil || len(g.Resources) == 0 || !slices.Contains(resourceCauses, g.Cause) {
+		return false
+	}
+	return o.Contract.HoldAfter > 0 || o.Contract.PerResource != nil
+}
+
+// nameResources names the resources with the most effects in a group.
+func (b *builder) nameResources(g projector.ConcernGroup) string {
+	if !b.mayName(g) {
 		return ""
 	}
-	if o.Contract.HoldAfter == 0 && o.Contract.PerResource == nil {
+	return nameLargest("resource", g.Resources, g.Count)
+}
+
+// nameOrigin names the tasks of a group whose own sends have failed, and its run if it has only one.
+func (b *builder) nameOrigin(g projector.ConcernGroup) string {
+	hasFailed := g.Cause == wire.AttentionUnknown || g.Cause == wire.AttentionRetrying
+	if !hasFailed || g.Count < 2 || !b.mayName(g) {
 		return ""
 	}
-	names := slices.SortedFunc(maps.Keys(g.Resources), func(a, b string) int {
-		return cmp.Or(cmp.Compare(g.Resources[b], g.Resources[a]), cmp.Compare(a, b))
+	text := nameLargest("task", g.Tasks, g.Count)
+	for _, n := range g.Runs {
+		if n == g.Count {
+			text += ", and " + nameLargest("run", g.Runs, g.Count)
+		}
+	}
+	return text
+}
+
+// nameLargest names the keys with the most of a total number of effects.
+func nameLargest[S ~string](noun string, counts map[S]int64, total int64) string {
+	names := slices.SortedFunc(maps.Keys(counts), func(a, b S) int {
+		return cmp.Or(cmp.Compare(counts[b], counts[a]), cmp.Compare(a, b))
 	})
-	names = names[:min(len(names), maxNamedResources)]
+	names = names[:min(len(names), maxNames)]
 	var named int64
-	for i, name := range names {
-		named += g.Resources[name]
-		names[i] = strconv.Quote(name)
+	for _, name := range names {
+		named += counts[name]
 	}
-	switch list := strings.Join(names, ", "); {
-	case named < g.Count:
-		return "the resources include " + list
+	switch list := quoteAll(names); {
+	case named < total:
+		return "the " + noun + "s include " + list
 	case len(names) > 1:
-		return "the resources are " + list
+		return "the " + noun + "s are " + list
 	default:
-		return "the resource is " + list
+		return "the " + noun + " is " + list
 	}
 }

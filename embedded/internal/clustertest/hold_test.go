@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -71,6 +72,12 @@ func TestHoldOfResourceOnTwoNodes(t *testing.T) {
 	attention, err := operator.Attention(t.Context())
 	if want := writer.GetEffect(last).Resource; err != nil || len(attention.Items) == 0 || !strings.Contains(attention.Items[0].Message, want) {
 		t.Errorf("attention = %+v, %v, want an item that names %s", attention, err, want)
+	}
+	for range 8 { // either node may answer
+		page, err := client.Call[wire.AttentionRequest, wire.Attention](t.Context(), operator, wire.LedgerAttention, wire.AttentionRequest{Held: true})
+		if want := writer.GetEffect(last).Resource; err != nil || len(page.Holds) != 1 || page.Holds[0].Resource != want {
+			t.Fatalf("holds = %+v, %v, want that of %s", page.Holds, err, want)
+		}
 	}
 	if reply, err := operator.Resume(t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{Operation: "charge"}}); err != nil || reply.Repeat {
 		t.Errorf("resume = %+v, %v, want it to end the hold", reply, err)

@@ -191,3 +191,31 @@ func TestFullPayloadStoreNeedsAttentionUntilItsLimitIsRaised(t *testing.T) {
 		return strings.HasPrefix(r.Metric(`effectd_limit_ratio{limit="payload_bytes"}`), "0.2")
 	})
 }
+
+func TestFullQuotaDoesNotHideAFullPayloadStore(t *testing.T) {
+	t.Parallel()
+	r := testnode.New(t, testnode.NewService(t), testnode.ProtectedPayloadEdits...)
+	r.WriteFile("effectd.yaml", "payload_bytes: 1MiB\nlimits: {prepared_per_principal: 1}\n")
+	r.Start()
+	r.OpenTask("shop", 1_000_000)
+	submit := func(step string) error {
+		request := testnode.NewChargeRequest("r", step, 1)
+		request.Payload = events.Raw(`{"account":"a","amount":1,"note":"` + strings.Repeat("n", 60<<10) + `"}`)
+		_, err := r.TrySubmit(request, wire.WaitTerminal)
+		return err
+	}
+	if _, err := r.UserClient("producer").Prepare(t.Context(), testnode.NewChargeRequest("r", "waits", 1)); err != nil {
+		t.Fatal(err)
+	}
+	r.AwaitProblem("prepared_per_principal")
+	var err error
+	for n := 0; n < 20 && err == nil; n++ {
+		err = submit(fmt.Sprint(n))
+	}
+	testnode.WantRefusal(t, err, wire.CapacityExhausted)
+	r.AwaitProblem("payload store is full")
+	reply, err := r.UserClient("operator").Attention(t.Context())
+	if err != nil || !strings.Contains(fmt.Sprint(reply.Items), "payload store is full") {
+		t.Errorf("attention = %+v, %v; want an item for the payload store", reply.Items, err)
+	}
+}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -29,8 +30,9 @@ const heldQueryTimeout = 500 * time.Millisecond
 
 type heldEffectsQuery struct {
 	Effects []events.EffectID `json:"effects,omitempty"`
-	// Resources also requests the waiting resources on the route of each effect.
-	Resources bool `json:"resources,omitzero"`
+	// Resources also requests the waiting resources and tasks on the route of each effect.
+	Resources bool       `json:"resources,omitzero"`
+	Holds     *HoldQuery `json:"holds,omitzero"`
 	// Backlog requests the backlog of all tenants, and BacklogOf the backlog that one user may see.
 	// They are separate so that a leader of version 0.3.0 does not reply to the latter.
 	Backlog   bool              `json:"backlog,omitzero"`
@@ -41,6 +43,8 @@ type heldEffectsReply struct {
 	Effects   map[events.EffectID]wire.Held     `json:"effects,omitempty"`
 	Backlog   []wire.Held                       `json:"backlog,omitempty"`
 	Resources map[events.EffectID]resourceWaits `json:"resources,omitempty"`
+	Tasks     map[events.EffectID]taskWaits     `json:"tasks,omitempty"`
+	Holds     *attention.HoldPage               `json:"holds,omitzero"`
 }
 
 // Annotator annotates replies with the reasons why admitted effects are still waiting to
@@ -51,13 +55,13 @@ type Annotator struct {
 		HeldBy(events.EffectID) (wire.Held, bool)
 		HeldCohort(*aggregate.State, aggregate.Cohort) (wire.Held, bool)
 	}
-	// EachHeldResource is the dispatcher's method. If it is nil, no resource waits.
-	EachHeldResource func(*aggregate.Effect, func(name string, heldBy wire.HeldBy, since events.Instant))
-	State            func() *aggregate.State
-	HasWriter        func() bool
-	Conn             *nats.Conn
-	Subject          string
-	Logger           *slog.Logger
+	// Holds is the dispatcher's method. If it is nil, no task or resource waits.
+	Holds     func(*aggregate.Effect) []wire.Hold
+	State     func() *aggregate.State
+	HasWriter func() bool
+	Conn      *nats.Conn
+	Subject   string
+	Logger    *slog.Logger
 	// Fingerprint identifies the current secrets of a contract. It returns "" if one is missing.
 	Fingerprint func(*operation.Contract) events.Digest
 	// InvalidCertificate, if set, tells why a contract's client certificate cannot be used, or returns "".
@@ -165,28 +169,42 @@ func (h *Annotator) lookUpReasons(ctx context.Context, request heldEffectsQuery)
 	if h.HasWriter() {
 		return reply
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), heldQueryTimeout)
-	defer cancel()
-	var leader heldEffectsReply
-	msg, err := h.Conn.RequestWithContext(ctx, h.Subject, events.CanonicalOf(request))
-	if err != nil || json.Unmarshal(msg.Data, &leader) != nil {
+	leader, err := h.askLeader(context.WithoutCancel(ctx), request, heldQueryTimeout)
+	if err != nil {
 		return reply
 	}
 	maps.Copy(reply.Effects, leader.Effects)
-	reply.Resources = leader.Resources
+	reply.Resources, reply.Tasks = leader.Resources, leader.Tasks
 	reply.Backlog = leader.Backlog // it includes the effects that this standby has queued too
 	return reply
 }
 
+func (h *Annotator) askLeader(ctx context.Context, request heldEffectsQuery, timeout time.Duration) (reply heldEffectsReply, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	msg, err := h.Conn.RequestWithContext(ctx, h.Subject, events.CanonicalOf(request))
+	if err != nil {
+		return reply, err
+	}
+	err = json.Unmarshal(msg.Data, &reply)
+	return reply, err
+}
+
 func (h *Annotator) localReasons(request heldEffectsQuery) heldEffectsReply {
-	reply := heldEffectsReply{Effects: map[events.EffectID]wire.Held{}, Resources: map[events.EffectID]resourceWaits{}}
+	reply := heldEffectsReply{Effects: map[events.EffectID]wire.Held{}, Resources: map[events.EffectID]resourceWaits{},
+		Tasks: map[events.EffectID]taskWaits{}}
+	if request.Holds != nil {
+		if page, err := h.listLocally(*request.Holds); err == nil { // the standby reports a missing page
+			reply.Holds = page
+		}
+	}
 	filter := h.paceFilter()
 	for _, id := range request.Effects {
 		if held, ok := filter(h.Dispatcher.HeldBy(id)); ok {
 			reply.Effects[id] = held
 		}
-		if request.Resources && h.EachHeldResource != nil {
-			reply.Resources[id] = h.localResourceWaits(h.State().Effect(id))
+		if request.Resources {
+			reply.Resources[id], reply.Tasks[id] = h.localWaits(h.State().Effect(id))
 		}
 	}
 	if request.Backlog || request.BacklogOf != nil {
@@ -198,10 +216,10 @@ func (h *Annotator) localReasons(request heldEffectsQuery) heldEffectsReply {
 		eachAdmitted(s, r, func(c aggregate.Cohort, isPaused bool) {
 			held, ok := filter(h.Dispatcher.HeldCohort(s, c))
 			switch {
-			case !c.IsSingle() && !isPaused && h.EachHeldResource != nil:
+			case !c.IsSingle() && !isPaused && h.Holds != nil:
 				key := routeOf(c.Effect)
 				if waits[key] == nil {
-					waits[key] = h.localResourceWaits(c.Effect)
+					waits[key], _ = h.localWaits(c.Effect)
 				}
 				reply.Backlog = addCohort(reply.Backlog, s, c, held, waits[key])
 			case ok:

@@ -2,6 +2,7 @@ package holdreason
 
 import (
 	"context"
+	"sync"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
@@ -10,20 +11,27 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file reports the waits of single resources, which only the leader's dispatcher knows.
+// This file reports the waits of single resources and tasks, which only the leader's dispatcher knows.
 
-// A resourceWait is a resource's own hold, or the delay that the service has requested for it.
-type resourceWait struct {
+// An ownWait is the hold of a resource or a task, or the delay that the service has requested for it.
+type ownWait struct {
 	HeldBy wire.HeldBy    `json:"held_by"`
 	Since  events.Instant `json:"since"`
 }
 
-// resourceWaits has the waiting resources of one route, by their normalized names.
-type resourceWaits map[string]resourceWait
+func (w ownWait) isLasting(now events.Instant) bool {
+	return w.HeldBy != "" && now.Sub(w.Since) >= aggregate.AttentionGrace
+}
 
-func (all resourceWaits) of(resource string) resourceWait {
+// taskWaits has the waiting tasks of one route.
+type taskWaits map[events.TaskID]ownWait
+
+// resourceWaits has the waiting resources of one route, by their normalized names.
+type resourceWaits map[string]ownWait
+
+func (all resourceWaits) of(resource string) ownWait {
 	if len(all) == 0 {
-		return resourceWait{}
+		return ownWait{}
 	}
 	return all[operation.NormalizeKey(resource)]
 }
@@ -35,20 +43,53 @@ func (all *resourceWaits) Has(resource string) bool { return all.of(resource).He
 func (all resourceWaits) lasting(now events.Instant) resourceWaits {
 	found := resourceWaits{}
 	for name, w := range all {
-		if now.Sub(w.Since) >= aggregate.AttentionGrace {
+		if w.isLasting(now) {
 			found[name] = w
 		}
 	}
 	return found
 }
 
-// localResourceWaits returns the waits of the resources on e's route. e may be nil.
-func (h *Annotator) localResourceWaits(e *aggregate.Effect) resourceWaits {
-	all := resourceWaits{}
-	if e != nil {
-		h.EachHeldResource(e, func(name string, heldBy wire.HeldBy, since events.Instant) { all[name] = resourceWait{heldBy, since} })
+// ownHolds returns this dispatcher's holds of the resources and tasks on e's route. e may be nil.
+func (h *Annotator) ownHolds(e *aggregate.Effect) []wire.Hold {
+	if e == nil || h.Holds == nil {
+		return nil
 	}
-	return all
+	return h.Holds(e)
+}
+
+func (h *Annotator) localWaits(e *aggregate.Effect) (resourceWaits, taskWaits) {
+	resources, tasks := resourceWaits{}, taskWaits{}
+	for _, hold := range h.ownHolds(e) {
+		if hold.TaskID != "" {
+			tasks[hold.TaskID] = ownWait{hold.HeldBy, hold.Since}
+		} else {
+			resources[hold.Resource] = ownWait{hold.HeldBy, hold.Since}
+		}
+	}
+	return resources, tasks
+}
+
+// FailsAlone returns a predicate for the effects of s, which may be stand-ins. It reports whether an
+// effect's task or resource is held, although the service has answered others since, and its version
+// is not held. The predicate is not safe for concurrent use.
+func (h *Annotator) FailsAlone(ctx context.Context, s *aggregate.State) func(*aggregate.Effect) bool {
+	load := sync.OnceValues(func() (map[route]*aggregate.Effect, heldEffectsReply) { return h.askAboutRoutes(ctx, s) })
+	return func(e *aggregate.Effect) bool {
+		if e == nil || e.Permit == nil || s.AdmittedCount() == 0 || s.IsHeld(e) {
+			return false
+		}
+		oldest, reasons := load()
+		asked := oldest[routeOf(e)]
+		if asked == nil {
+			return false
+		}
+		if reasons.Tasks[asked.ID][e.TaskID()].HeldBy == wire.HeldByFailing { // such a hold needs another's answer
+			return true
+		}
+		own := reasons.Resources[asked.ID].of(e.Prepared.Binding.Resource)
+		return own.HeldBy == wire.HeldByFailing && own.Since <= s.ProgressOf(e.Operation()).At
+	}
 }
 
 // isServiceWait reports whether a reason applies to all resources, and so hides their own.

@@ -22,14 +22,15 @@ func routeOf(e *aggregate.Effect) route {
 	return route{e.Operation(), e.Prepared.Binding.OperationVersion, e.Tenant, e.Permit.CredentialSHA256}
 }
 
-// A routeWait is the wait of a route, and the lasting waits of its resources.
+// A routeWait is the wait of a route, and the waits of its resources and tasks that can need attention.
 type routeWait struct {
 	aggregate.Wait
 	resources *resourceWaits // nil if there are none
+	tasks     taskWaits
 }
 
 // Waits returns what holds each admitted effect of s. The times and the forecast follow from the log, so
-// they are the same on every node and after a restart, apart from those of single resources.
+// they are the same on every node and after a restart, apart from those of resources and tasks.
 // The work is done at the first admitted effect.
 func (h *Annotator) Waits(ctx context.Context, s *aggregate.State, now events.Instant) func(*aggregate.Effect) aggregate.Wait {
 	load := sync.OnceValues(func() (map[route]routeWait, func(*aggregate.Effect) bool) {
@@ -51,7 +52,9 @@ func (h *Annotator) Waits(ctx context.Context, s *aggregate.State, now events.In
 		case isBrief && w.HeldBy == wire.HeldByRetryAfter: // throttling must not rename another trouble
 			w.HeldBy = ""
 		}
-		switch resource := e.Prepared.Binding.Resource; {
+		switch resource, ofTask := e.Prepared.Binding.Resource, shared.tasks[e.TaskID()]; {
+		case ofTask.isLasting(now):
+			w = aggregate.Wait{HeldBy: ofTask.HeldBy, Since: ofTask.Since}
 		case shared.resources == nil:
 		case e.ID == "": // a stand-in has no resource of its own
 			w.HeldResources = shared.resources
@@ -64,8 +67,8 @@ func (h *Annotator) Waits(ctx context.Context, s *aggregate.State, now events.In
 	}
 }
 
-// routeWaits asks the dispatcher about the effect of each route that has been sendable the longest.
-func (h *Annotator) routeWaits(ctx context.Context, s *aggregate.State, now events.Instant) map[route]routeWait {
+// askAboutRoutes asks the dispatcher about the effect of each route that has been sendable the longest.
+func (h *Annotator) askAboutRoutes(ctx context.Context, s *aggregate.State) (map[route]*aggregate.Effect, heldEffectsReply) {
 	cohorts := map[route]aggregate.Cohort{}
 	eachAdmitted(s, monitor.Owner(), func(c aggregate.Cohort, isPaused bool) {
 		if isPaused {
@@ -82,22 +85,29 @@ func (h *Annotator) routeWaits(ctx context.Context, s *aggregate.State, now even
 		oldest[r] = s.FirstMember(c)
 		query.Effects = append(query.Effects, oldest[r].ID)
 	}
-	reasons, inFlight := h.lookUpReasons(ctx, query), monitor.CountInFlight(s)
-	waits := map[route]routeWait{}
+	return oldest, h.lookUpReasons(ctx, query)
+}
+
+func (h *Annotator) routeWaits(ctx context.Context, s *aggregate.State, now events.Instant) map[route]routeWait {
+	oldest, reasons := h.askAboutRoutes(ctx, s)
+	waits, inFlight := map[route]routeWait{}, monitor.CountInFlight(s)
 	for r, e := range oldest {
-		reported, resources := reasons.Effects[e.ID].HeldBy, reasons.Resources[e.ID]
-		if resources.of(e.Prepared.Binding.Resource).HeldBy == reported { // that says nothing about the other resources
-			reported = ""
+		reported, resources, tasks := reasons.Effects[e.ID].HeldBy, reasons.Resources[e.ID], reasons.Tasks[e.ID]
+		if resources.of(e.Prepared.Binding.Resource).HeldBy == reported || tasks[e.TaskID()].HeldBy == reported {
+			reported = "" // that says nothing about the other resources and tasks
 		}
 		w := routeWait{Wait: waitOf(s, e, reported, inFlight[r.operation] > 0, now)}
 		if isPace(w.HeldBy) && h.isBlocked() {
 			w.HeldBy = ""
 		}
 		w.HasOldSecrets = h.hasOldSecrets(s, r) || w.HeldBy == wire.HeldByUnreachable && h.hasInvalidCertificate(s, r)
-		// A long outage explains every wait. A brief one must not hide a resource that has failed for longer.
+		// A long outage explains every wait. A brief one must not hide a resource or a task that has failed for longer.
 		isOutage := isServiceWait(w.HeldBy) && now.Sub(w.Since) >= aggregate.AttentionGrace
-		if lasting := resources.lasting(now); len(lasting) > 0 && !isOutage && !w.HasOldSecrets {
-			w.resources = &lasting
+		if !isOutage && !w.HasOldSecrets {
+			w.tasks = tasks
+			if lasting := resources.lasting(now); len(lasting) > 0 {
+				w.resources = &lasting
+			}
 		}
 		waits[r] = w
 	}

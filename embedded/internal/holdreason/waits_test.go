@@ -19,10 +19,10 @@ import (
 type backlog struct {
 	*testing.T
 	*rehearsal.World
-	waiting   []events.EffectID
-	heldBy    wire.HeldBy
-	secrets   events.Digest
-	resources func(*aggregate.Effect, func(string, wire.HeldBy, events.Instant))
+	waiting []events.EffectID
+	heldBy  wire.HeldBy
+	secrets events.Digest
+	holds   []wire.Hold
 }
 
 func (b *backlog) HeldBy(events.EffectID) (wire.Held, bool) { return wire.Held{HeldBy: b.heldBy}, true }
@@ -71,7 +71,7 @@ func (b *backlog) send(takes time.Duration, status int64) {
 }
 
 func (b *backlog) annotator() *Annotator {
-	return &Annotator{Dispatcher: b, EachHeldResource: b.resources, State: func() *aggregate.State { return b.State },
+	return &Annotator{Dispatcher: b, Holds: func(*aggregate.Effect) []wire.Hold { return b.holds }, State: func() *aggregate.State { return b.State },
 		HasWriter: func() bool { return true }, Fingerprint: func(*operation.Contract) events.Digest { return b.secrets }}
 }
 
@@ -225,10 +225,7 @@ func TestHeldResourceIsReportedBesideHealthyOnes(t *testing.T) {
 		}
 		b.waiting = append(b.waiting, b.do(rehearsal.Submit(rehearsal.Producer, "note", payload, "r", events.CausalID(fmt.Sprint(i)))))
 	}
-	since := b.At
-	b.heldBy, b.resources = wire.HeldByConcurrency, func(_ *aggregate.Effect, f func(string, wire.HeldBy, events.Instant)) {
-		f("to/bad", wire.HeldByFailing, since)
-	}
+	b.heldBy, b.holds = wire.HeldByConcurrency, []wire.Hold{{Resource: "to/bad", HeldBy: wire.HeldByFailing, Since: b.At}}
 	b.Tick(59 * time.Second)
 	b.send(0, 200)
 	b.want("")

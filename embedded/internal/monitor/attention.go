@@ -49,6 +49,8 @@ func (f *Finding) adopt(r Reader, item attention.Item, description string) {
 	switch {
 	case f.HasItem:
 		return
+	case item.IsThrottled:
+		f.Message = description
 	case f.brief != "":
 		f.Message = f.brief + "; " + description
 	case item.IsRunnable && f.Name() != "sends_held": // a hold names its own remedy

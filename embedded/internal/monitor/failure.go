@@ -6,10 +6,12 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -36,7 +38,11 @@ func (v *View) failures(r Reader) (all []Failure) {
 		advice = words.AfterFailingSends
 	}
 	for name, f := range s.Head().FailingAt(v.Now) {
-		if endsInSuccess(s, name, f) {
+		if endsInSuccess(s, name, f) || v.isOnlyTesting(name, f) {
+			continue
+		}
+		success, later := v.findEarlySuccess(name, f)
+		if success != nil && int64(len(later)) < min(minFailedSends, f.Sends) {
 			continue
 		}
 		switch share, hasFailed := s.Head().FailingIn(tenant, name); {
@@ -49,6 +55,13 @@ func (v *View) failures(r Reader) (all []Failure) {
 			f = aggregate.Failing{}
 		default:
 			continue
+		}
+		if success != nil && f.Sends > 0 {
+			own := slices.DeleteFunc(later, func(x attention.Send) bool { return !r.isOwner && x.Tenant != tenant })
+			if len(own) == 0 {
+				continue
+			}
+			f.Sends, f.Since = min(f.Sends, int64(len(own))), max(f.Since, own[0].SentAt())
 		}
 		if f.Status >= 400 { // an HTTP status, not an exit code
 			f.Detail = "the service responded with " + formatHTTPStatus(f.Status)
@@ -79,6 +92,46 @@ func endsInSuccess(s *aggregate.State, name events.OperationName, f aggregate.Fa
 		}
 	}
 	return hasSuccess
+}
+
+// minFailedSends is the number of failed sends in a row from which an operation is failing.
+const minFailedSends = 3
+
+// isOnlyTesting reports whether a run of failed sends belongs to held tasks or resources, and so says
+// nothing about the service. The ledger counts the failures of other work toward the version's hold.
+func (v *View) isOnlyTesting(name events.OperationName, f aggregate.Failing) bool {
+	s := v.State
+	for _, share := range s.Head().FailingShares {
+		if e := s.Effect(share.Latest); share.Last == f.Last && e != nil && e.Operation() == name {
+			return len(s.HoldOf(name).Failed) < minFailedSends && v.failsAlone()(e)
+		}
+	}
+	return false
+}
+
+// findEarlySuccess returns the latest send of a run that a webhook settled as a success before its
+// response, which the state has counted as a failure, and the failed sends after it.
+func (v *View) findEarlySuccess(name events.OperationName, f aggregate.Failing) (success *aggregate.Effect, later []attention.Send) {
+	s := v.State
+	hasWebhook := slices.ContainsFunc(s.Operations(), func(o *aggregate.Operation) bool {
+		return o.Contract.Name == name && o.Contract.Webhook != nil
+	})
+	if !hasWebhook || v.RecentSends == nil {
+		return nil, nil
+	}
+	for key := range s.Head().FailingShares {
+		if tenant, isOwn := strings.CutSuffix(key, "/"+string(name)); isOwn {
+			later = append(later, v.RecentSends(s, events.Tenant(tenant), name)...)
+		}
+	}
+	slices.SortStableFunc(later, func(a, b attention.Send) int { return cmp.Compare(a.SentAt(), b.SentAt()) })
+	isSuccess := func(x attention.Send) bool { return x.Unknown == nil && x.Settled.Outcome == events.OutcomeSucceeded }
+	for i, x := range slices.Backward(later) {
+		if isSuccess(x) && x.Settled.Evidence.Source == aggregate.SourceWebhook && x.UpdatedAt >= f.Since {
+			return x.Effect, slices.DeleteFunc(later[i+1:], isSuccess)
+		}
+	}
+	return nil, nil
 }
 
 // countUnknownSince counts an operation's effects that have become unknown since the given time, and

@@ -226,7 +226,7 @@ func (v *View) ExplainsAppends() bool {
 // ExplainsRefusals reports whether an existing finding explains why requests are being refused.
 func (v *View) ExplainsRefusals() bool {
 	return v.ExplainsAppends() || !v.ClockTrusted || v.Leaderless ||
-		slices.ContainsFunc(v.Limits, func(l Limit) bool { return l.Ratio() >= 1 }) ||
+		slices.ContainsFunc(v.Limits, func(l Limit) bool { return l.IsStorage() && l.Ratio() >= 1 }) ||
 		slices.ContainsFunc(v.Problems, func(p Problem) bool { return p.Unready || p.Check == "projection" })
 }
 

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 
 	"github.com/effectd/effectd/aggregate"
@@ -13,15 +14,24 @@ import (
 // holdFinding reports effects that wait because of `hold_after`. It has no alert of its own, because
 // EffectdOperationFails and EffectdNothingSent fire if the hold lasts.
 func (v *View) holdFinding(r Reader, held wire.Held) Finding {
-	advice := cmp.Or(held.Detail, "if the service works again, an operator can send them now with effectd resume --operation "+string(held.Operation))
+	advice := cmp.Or(held.Detail, "effectd attention shows which work fails; an operator can send them now with effectd resume --operation "+
+		string(held.Operation)+", but "+words.ResumeRisk)
 	sender := "operation " + string(held.Operation)
 	if held.OlderVersion {
 		sender = "an older version of " + sender
 	} else if v.State.Format() >= 6 && !v.State.HoldOf(held.Operation).InForce() {
-		sender = "a resource of " + sender
+		sender = "a task or a resource of " + sender
 	}
 	return Finding{Tenant: r.user.Tenant, ID: "sends_held", Operation: held.Operation, Warning: true, Listed: true,
 		Message: fmt.Sprintf("the latest sends of %s failed, so its effects are held and may expire; %s; %s", sender, words.DuringHold, advice)}
+}
+
+// failsAlone returns the predicate of [View.FailsAlone].
+func (v *View) failsAlone() func(*aggregate.Effect) bool {
+	if v.FailsAlone == nil {
+		return func(*aggregate.Effect) bool { return false }
+	}
+	return v.FailsAlone(context.Background(), v.State)
 }
 
 // countHeldEffects counts each operation's admitted effects that a hold applies to.

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -61,6 +62,11 @@ type View struct {
 	FindAttention func(*aggregate.Caller) (attention.Report, error)
 	// CountFailing counts the held effects by operation, including those of held resources. It may be nil.
 	CountFailing func() map[events.OperationName]int64
+	// FailsAlone returns a predicate for the effects whose task or resource is held while the service
+	// answers others. It may be nil.
+	FailsAlone func(context.Context, *aggregate.State) func(*aggregate.Effect) bool
+	// RecentSends returns a sample of an operation's sends, in order. It may be nil.
+	RecentSends func(*aggregate.State, events.Tenant, events.OperationName) []attention.Send
 }
 
 // A Limit reports the usage of one resource limit.
@@ -73,6 +79,11 @@ type Limit struct {
 	PerNode     bool   // the limit is per node, so another node may have capacity
 	// User is set if each user has a limit of their own.
 	User aggregate.Caller
+}
+
+// IsStorage reports whether new effects are refused for lack of capacity once the limit is reached.
+func (l Limit) IsStorage() bool {
+	return slices.Contains([]string{"effect_records", "live_bytes", "log_bytes", "payload_bytes", "disk_reserve"}, l.Name)
 }
 
 // Ratio returns the fraction of the limit that is used. A value of 1 means that the limit is
@@ -131,7 +142,7 @@ var (
 	descBackupFailingSeconds = newDesc("backup_failing_seconds", "How long this node's backup has been failing; 0 if it is up to date or "+
 		"not configured.")
 	descFailingSends      = newDesc("failing_sends", "Number of consecutive sends that did not receive a response expected by the contract.", "operation")
-	descHeldEffects       = newDesc("held_effects", "Number of admitted effects that wait because the latest sends of their operation or resource failed (hold_after).", "operation")
+	descHeldEffects       = newDesc("held_effects", "Number of admitted effects that wait because the latest sends of their operation, task or resource failed (hold_after).", "operation")
 	descPaused            = newDesc("paused", "Number of active pauses. The scope label is one of tenant, operation, task or principal.", "tenant", "scope", "operation")
 	descCertificateExpiry = newDesc("certificate_expiry_seconds", "Time until this node's certificate expires. Not reported if the "+
 		"node does not have a certificate.")
@@ -250,8 +261,8 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 
 // oldestAge returns the longest time that any of the reader's effects has been in the given state,
 // and that effect's tenant. The age is 0 if there is no such effect. It ignores unknown effects
-// that an operator has acknowledged, and admitted effects that are paused or delayed. A backlog that is
-// moving does not age.
+// that an operator has acknowledged, and admitted effects that are paused, delayed or fail alone. A
+// backlog that is moving does not age.
 func (v *View) oldestAge(r Reader, in wire.State) (age time.Duration, tenant events.Tenant) {
 	if in == wire.StateAdmitted {
 		return v.oldestAdmittedAge(r)
@@ -270,12 +281,12 @@ func (v *View) oldestAge(r Reader, in wire.State) (age time.Duration, tenant eve
 
 func (v *View) oldestAdmittedAge(r Reader) (age time.Duration, tenant events.Tenant) {
 	s := v.State
-	nextByRate := s.Head().NextByRate
+	nextByRate, failsAlone := s.Head().NextByRate, v.failsAlone()
 	ageOf := func(e *aggregate.Effect) time.Duration {
 		return v.Now.Sub(max(nextByRate[e.Operation()], s.SendableFrom(e), s.RouteMovedAt(e)))
 	}
 	s.EachCohort(func(c aggregate.Cohort) bool {
-		if ageOf(c.Effect) <= age || v.isExcused(c.Effect) || !r.MayCount(s, c.Effect) {
+		if ageOf(c.Effect) <= age || v.isExcused(c.Effect) || !r.MayCount(s, c.Effect) || failsAlone(c.Effect) {
 			return true
 		}
 		if waited := ageOf(s.FirstMember(c)); waited > age { // the cohort's oldest effects may have left

@@ -84,6 +84,8 @@ export type AttemptResult = "conclusive" | "inconclusive" | "superseded";
 
 export interface Attention {
   items: AttentionItem[];
+  holds?: Hold[];
+  cursor?: string;
   restricted?: boolean;
   may_omit?: string[];
   position: string;
@@ -109,6 +111,11 @@ export interface AttentionItem {
   summary?: string;
   details?: string[];
   choices?: AttentionChoice[];
+}
+
+export interface AttentionRequest {
+  held?: boolean;
+  cursor?: string;
 }
 
 export interface Auth {
@@ -763,6 +770,19 @@ export interface HistoryRequest {
   effect_id: string;
   cursor?: string;
   min_position?: string;
+}
+
+export interface Hold {
+  operation: string;
+  version: number;
+  task_id?: string;
+  resource?: string;
+  held_by: string;
+  since: string;
+  until?: string;
+  status?: number;
+  throttled?: boolean;
+  effects?: number;
 }
 
 export interface Holding {
@@ -1641,7 +1661,7 @@ export interface Verbs {
   "archive.status": { request: EmptyRequest; reply: Archive };
   "effect.correct": { request: CorrectRequest; reply: Effect };
   "log.read": { request: LogReadRequest; reply: LogPage };
-  "ledger.attention": { request: EmptyRequest; reply: Attention };
+  "ledger.attention": { request: AttentionRequest; reply: Attention };
   "effect.retry": { request: RetryRequest; reply: Effect };
   "effect.dismiss": { request: DismissRequest; reply: Effect };
   "denial.dismiss": { request: DenialDismissRequest; reply: DenialDismissReply };

@@ -18,13 +18,19 @@ import (
 )
 
 // AttentionCmd shows the work that is not done, not proceeding normally and not decided.
-type AttentionCmd struct{ cli.Target }
+type AttentionCmd struct {
+	cli.Target
+	Held bool `help:"Instead, list every version, task and resource whose hold keeps effects waiting. Exits with 0."`
+}
 
 // Run implements the command.
 func (c *AttentionCmd) Run(e *cli.Env) error {
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		if err := view.CheckAttentionSupport(ctx, l); err != nil {
 			return err
+		}
+		if c.Held {
+			return showHolds(ctx, e, l)
 		}
 		a, err := l.Attention(ctx)
 		if err != nil {

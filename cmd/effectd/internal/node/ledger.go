@@ -118,7 +118,7 @@ func PrintStatus(p *cli.Page, s *wire.Status) {
 		p.Field("warning", p.AddConnectionFlags(w))
 	}
 	for _, h := range s.Held {
-		p.Field("held", words.Count(h.Effects, "effect", "effects")+" of operation "+string(h.Operation)+": "+view.DescribeHold(h.HeldBy, h.Until, h.Detail, s.WallTime().Time()))
+		p.Field("held", words.Count(h.Effects, "effect", "effects")+" of operation "+string(h.Operation)+": "+view.DescribeHold(h.HeldBy, h.Until, p.AddConnectionFlags(h.Detail), s.WallTime().Time()))
 	}
 	p.Field("intake", display.Intake(&s.Intake))
 	p.Field("signed", display.Heads(&s.Heads))

@@ -1,0 +1,179 @@
+package attention
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file adds to an operation's items why its sends fail, and what to do about the waiting work.
+
+// A HoldPage is a page of the holds for which a user's effects wait.
+type HoldPage struct {
+	Holds  []wire.Hold `json:"holds"`
+	Cursor string      `json:"cursor,omitzero"`
+	// The totals cover all pages. Throttled counts the tasks and resources whose latest send was throttled.
+	Tasks     int `json:"tasks"`
+	Resources int `json:"resources"`
+	Throttled int `json:"throttled"`
+}
+
+// Count adds a hold to the totals.
+func (p *HoldPage) Count(h wire.Hold) {
+	switch {
+	case h.TaskID != "":
+		p.Tasks++
+	case h.Resource != "":
+		p.Resources++
+	}
+	if h.Throttled {
+		p.Throttled++
+	}
+}
+
+func (p *HoldPage) heldTasks() (all []events.TaskID) {
+	for _, h := range p.Holds {
+		if h.TaskID != "" {
+			all = append(all, h.TaskID)
+		}
+	}
+	return slices.Compact(all) // a task has a hold for each version
+}
+
+const causeFailing = wire.AttentionCause(wire.HeldByFailing)
+
+// waitCauses are the causes of effects that wait after failed sends, the most specific one first.
+var waitCauses = []wire.AttentionCause{causeFailing, wire.AttentionCause(wire.HeldByRetryAfter), wire.AttentionRetrying}
+
+var (
+	listHolds  = choice{Text: "list all that is held", Command: "effectd attention --held"}
+	seeCulprit = choice{Text: "see which work fails, and how to set it aside", Command: "effectd attention"}
+)
+
+// explainFailures completes the items of each operation whose sends fail.
+func (b *builder) explainFailures(ctx context.Context) {
+	all := b.report.Items
+	isDone := map[scope]bool{}
+	for _, item := range all {
+		of := scope{item.Tenant, item.Operation}
+		if isDone[of] || !slices.Contains(resourceCauses, item.Cause) {
+			continue
+		}
+		isDone[of] = true
+		find := func(cause wire.AttentionCause) *Item {
+			i := slices.IndexFunc(all, func(x Item) bool { return scope{x.Tenant, x.Operation} == of && x.Cause == cause })
+			if i < 0 {
+				return nil
+			}
+			return &all[i]
+		}
+		var waiting []*Item
+		for _, cause := range waitCauses {
+			if x := find(cause); x != nil {
+				waiting = append(waiting, x)
+			}
+		}
+		b.explainOperation(ctx, of, waiting, find(wire.AttentionUnknown))
+	}
+}
+
+// explainOperation completes an operation's items of waiting effects. Those take a minute to appear,
+// so until then the item of its unknown effects, which may be nil, offers to set the work aside.
+func (b *builder) explainOperation(ctx context.Context, of scope, waiting []*Item, unknown *Item) {
+	o := b.state.Operation(of.operation, 0)
+	if o == nil || b.state.AdmittedCount() == 0 {
+		return
+	}
+	holds := b.findHolds(ctx, of.operation)
+	if len(waiting) == 0 && len(holds.Holds) == 0 {
+		return
+	}
+	sends := b.findRecentSends(ctx, of)
+	if x := b.findThrottling(o.Contract, sends, waiting); x != nil {
+		for _, item := range waiting {
+			b.reportThrottling(item, o.Contract, x)
+		}
+		return
+	}
+	first := unknown
+	if len(waiting) > 0 {
+		first = waiting[0]
+	}
+	if b.Holds == nil {
+		if first.Cause == causeFailing {
+			first.insertBeforeResume(seeCulprit)
+		}
+		return
+	}
+	c := b.findCulprit(of, sends, holds)
+	w := b.surveyWaiting(of, c)
+	asides := adviseOnSettingAside(c, w, holds)
+	if len(asides) > 0 && holds.Resources == 0 && first != unknown {
+		first.dropResources()
+	}
+	first.Details = slices.Concat(describeHolds(holds), c.describe(w), first.Details)
+	if len(holds.Holds) > 0 {
+		first.insertBeforeResume(listHolds)
+	}
+	first.Choices = append(asides, first.Choices...)
+}
+
+// findHolds returns an empty page if the holds are not known, because an item is valid without them.
+func (b *builder) findHolds(ctx context.Context, name events.OperationName) *HoldPage {
+	if b.Holds == nil {
+		return &HoldPage{}
+	}
+	page, err := b.Holds(ctx, name)
+	if err != nil {
+		b.Holds = nil // each further request could take as long to fail
+		return &HoldPage{}
+	}
+	return page
+}
+
+func isResume(c choice) bool { return c.Verb == wire.LedgerResume }
+
+// insertBeforeResume keeps a resume from being the first choice. Without one, c precedes the list.
+func (i *Item) insertBeforeResume(c choice) {
+	at := slices.IndexFunc(i.Choices, func(x choice) bool { return isResume(x) || x.Verb == wire.EffectList })
+	i.Choices = slices.Insert(i.Choices, at, c)
+}
+
+// dropResources removes the names of the item's resources, if they are not the cause.
+func (i *Item) dropResources() {
+	i.Details = slices.DeleteFunc(i.Details, func(detail string) bool { return detail == i.resources })
+}
+
+// describeHolds names the held tasks, and counts the held resources if the item cannot name them all.
+func describeHolds(p *HoldPage) (all []string) {
+	tasks := p.heldTasks()
+	switch {
+	case len(tasks) == 1:
+		all = append(all, "task "+quoteAll(tasks)+" is held apart from the other tasks")
+	case len(tasks) > maxNames:
+		all = append(all, fmt.Sprintf("%d tasks are held, including %s", p.Tasks, quoteAll(tasks[:maxNames])))
+	case len(tasks) > 1:
+		all = append(all, "the tasks "+quoteAll(tasks)+" are held apart from the other tasks")
+	}
+	if p.Resources > maxNames {
+		all = append(all, words.Count(p.Resources, "resource is", "resources are")+" held")
+	}
+	if p.Throttled > 0 && p.Throttled == p.Tasks+p.Resources {
+		all = append(all, "the service throttled the latest send of each held task or resource")
+	}
+	return all
+}
+
+func quoteAll[S ~string](names []S) string {
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = strconv.Quote(string(name))
+	}
+	return strings.Join(quoted, ", ")
+}
