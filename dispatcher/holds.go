@@ -92,7 +92,7 @@ func (d *Dispatcher) Holds(e *aggregate.Effect) []wire.Hold {
 		return nil
 	}
 	state := d.ledger.State()
-	holds, clock := d.scheduler.Holds(e.Operation(), routeOf(state, e)), state.Head().Clock
+	holds, clock := d.scheduler.Holds(e.Operation(), routeOf(state, e), e.Tenant), state.Head().Clock
 	for i, h := range holds {
 		holds[i].Since, holds[i].Until = clock.LedgerTime(h.Since), clock.LedgerTime(h.Until)
 	}

@@ -109,6 +109,11 @@ func TestFailingTaskGetsOnlyTests(t *testing.T) {
 			if held := assertBacklog(t, d, wire.HeldByFailing, 26); held.Detail != words.TaskHold("note") {
 				t.Errorf("%q: detail = %q, want that of a held task", settings, held.Detail)
 			}
+			foreign := *p.effect(waiting[0])
+			foreign.Tenant = "side"
+			if got := d.Holds(&foreign); len(got) > 0 {
+				t.Errorf("%q: another tenant's holds = %+v, want none", settings, got)
+			}
 			isRepaired.Store(true)
 			p.sleepAndGetRequests(70 * time.Second)
 			p.assertAllSucceeded(waiting[4:])

@@ -107,9 +107,9 @@ func (e *entry) ownWait(now time.Time) (_ wire.HeldBy, detail string, until time
 	return "", "", until
 }
 
-// Holds returns the holds and requested delays that apply to a route apart from its version's. Their
-// times are on the scheduler's clock.
-func (sch *Scheduler) Holds(name events.OperationName, r Route) (all []wire.Hold) {
+// Holds returns the holds and requested delays that apply to a route apart from its version's,
+// without the tasks of other tenants. Their times are on the scheduler's clock.
+func (sch *Scheduler) Holds(name events.OperationName, r Route, tenant events.Tenant) (all []wire.Hold) {
 	p, now := sch.cfg.PacingOf(name, r.Version), sch.cfg.Now()
 	if !p.IsPaced {
 		return nil
@@ -121,7 +121,7 @@ func (sch *Scheduler) Holds(name events.OperationName, r Route) (all []wire.Hold
 		hold := wire.Hold{Operation: name, Version: r.Version, TaskID: key.task, Resource: key.resource, Status: h.status, Throttled: h.isThrottled}
 		until := maxTime(h.testAt, h.retryAfter)
 		switch {
-		case r.Tenant != "" && key.tenant != r.Tenant:
+		case key.tenant != "" && key.tenant != tenant:
 			continue
 		case s.holds(key) && now.Sub(h.testAt) > time.Hour: // it has no effects, or something else holds them
 			continue
