@@ -1,0 +1,116 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+const customerTextContract = `
+name: text
+version: 1
+input: {type: object, required: [to], additionalProperties: false, properties: {to: {type: string}}}
+resource: phone/${payload.to}
+exposes: [to]
+timeout: 5m
+expires: 24h
+keep_trying: true
+adapter: {kind: http, method: POST, url: "URL/${payload.to}"}
+outcomes: [{when: response.status == 200, outcome: succeeded}]
+`
+
+// Version 0.8.0 verifies, serves and restores a ledger with the test of a failing task, a denial at a
+// full quota, and an auditor's own consumer.
+func TestWayBackToRelease8AfterTroubleOfCustomers(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	service := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/failing") {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	})
+	dir, release := newLedgerDir(t), release8.build(t)
+	writeFileInDir(t, dir, "effectd.yaml", "limits: {prepared_per_principal: 2}\n")
+	writeFileInDir(t, dir, "operations/text.yaml", strings.ReplaceAll(customerTextContract, "URL", service.URL))
+	current := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
+	released := func(args ...string) cmdResult {
+		t.Helper()
+		return runChildProgram(t, release, append(args, "--data", dir)...)
+	}
+	submit := func(task string, n int, flag string) []string {
+		step := fmt.Sprint(task, n)
+		return []string{"submit", flag, "-t", task, "-o", "text", "--run-id", task, "--step", step, `{"to":"` + step + `"}`}
+	}
+
+	node := serve(t, dir)
+	current("task", "open", "texts", "--holder", "producer").want(t, 0)
+	for task, limit := range map[string]string{"healthy": "100", "failing": "100", "looping": "1"} {
+		current("task", "open", task, "--as", "producer", "--parent", "texts", "--budget", "effects=100", "--limit", "effects="+limit+"/24h").want(t, 0)
+	}
+	for n := range 3 {
+		current(submit("failing", n, "--wait=terminal")...).want(t, 3)
+		current(submit("healthy", n, "--wait=terminal")...).want(t, 0)
+	}
+	for n := range 4 {
+		current(submit("looping", n, "--queue")...).want(t, 0)
+	}
+	current(submit("healthy", 3, "--queue")...).want(t, 0)
+	current("get", "--as", "producer", "--run-id", "healthy", "--step", "healthy3", "--wait", "terminal").want(t, 0)
+	current("get", "--as", "producer", "--run-id", "looping", "--step", "looping0", "--wait", "terminal").want(t, 0)
+	addSharedConsumer(t, dir)
+	export := filepath.Join(t.TempDir(), "log.jsonl")
+	current("export", "--out", export).want(t, 0)
+	if !strings.Contains(readFile(t, export), `"resource_test":true`) {
+		t.Fatal("the log has no test of a task, want one")
+	}
+	stopNode(t, node)
+
+	released("verify").want(t, 0)
+	node = startChildProcess(t, exec.Command(release, serveArgs(dir, nil)...))
+	released("get", "--as", "producer", "--run-id", "looping", "--step", "looping3").want(t, 1).wantStderr(t, "limit_exceeded")
+	released("denials").want(t, 0).wantStdout(t, "looping3")
+	released(submit("healthy", 4, "--wait=terminal")...).want(t, 0)
+	stopNode(t, node)
+	released("verify").want(t, 0)
+	if n := len(service.Sends()); n != 9 {
+		t.Errorf("the service has %d sends, want 9", n)
+	}
+
+	restored := t.TempDir()
+	for _, name := range []string{"keys", "users.yaml", "policy.cedar", "operations"} {
+		if err := os.Rename(filepath.Join(dir, name), filepath.Join(restored, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	runChildProgram(t, release, "recover", "--data", restored, "--export", export, "--accept-loss").want(t, 0)
+}
+
+func addSharedConsumer(t *testing.T, dir string) {
+	t.Helper()
+	eventually(t, "the feed exists", func() bool {
+		return decodeJSON[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", dir)).Feed.Last > 0
+	})
+	auditor, err := client.Open(t.Context(), client.Config{Data: dir, User: "auditor"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer auditor.Close()
+	js, err := jetstream.New(auditor.Conn(), jetstream.WithDefaultTimeout(waitTimeout))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := js.CreateConsumer(t.Context(), wire.FeedStream, jetstream.ConsumerConfig{Durable: "results"}); err != nil {
+		t.Fatal(err)
+	}
+}
