@@ -2,13 +2,12 @@ package worldsim
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
-	"log/slog"
 	"maps"
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,14 +23,11 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/dispatcher"
-	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/attention"
-	nodesite "github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
-	"github.com/effectd/effectd/reconciler"
 )
 
 // A shop is one producer with many customers. Its writer, intake, dispatcher, adapter and NATS server are real,
@@ -43,16 +39,18 @@ type shop struct {
 	orders   []healthyOrder
 	steps    int // of the neighbor
 
-	site       *site
-	reader     *reader
-	js         jetstream.JetStream
-	ledger     *ledger.Ledger
-	dispatcher *dispatcher.Dispatcher
-	intake     *intake.Intake
-	denials    *intake.Denials
-	watch      attention.QueueWatch
-	verbs      map[wire.Verb]endpoint.Serve
-	executors  map[string]*nats.Subscription
+	site      *site
+	readingAt atomic.Pointer[time.Time] // set while the reader runs
+	reader    *reader
+	js        jetstream.JetStream
+	adapter   dispatcher.NATS
+	leader    *shopNode
+	ledger    leadingLedger
+	intake    *intake.Intake
+	denials   *intake.Denials
+	watch     attention.QueueWatch
+	verbs     map[wire.Verb]endpoint.Serve
+	executors map[string]*nats.Subscription
 
 	mu       sync.Mutex
 	status   int                    // of the replies to the neighbor
@@ -65,6 +63,8 @@ type shop struct {
 type shopSettings struct {
 	pay, mail string // further lines of the two operation files
 	isLongDay bool
+	// stopsCleanly lets a stopping node finish its sends.
+	stopsCleanly bool
 }
 
 const (
@@ -126,7 +126,8 @@ func runShop(t *testing.T, settings shopSettings, n neighbor, day func(*shop)) {
 		time.Sleep(time.Until(epoch))
 		s := &shop{t: t, settings: settings, neighbor: n, site: newSite(), reader: r, status: 200, executors: map[string]*nats.Subscription{},
 			arrivals: map[string][]time.Time{}, refusals: map[string]wire.Code{}, symptoms: map[symptom]string{}}
-		s.startNode(s.startServer())
+		s.adapter = s.startServer()
+		s.startLeader(s.newNode(rehearsal.Node))
 		s.command(aggregate.ChangeAccess{Users: rehearsal.Users()})
 		s.command(aggregate.ChangePolicy{Text: policyTerms{above: needsApproval - 1, blockedVendor: "blocked"}.text()})
 		for name, more := range map[string]string{payOperation: settings.pay, mailOperation: settings.mail} {
@@ -158,42 +159,15 @@ func (s *shop) startServer() dispatcher.NATS {
 	return dispatcher.NATS{Now: time.Now, Connect: connect}
 }
 
-func (s *shop) startNode(adapter dispatcher.NATS) {
-	var running sync.WaitGroup
-	s.t.Cleanup(running.Wait)
-	ctx, self := s.t.Context(), events.Dispatcher{Node: rehearsal.Node, Incarnation: incarnation(1)}
-	key, quiet := []byte("credential key"), slog.New(slog.DiscardHandler)
-	s.ledger = ledger.New(ledger.Config{Writer: self.Incarnation, Entropy: rand.Reader, Read: func() ledger.Reading {
-		return ledger.Reading{Wall: s.now(), Mono: time.Since(epoch)}
-	}}, s.site.log, aggregate.New())
-	running.Go(func() { _ = s.ledger.Run(ctx) })
-	s.command(aggregate.OpenLedger{LedgerID: rehearsal.LedgerID, Writer: self.Incarnation, Node: self.Node, Program: "worldsim",
-		Limits: shopConfig().LedgerLimits(), Fingerprint: rehearsal.Fingerprint})
-	running.Go(func() { _ = s.ledger.Sweep(ctx, sweepEvery) })
+func (s *shop) now() events.Instant { return events.InstantOf(s.clock()) }
 
-	s.dispatcher = dispatcher.New(dispatcher.Config{Self: self, Now: time.Now, Entropy: rand.Reader, Secret: s.site.secret, CredentialKey: key,
-		ShutdownBudget: time.Millisecond, Adapters: map[string]dispatcher.Adapter{operation.KindNATS: adapter, operation.KindHTTP: renderedAsHTTP{adapter}}},
-		s.ledger, instantAnchor{}, must(spool.Open(s.site.disk, "spool", 2<<20)))
-	deliveries := must(s.site.log.Deliveries(ctx, "dispatch", s.ledger.State().Seq()+1))
-	running.Go(func() {
-		defer deliveries.Stop()
-		_ = s.dispatcher.Run(ctx, deliveries)
-	})
-
-	r := reconciler.New(reconciler.Config{Self: self, Now: time.Now, Secret: s.site.secret, CredentialKey: key}, s.ledger, instantAnchor{})
-	endpoints := ledger.NewEndpoints(s.ledger, impatientWatcher{&node{ledger: s.ledger}}, r, s.site, self)
-	s.verbs = endpoints.Serve()
-	streams := nodesite.IntakeConfig(shopConfig(), 1)
-	streams.Listener = s.js.Conn()
-	if err := intake.Create(ctx, s.js, streams); err != nil {
-		s.t.Fatalf("creating the queue: %v", err)
+// clock returns the fake time also to the [reader], for which time.Now is the real one.
+func (s *shop) clock() time.Time {
+	if at := s.readingAt.Load(); at != nil {
+		return *at
 	}
-	s.denials = intake.NewDenials(ctx, s.js, streams, s.now, quiet)
-	s.intake = intake.New(ctx, s.js, streams, notingEndpoints{endpoints, s}, s.denials, quiet)
-	running.Go(func() { s.intake.Run(ctx) })
+	return time.Now()
 }
-
-func (*shop) now() events.Instant { return events.InstantOf(time.Now()) }
 
 // renderedAsHTTP sends an HTTP operation to an executor, if its request can be built.
 type renderedAsHTTP struct{ dispatcher.NATS }
@@ -318,7 +292,7 @@ func (s *shop) noteDenials() {
 func (s *shop) noteHolds() {
 	synctest.Wait()
 	for _, v := range s.neighborViews() {
-		if held, ok := s.dispatcher.HeldBy(v.EffectID); ok && v.HeldBy == "" {
+		if held, ok := s.leader.dispatcher.HeldBy(v.EffectID); ok && v.HeldBy == "" {
 			v.HeldBy = held.HeldBy
 		}
 		if v.HeldBy != "" {
@@ -359,7 +333,10 @@ func (s *shop) neighborViews() (all []*wire.Effect) {
 func (s *shop) readAttention() (messages string) {
 	r := s.reader
 	r.now = s.now()
-	sources := attention.Sources{Projection: r.projection, Now: r.now, Stuck: s.stuckRequests(), Denials: must(s.intake.OpenDenials(s.t.Context()))}
+	s.readingAt.Store(new(time.Now()))
+	defer s.readingAt.Store(nil)
+	sources := attention.Sources{Projection: r.projection, Now: r.now, Stuck: s.stuckRequests(), Denials: must(s.intake.OpenDenials(s.t.Context())),
+		Waits: s.leader.waits, Holds: s.leader.listHolds}
 	if limit := s.ledger.State().Head().Limits.EffectRecords; limit > 0 && int64(len(s.neighborViews())) >= limit {
 		sources.LowStorage = "effect_records" // in place of the node's capacity monitor
 	}
