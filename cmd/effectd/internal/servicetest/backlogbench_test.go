@@ -63,7 +63,8 @@ type backlog struct {
 	other       *mailService
 	otherCount  int
 	recipientOf func(number int) string
-	subjectOf   func(number int) string // if nil, all mails have one short subject
+	subjectOf   func(number int) string        // if nil, all mails have one short subject
+	taskOf      func(number int) events.TaskID // if nil, the mails have no child tasks
 }
 
 func newBacklog(b *testing.B, size int, moreContract string) *backlog {
@@ -137,6 +138,9 @@ func (k *backlog) submit(ctx context.Context, name string, number int, wait stri
 	r := wire.PrepareRequest{TaskID: events.TaskID(name), Operation: events.OperationName(name),
 		Payload:       events.Raw(`{"subject":"` + subject + `","to":"` + to + `"}`),
 		SealedContext: wire.SealedContext{RunID: &run, CausalID: &step}}
+	if name == "mail" && k.taskOf != nil {
+		r.TaskID = k.taskOf(number)
+	}
 	if name == "mail" && !k.expiry.IsZero() {
 		r.ExpiresAt = k.expiry.UTC().Format(time.RFC3339)
 	}

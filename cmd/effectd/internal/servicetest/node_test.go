@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 }
 
 // readBundledContract returns the text of one of the contracts that are bundled with effectd.
-func readBundledContract(t *testing.T, name string) string {
+func readBundledContract(t testing.TB, name string) string {
 	t.Helper()
 	return string(must(os.ReadFile("../../contracts/" + name + ".yaml"))(t))
 }
@@ -51,7 +51,7 @@ func readTestdata(t *testing.T, name string) string {
 
 // editContract customizes a contract by replacing strings. The pairs argument alternates old and
 // new strings, and every old string must occur in the contract.
-func editContract(t *testing.T, text string, pairs ...string) string {
+func editContract(t testing.TB, text string, pairs ...string) string {
 	t.Helper()
 	for i := 0; i < len(pairs); i += 2 {
 		if !strings.Contains(text, pairs[i]) {
