@@ -63,8 +63,11 @@ func (c culprit) describe(w waitingWork) []string {
 
 // adviseOnSettingAside offers the narrowest pause that covers the failing work. For a task that is not
 // held alone, it does so only if that lets other work go first.
-func adviseOnSettingAside(c culprit, w waitingWork, holds *HoldPage) (all []choice) {
-	const pausesTask = "aside, which keeps its waiting effects and refuses its new direct requests"
+func adviseOnSettingAside(c culprit, w waitingWork, holds *HoldPage, keepsTrying bool) (all []choice) {
+	pausesTask := "aside, which keeps its waiting effects and refuses its new direct requests"
+	if !keepsTrying {
+		pausesTask += " (a queued one stops its producer's queue)"
+	}
 	if c.task == "" {
 		if holds.Tasks > 0 {
 			return []choice{{Text: "set a task " + pausesTask, Command: "effectd pause --task TASK --reason TEXT"}}

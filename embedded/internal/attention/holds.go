@@ -113,7 +113,7 @@ func (b *builder) explainOperation(ctx context.Context, of scope, waiting []*Ite
 	}
 	c := b.findCulprit(of, sends, holds)
 	w := b.surveyWaiting(of, c)
-	asides := adviseOnSettingAside(c, w, holds)
+	asides := adviseOnSettingAside(c, w, holds, o.Contract.KeepTrying)
 	if len(asides) > 0 && holds.Resources == 0 && first != unknown {
 		first.dropResources()
 	}

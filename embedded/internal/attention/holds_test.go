@@ -131,7 +131,7 @@ func TestFailingWorkIsNamedAndSetAside(t *testing.T) {
 		"task beside others": {func(w *shop) {
 			w.send(500, w.queue("a", "campaign", 9)[:3]...)
 			w.queue("b", "orders", 5)
-		}, pauseTaskA, []string{`of task "a"`, "!--run-id"}},
+		}, pauseTaskA, []string{`of task "a"`, "stops its producer's queue", "!--run-id"}},
 		"task with healthy subtasks": {func(w *shop) {
 			w.send(500, w.queue("t", "campaign", 9)[:3]...)
 			w.queue("b", "orders", 5)
