@@ -15,6 +15,9 @@
 // store arbitrary data there. With two accounts, the reply goes to the requester's account, which
 // does not have any streams.
 //
+// On the embedded server, dispatch has a separate account, whose requests the users' account
+// imports. Any other message to an executor's subject is dropped.
+//
 // On the embedded server, auditors who may read the log can also create pull consumers of the feed,
 // which they share. Each of these auditors has a separate account:
 //
@@ -42,4 +45,6 @@
 //	    and no list of denials exists that a change of users or settings could outdate.
 //	N10 On the embedded server, a reply to an auditor who may read the log reaches only that
 //	    auditor, or a subject on which that auditor may publish.
+//	N11 On the embedded server, only dispatch can send a message to an executor's subject, either
+//	    directly or through a reply subject.
 package natsserver

@@ -3,11 +3,13 @@ package natsserver
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nats.go/micro"
 
 	"github.com/effectd/effectd/events"
@@ -74,6 +76,61 @@ func TestExecutorServesOnlyItsOwnOperations(t *testing.T) {
 	_, _ = c.FlushTimeout(waitTimeout), e.FlushTimeout(waitTimeout)
 	if n := asked.Load(); n != 50 {
 		t.Fatalf("executed %d times for 50 requests", n)
+	}
+}
+
+// Whatever reply subject a user names, only the dispatcher's messages reach an executor (invariant
+// N11).
+func TestOnlyDispatcherReachesExecutors(t *testing.T) {
+	people := newUsersForAllRoles(t)
+	every := newTestUser(t, "main", "every", events.RoleExecutor, AllOperations, string(wire.GuardOperation))
+	s := startServer(t, people['P'], people['O'], people['E'], every)
+	ledger, answer, dispatch := connectService(t, s, Ledger), connectService(t, s, Answer), connectService(t, s, Dispatch)
+	createLedgerStreams(t, ledger)
+	js, denials := must(jetstream.New(ledger))(t), DenialConsumer("main", "operator")
+	must(js.Publish(t.Context(), "effects.denied.main.invalid_request", []byte("denial")))(t)
+	must(js.CreateConsumer(t.Context(), wire.DenialStream, jetstream.ConsumerConfig{Durable: denials, AckWait: time.Millisecond}))(t)
+	must(answer.Subscribe(wire.AuthorityPattern, func(m *nats.Msg) { _ = m.Respond([]byte(m.Subject)) }))(t)
+	serveAPI(t, answer)
+
+	executor, heard := dialAs(t, s.ClientURL(), every), make(chan *nats.Msg, 64)
+	for _, subject := range []string{wire.ExecSubject("main", AllOperations), wire.GuardSubject("main", wire.GuardOperation, "*")} {
+		must(executor.ChanQueueSubscribe(subject, wire.ExecQueue, heard))(t)
+	}
+	executor.assertAllowed(t, "subscribe")
+	for _, request := range []struct {
+		role    byte
+		subject string
+	}{
+		{'P', wire.APISubject("main", "producer", wire.EffectGet)},
+		{'P', wire.RequestsSubject("main", "producer")},
+		{'O', consumerAPI + "MSG.NEXT." + wire.DenialStream + "." + denials},
+		{'E', wire.AuthoritySubject("main", "charge")},
+	} {
+		c := dialAs(t, s.ClientURL(), people[request.role])
+		// The server routes a wildcard in a reply subject as an ordinary token.
+		for _, target := range []string{wire.ExecSubject("main", "ship"), wire.ExecSubject("main", ">"), wire.GuardSubject("main", wire.GuardOperation, "01")} {
+			if err := c.PublishRequest(request.subject, target, []byte("1")); err != nil {
+				t.Fatal(err)
+			}
+			// Each responder works in order, so this reply follows the one to the request above.
+			must(c.Request(request.subject, []byte("1"), waitTimeout))(t)
+		}
+		traced := &nats.Msg{Subject: request.subject, Header: nats.Header{"Nats-Trace-Dest": {wire.ExecSubject("main", "ship")}}}
+		c.assertForbidden(t, "trace to an executor", func() error { return c.PublishMsg(traced) })
+	}
+
+	for _, subject := range []string{wire.ExecSubject("main", "ship"), wire.GuardSubject("main", wire.GuardOperation, "01")} {
+		if err := errors.Join(dispatch.Publish(subject, []byte("real")), dispatch.FlushTimeout(waitTimeout), executor.FlushTimeout(waitTimeout)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var got []string
+	for len(heard) > 0 {
+		got = append(got, string((<-heard).Data))
+	}
+	if want := []string{"real", "real"}; !slices.Equal(got, want) {
+		t.Errorf("the executor received %q, want %q", got, want)
 	}
 }
 

@@ -220,20 +220,25 @@ func (s *Server) initAuth(users []events.User) (err error) {
 			return err
 		}
 	}
+	dispatch, err := newDispatchAccount(built, auth.accounts[UsersAccount])
+	if err != nil {
+		return err
+	}
 	for svc, key := range s.keys {
 		pub, err := key.PublicKey()
 		if err != nil {
 			return err
 		}
-		permissions := PermissionsOfService(svc)
+		account, permissions := auth.accounts[LedgerAccount], PermissionsOfService(svc)
 		switch svc {
+		case Dispatch:
+			account = dispatch
 		case Answer: // only an embedded server wakes an idle intake
 			permissions.Subscribe = append(permissions.Subscribe, wire.RequestPrefix+"*.*")
 		case gateService:
 			permissions = gatePermissions()
 		}
-		auth.services[pub] = &identity{key: key, account: auth.accounts[svc.account()],
-			permissions: permissions.toServerPermissions(), local: true}
+		auth.services[pub] = &identity{key: key, account: account, permissions: permissions.toServerPermissions(), local: true}
 	}
 	_, err = auth.replaceUsers(users)
 	return err

@@ -50,8 +50,8 @@ func PermissionsOfService(s Service) Permissions {
 	return Permissions{}
 }
 
-// account returns the name of the service's NATS account. The [Dispatch] service belongs to the
-// users' account, because the executors are in that account.
+// account returns the name of the service's account on an external server. The [Dispatch] service
+// belongs to the users' account, because the executors are in that account.
 func (s Service) account() string {
 	if s == Dispatch {
 		return UsersAccount

@@ -1630,6 +1630,13 @@ auditors share an account:
   new: 'who := events.ActorOf(u.Tenant, "auditor")'
   test: embedded/natsserver.TestRepliesToAuditorReachNobodyElse
 
+replies reach executors:
+  guarantee: On the embedded server, only the node's requests
+  file: embedded/natsserver/executors.go
+  old: 'users.AddMapping(requests, forbiddenPrefix+requests),'
+  new: 'users.AddMapping(requests, requests),'
+  test: embedded/natsserver.TestOnlyDispatcherReachesExecutors
+
 new user inherits a name's tasks:
   guarantee: A user who receives a former user's name
   file: aggregate/identity.go
