@@ -311,3 +311,37 @@ func TestUnauthorizedExecutorIsDenied(t *testing.T) {
 	}
 	testnode.WantSettled(t, submitShipment(r, "nobody"), events.OutcomeNoEffect)
 }
+
+// An external server delivers a reply to an executor if a user names its subject. The executor does
+// not take it for a request.
+func TestExecutorIgnoresDivertedReplies(t *testing.T) {
+	t.Parallel()
+	r := newExecutorFixture(t)
+	r.Stop()
+	r.SwitchToExternalServer()
+	r.Start()
+	var performed atomic.Int64
+	executor := r.UserClient("executor")
+	stop := startExecutor(r, executor, func(context.Context, wire.ExecRequest) wire.ExecReply {
+		performed.Add(1)
+		return wire.ExecReply{Result: events.Raw(`{"parcel":"p-7"}`)}
+	})
+	done := submitShipment(r, "done")
+	testnode.WantSettled(t, done, events.OutcomeSucceeded)
+	for _, request := range []struct{ user, subject, body string }{
+		{"producer", wire.APISubject("main", "producer", wire.EffectGet), `{"effect_id":"` + string(done.EffectID) + `"}`},
+		{"auditor", "$JS.API.DIRECT.GET." + wire.LogStream, `{"last_by_subj":"` + wire.LogSubject + `"}`},
+		{"executor", wire.AuthoritySubject("main", "other"), `{}`},
+	} {
+		sender := r.UserClient(request.user).Conn()
+		received := executor.Conn().Stats().InMsgs
+		if err := sender.PublishRequest(request.subject, wire.ExecSubject("main", "ship"), []byte(request.body)); err != nil {
+			t.Fatal(err)
+		}
+		testnode.Eventually(t, "the executor receives the reply", func() bool { return executor.Conn().Stats().InMsgs > received })
+	}
+	stop()
+	if n := performed.Load(); n != 1 {
+		t.Errorf("performed %d times, want 1", n)
+	}
+}

@@ -236,6 +236,15 @@ func TestDocumentedExecutorsWork(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(work, "ship.sh"), []byte(extractCodeBlocks(page, "bash")[0]), 0o700); err != nil {
 			t.Fatal(err)
 		}
+		// On an external server, a user can have a reply or an event delivered to an executor.
+		for _, body := range []string{"", `{"effect_id":"E"}`, `{"effect_id":"E","v":1}`, `{"effect_id":"E","deadline":"2999-01-01T00:00:00.000Z"}`,
+			`{"effect_id":"E","v":1,"deadline":"2020-01-01T00:00:00.000Z"}`} {
+			script := exec.Command("sh", filepath.Join(work, "ship.sh"))
+			script.Env = append(os.Environ(), "NATS_REQUEST_BODY="+body)
+			if out, err := script.Output(); len(out) > 0 || err != nil {
+				t.Errorf("the script's reply to %q = %q, %v, want none", body, out, err)
+			}
+		}
 		args := strings.NewReplacer("nats://127.0.0.1:4222", node.NATSURL, "effectd-data", dir).Replace(line[1])
 		cmd := exec.Command(cli, strings.Fields(args)...)
 		cmd.Dir, cmd.Env = work, append(os.Environ(), "HOME="+work)
