@@ -134,6 +134,36 @@ func TestOnlyDispatcherReachesExecutors(t *testing.T) {
 	}
 }
 
+// The dispatcher looks for an executor with a trace-only message, which must cross the accounts
+// without being delivered.
+func TestTraceOnlyMessageFindsExecutor(t *testing.T) {
+	one := newTestUser(t, "main", "one", events.RoleExecutor, "charge")
+	s := startServer(t, one)
+	dispatch, executor, subject := connectService(t, s, Dispatch), dialAs(t, s.ClientURL(), one), wire.ExecSubject("main", "charge")
+	isSubscribed := func() bool {
+		replies := must(dispatch.SubscribeSync(dispatch.NewInbox()))(t)
+		probe := &nats.Msg{Subject: subject, Reply: replies.Subject, Header: nats.Header{"Nats-Trace-Only": {"true"}, "Nats-Trace-Dest": {subject + ".trace"}}}
+		if err := errors.Join(executor.FlushTimeout(waitTimeout), dispatch.PublishMsg(probe), dispatch.FlushTimeout(waitTimeout), executor.FlushTimeout(waitTimeout)); err != nil {
+			t.Fatal(err)
+		}
+		_, err := replies.NextMsg(0)
+		return !errors.Is(err, nats.ErrNoResponders)
+	}
+	heard := must(executor.QueueSubscribeSync(subject, wire.ExecQueue))(t)
+	if !isSubscribed() {
+		t.Error("found no executor, want one")
+	}
+	if n, _, err := heard.Pending(); n != 0 || err != nil {
+		t.Errorf("messages delivered = %d, %v, want none", n, err)
+	}
+	if err := heard.Unsubscribe(); err != nil {
+		t.Fatal(err)
+	}
+	if isSubscribed() {
+		t.Error("found an executor after it unsubscribed, want none")
+	}
+}
+
 // A standard NATS `micro` client can discover the service, even though the client is in a different
 // account.
 func TestMicroDiscoveryWorksAcrossAccounts(t *testing.T) {
