@@ -22,6 +22,8 @@ type comparison struct {
 	longer  map[*row][]longerStep
 	missing map[string]*attempt // see [comparison.noteMissing]
 	holders map[string]*attempt // has an entry for the business key of each row
+
+	respelled *respellings
 }
 
 type tracedStep struct {
@@ -51,7 +53,7 @@ func (p *Plan) compareWithLedger(ctx context.Context) error {
 
 func (p *Plan) newComparison() *comparison {
 	c := &comparison{p, map[string][]*row{}, map[string][]tracedStep{}, map[string]*attempt{}, map[string][]*row{}, map[*row][]longerStep{},
-		map[string]*attempt{}, map[string]*attempt{}}
+		map[string]*attempt{}, map[string]*attempt{}, newRespellings(p)}
 	for _, r := range p.rows {
 		c.noteSuccessor(successor{step: r.step})
 		c.indexParts(r)
@@ -80,6 +82,7 @@ func (c *comparison) add(a *attempt) {
 	if _, isWanted := c.holders[a.key]; isWanted && a.operation == c.terms.Name && a.mayHappen() && !a.hasLaterAttempt {
 		c.holders[a.key] = a
 	}
+	c.respelled.add(a)
 	named, isInRun := c.byStep[a.step], a.run == *c.options.Request.RunID
 	if named != nil && isInRun {
 		if named.found == nil || a.number >= named.found.number {
@@ -149,6 +152,7 @@ func (c *comparison) rememberAbsent(a *attempt) {
 
 func (c *comparison) check() error {
 	c.findStepsInOtherColumns()
+	c.respelled.findTwins()
 	repeats, override := 0, ", or pass --again if the action is to happen once more"
 	if slices.ContainsFunc(c.rows, (*row).isReplaceableElsewhere) { // --again would also repeat the rows that are done
 		override = ""
@@ -181,7 +185,7 @@ func (c *comparison) check() error {
 	}
 	c.findDuplicates()
 	c.nameMissingSteps()
-	return c.problems.err()
+	return c.respelled.explain(c.problems.err())
 }
 
 func (r *row) isReplaceableElsewhere() bool {
@@ -263,7 +267,8 @@ func (c *comparison) describeDoubt(r *row) (doubt, remedy string, other *attempt
 			}
 		}
 	}
-	return "", "", nil
+	doubt, other = c.respelled.describe(r)
+	return doubt, "restore that spelling or remove the row", other
 }
 
 func (a *attempt) describeAsOther() string {

@@ -64,14 +64,16 @@ func (f *fixture) must(err error) {
 	}
 }
 
-func start(t testing.TB, settings string) *fixture {
+// start starts a node. Edits are pairs of a text in the contract and its replacement.
+func start(t testing.TB, settings string, edits ...string) *fixture {
 	f, data, quiet := &fixture{TB: t, paid: map[string]int{}}, t.TempDir(), slog.New(slog.DiscardHandler)
 	f.data = data
 	service := httptest.NewServer(f)
 	t.Cleanup(service.Close)
 	_, err := embedded.Init(t.Context(), embedded.InitOptions{Data: data, Logger: quiet})
 	f.must(err)
-	f.must(os.WriteFile(filepath.Join(data, "operations", "pay.yaml"), []byte(strings.Replace(payContract, "URL", service.URL+"/pay", 1)), 0o600))
+	contract := strings.NewReplacer(append(edits, "URL", service.URL+"/pay")...).Replace(payContract)
+	f.must(os.WriteFile(filepath.Join(data, "operations", "pay.yaml"), []byte(contract), 0o600))
 	if settings != "" {
 		f.must(os.WriteFile(filepath.Join(data, "effectd.yaml"), []byte(settings), 0o600))
 	}

@@ -1,0 +1,175 @@
+package batch
+
+import (
+	"fmt"
+	"hash/maphash"
+	"slices"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/spelling"
+	"github.com/effectd/effectd/cmd/effectd/internal/table"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file finds the rows that may repeat a payment under another spelling of a name (invariant B3).
+
+// A likeness is shared by the spellings of one step name, or of one business key. It is a hash to save
+// memory, and a collision can only add a suspicion.
+type likeness struct {
+	hash  uint64
+	isKey bool
+}
+
+// A respelling is a step of the ledger, or else a row, that another row may repeat.
+type respelling struct {
+	attempt *attempt
+	twin    *row
+	isKey   bool
+}
+
+// respellings matches the rows with the ledger's steps, and with each other.
+type respellings struct {
+	plan     *Plan
+	template spelling.Template
+	seed     maphash.Seed
+	// open has the rows for which no step that may be paid has been found. Each is listed with its cost,
+	// and also without one, because a collected step has none.
+	open  map[likeness][]*row
+	found map[*row]respelling
+}
+
+func newRespellings(p *Plan) *respellings {
+	s := &respellings{plan: p, seed: maphash.MakeSeed(), open: map[likeness][]*row{}, found: map[*row]respelling{}}
+	if p.terms.Unique != nil {
+		s.template = spelling.ParseTemplate(p.terms.Unique.Key)
+	}
+	for _, r := range p.rows {
+		for _, l := range s.likenessesOfRow(r) {
+			s.open[s.at(l, r.cost)] = append(s.open[s.at(l, r.cost)], r)
+			if len(r.cost) > 0 && !l.isKey { // a collected step has no key either
+				s.open[l] = append(s.open[l], r)
+			}
+		}
+	}
+	return s
+}
+
+func (s *respellings) likenessesOfRow(r *row) []likeness {
+	if n := len(s.plan.stepColumns); n > 1 {
+		return s.likenesses([][]string{table.SplitKey(r.step, n)}, r.key)
+	}
+	return s.likenesses(spelling.SplitName(r.step, 1), r.key)
+}
+
+func (s *respellings) likenesses(name [][]string, key string) (all []likeness) {
+	for _, f := range spelling.Fingerprints(name...) {
+		all = append(all, likeness{maphash.String(s.seed, f), false})
+	}
+	for _, f := range spelling.Fingerprints(s.template.Split(key)...) {
+		all = append(all, likeness{maphash.String(s.seed, f), true})
+	}
+	return all
+}
+
+// at restricts a likeness to one cost.
+func (s *respellings) at(l likeness, c cost) likeness {
+	for _, n := range c {
+		l.hash = maphash.Comparable(s.seed, [2]uint64{l.hash, uint64(n)})
+	}
+	return l
+}
+
+// add compares an attempt with the rows. Equal names and equal keys are left to the other checks.
+func (s *respellings) add(a *attempt) {
+	if len(s.open) == 0 || !a.isOrMayBePaid() || !a.isCollected() && a.operation != s.plan.terms.Name {
+		return
+	}
+	for _, l := range s.likenesses(spelling.SplitName(a.step, len(s.plan.stepColumns)), a.key) {
+		l = s.at(l, a.cost)
+		rows, isWanted := s.open[l]
+		if !isWanted {
+			continue
+		}
+		s.open[l] = slices.DeleteFunc(rows, func(r *row) bool {
+			if r.step == a.step || l.isKey && r.key == a.key {
+				return false
+			}
+			if known := s.found[r].attempt; known == nil || !known.mayHappen() && !known.isAlreadySent {
+				s.found[r] = respelling{attempt: a, isKey: l.isKey}
+			}
+			return a.mayHappen()
+		})
+	}
+}
+
+// isOrMayBePaid includes a step that a retry or a correction can continue.
+func (a *attempt) isOrMayBePaid() bool {
+	return a.mayHappen() || a.isAlreadySent || a.advice != wire.AdviceNewStep && a.fate != wire.FateStopped
+}
+
+// findTwins compares the rows that may be sent with each other. [respellings.add] has seen the steps of the others.
+func (s *respellings) findTwins() {
+	first := map[likeness]*row{}
+	for _, r := range s.plan.rows {
+		if x := s.found[r]; r.replaces && x.attempt != nil && !x.attempt.rulesOutReplacement(r) {
+			delete(s.found, r)
+		}
+		if len(s.open) == 0 || r.fault != nil || !s.plan.maySend(r) {
+			continue
+		}
+		for _, l := range s.likenessesOfRow(r) {
+			l = s.at(l, r.cost)
+			switch twin := first[l]; {
+			case twin == nil:
+				first[l] = r
+			case !l.isKey || twin.key != r.key:
+				s.noteTwin(r, twin, l.isKey)
+				s.noteTwin(twin, r, l.isKey)
+			}
+		}
+	}
+}
+
+func (s *respellings) noteTwin(r, twin *row, isKey bool) {
+	if _, isKnown := s.found[r]; !isKnown {
+		s.found[r] = respelling{twin: twin, isKey: isKey}
+	}
+}
+
+// describe returns why a row may repeat another step, or "". It also returns that step, if it exists.
+func (s *respellings) describe(r *row) (doubt string, other *attempt) {
+	x, isFound := s.found[r]
+	if !isFound {
+		return "", nil
+	}
+	var key string
+	if x.twin != nil {
+		doubt, key, other = fmt.Sprintf("the step %q on line %d", x.twin.step, x.twin.line), x.twin.key, x.twin.found
+	} else {
+		doubt, key, other = fmt.Sprintf("the existing step %q in %s", x.attempt.step, x.attempt.describePlace()), x.attempt.key, x.attempt
+	}
+	if len(r.cost) > 0 && (x.twin != nil || other.cost != nil) {
+		doubt += ", which has the same cost"
+	}
+	if x.isKey {
+		doubt = fmt.Sprintf("has the business key %q, which may be another spelling of %q, the key of %s", r.key, key, doubt)
+	} else {
+		doubt = "may be another spelling of " + doubt
+	}
+	if r.found != nil && s.plan.options.Replace && r.found.advice != wire.AdviceWait {
+		doubt += " (if that is other work, submit this row alone, with --replace and --step)"
+	}
+	return doubt, other
+}
+
+// explain adds the way to submit such rows to the error that refuses the file.
+func (s *respellings) explain(err error) error {
+	isRefused := func(r *row) bool {
+		_, isFound := s.found[r]
+		return isFound && r.fault == nil && s.plan.maySend(r) && !r.replaces
+	}
+	if err == nil || s.plan.options.Again || !slices.ContainsFunc(s.plan.rows, isRefused) {
+		return err
+	}
+	return fmt.Errorf("%w\nif rows with a similar spelling are really other work, submit them in a file of their own, with the same "+
+		"flags and --again; then submit the whole file without --again", err)
+}
