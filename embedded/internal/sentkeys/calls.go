@@ -30,7 +30,7 @@ func (k key) withCall(l line) (key, error) {
 }
 
 // isOnlyCall reports whether nothing but the key of a call explains a line.
-func (f forms) isOnlyCall(k key) bool {
+func (f forms) isOnlyCall(k listedKey) bool {
 	return k.call != "" && k.business == "" && f.registeredKey(k.call) == "" && !f.isHeading(line{text: k.call})
 }
 
@@ -55,20 +55,19 @@ func newCallIndex(s *aggregate.State, o events.OperationName, only events.Tenant
 	return c
 }
 
-// find returns those idempotency keys of a call that have one of the given statuses.
-func (c callIndex) find(call string, statuses ...aggregate.KeyStatus) (keys []string) {
-	if call == "" {
-		return nil
-	}
-	for _, tenant := range c.tenants {
-		key := string(c.state.KeyOfCall(tenant, c.operation, call))
-		if slices.Contains(statuses, c.known.Idempotency[operation.KeyFingerprint(key)]) {
-			keys = append(keys, key)
+// find returns those idempotency keys of some calls that have one of the given statuses.
+func (c callIndex) find(calls []string, statuses ...aggregate.KeyStatus) (keys []string) {
+	for _, call := range calls {
+		for _, tenant := range c.tenants {
+			key := string(c.state.KeyOfCall(tenant, c.operation, call))
+			if slices.Contains(statuses, c.known.Idempotency[operation.KeyFingerprint(key)]) {
+				keys = append(keys, key)
+			}
 		}
 	}
 	return keys
 }
 
-func (c callIndex) isKnown(k key) bool {
-	return len(c.find(k.call, aggregate.KeySeen, aggregate.KeyTaken, aggregate.KeyRecorded)) > 0
+func (c callIndex) isKnown(k listedKey) bool {
+	return len(c.find(k.calls, aggregate.KeySeen, aggregate.KeyTaken, aggregate.KeyRecorded)) > 0
 }

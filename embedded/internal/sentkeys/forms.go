@@ -14,9 +14,9 @@ import (
 
 // forms recognizes the keys of every version of one operation.
 type forms struct {
-	versions []*operation.Contract
-	patterns []*regexp.Regexp // of business keys
-	hasCalls bool             // a version has the kind "caller"
+	versions  []*operation.Contract
+	templates []template // of business keys
+	hasCalls  bool       // a version has the kind "caller"
 }
 
 var sampleKey = events.IdempotencyKey("ek_" + events.DigestBytes(nil))
@@ -30,7 +30,7 @@ func formsOf(s *aggregate.State, o events.OperationName) (f forms) {
 		f.versions = append(f.versions, c)
 		f.hasCalls = f.hasCalls || c.Kind == operation.KindCaller
 		if c.Unique != nil {
-			f.patterns = append(f.patterns, c.Unique.Pattern())
+			f.templates = append(f.templates, newTemplate(c.Unique))
 		}
 	}
 	return f
@@ -51,6 +51,25 @@ func (f forms) describe() string {
 
 // A key is what one line means. A UUID can be every kind of key, and other text can be none.
 type key struct{ idempotency, business, call string }
+
+// A listedKey is a key with its readings.
+type listedKey struct {
+	key
+	businessKeys, calls []string
+}
+
+func (f forms) withReadings(k key) (l listedKey, err error) {
+	l.key = k
+	l.businessKeys, err = f.businessReadings(k.business)
+	if err != nil {
+		return l, err
+	}
+	l.calls, err = callReadings(k.call)
+	return l, err
+}
+
+// otherReadings counts the readings apart from the line itself.
+func (k listedKey) otherReadings() int { return max(0, len(k.businessKeys)-1) + max(0, len(k.calls)-1) }
 
 var (
 	ledgerKeyStart = regexp.MustCompile(`\bek_[0-9a-f]{4}|ek_[0-9a-f]{16}`)
@@ -103,11 +122,11 @@ func (f forms) registeredKey(text string) string {
 }
 
 func (f forms) businessKey(text string, isQuoted bool) (string, error) {
-	i := slices.IndexFunc(f.patterns, func(p *regexp.Regexp) bool { return p.FindString(text) == text })
+	i := slices.IndexFunc(f.templates, func(t template) bool { return t.fits(text) })
 	if i < 0 {
 		return "", nil
 	}
-	values := strings.Join(f.patterns[i].FindStringSubmatch(text)[1:], "")
+	values := strings.Join(f.templates[i].pattern.FindStringSubmatch(text)[1:], "")
 	switch {
 	case !isQuoted && strings.ContainsAny(values, delimiters):
 		return "", errColumns
@@ -123,7 +142,7 @@ func (f forms) resemblesKey(text string) bool {
 	if hexRun.MatchString(text) {
 		return true
 	}
-	return slices.ContainsFunc(f.patterns, func(p *regexp.Regexp) bool { return p.MatchString(text) })
+	return slices.ContainsFunc(f.templates, func(t template) bool { return t.pattern.MatchString(text) })
 }
 
 const headingWords = "already business external id ids idempotency identifier key keys name no number paid payment ref reference " +

@@ -1,6 +1,7 @@
 package sentkeys
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,8 +15,8 @@ import (
 // everyTenant is the tenant of a business key that a file has listed.
 const everyTenant events.Tenant = ""
 
-// Removal returns the changes that remove keys of OPERATION or TENANT/OPERATION. It fails unless the log
-// has each as already sent. It never guesses which tenant's key is meant.
+// Removal returns the changes that remove keys of OPERATION or TENANT/OPERATION, with all their readings.
+// It fails unless the log has each as already sent. It never guesses which tenant's key is meant.
 func Removal(texts []string, s *aggregate.State, name string, at events.Instant) (changes []home.SentKeys, err error) {
 	o, only := events.OperationName(name), everyTenant
 	if tenant, rest, hasTenant := strings.Cut(name, "/"); hasTenant {
@@ -24,13 +25,20 @@ func Removal(texts []string, s *aggregate.State, name string, at events.Instant)
 		}
 	}
 	known, f := s.KnownKeys(o, at), formsOf(s, o)
+	calls := newCallIndex(s, o, only, known)
+	business, called := f.businessListing(known, only), calls.listing()
 	for _, text := range texts {
 		key := operation.NormalizeKey(text)
-		more, err := removeBusinessKey(s, o, key, only, known.RecordedFor[key])
-		if err != nil {
-			return nil, err
+		var more []home.SentKeys
+		// A request can reveal a key that has too many readings for a file.
+		for _, reading := range distinct(append(business.readings(text), key)) {
+			removal, err := removeBusinessKey(s, o, reading, only, known.RecordedFor[reading])
+			if err != nil {
+				return nil, err
+			}
+			more = append(more, removal...)
 		}
-		if keys := newCallIndex(s, o, only, known).find(text, aggregate.KeyRecorded); len(keys) > 0 {
+		if keys := calls.find(distinct(append(called.readings(text), text)), aggregate.KeyRecorded); len(keys) > 0 {
 			more = append(more, home.SentKeys{Operation: o, Remove: true, IdempotencyKeys: keys})
 		}
 		sent := f.idempotencyKey(key)
@@ -44,6 +52,9 @@ func Removal(texts []string, s *aggregate.State, name string, at events.Instant)
 			return nil, fmt.Errorf("the log does not have the key %q of operation %s as already sent", text, name)
 		}
 		changes = append(changes, more...)
+	}
+	if err := cmp.Or(business.checkOverlap(texts), called.checkOverlap(texts)); err != nil {
+		return nil, err
 	}
 	return changes, s.Unread()
 }

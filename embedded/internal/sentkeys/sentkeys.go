@@ -16,13 +16,16 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A Summary describes what a file means for one operation. A repeated key counts once.
+// A Summary describes what a file means for one operation. A repeated key counts once, and so does
+// a key with several readings.
 type Summary struct {
 	Operation events.OperationName `json:"operation"`
 	Known     int                  `json:"known"` // keys that the log has
 	New       int                  `json:"new"`   // keys that it does not have
 	// Recorded includes the new keys, and the known keys under which something could be sent again.
 	Recorded int `json:"recorded"`
+	// Ambiguous counts the recorded keys that have several readings, such as "a/b/c" for "a%2fb/c".
+	Ambiguous int `json:"ambiguous,omitzero"`
 	// CallKeys counts the keys that can only be the key of a call.
 	CallKeys int `json:"call_keys,omitzero"`
 	// Skipped counts the lines that cannot be a key of the operation, such as a heading.
@@ -46,12 +49,15 @@ func Read(saved []byte, s *aggregate.State, o events.OperationName, at events.In
 	if err := s.Unread(); err != nil {
 		return record, summary, err
 	}
-	calls, steps := newCallIndex(s, o, everyTenant, known), 0
+	calls, steps, actions := newCallIndex(s, o, everyTenant, known), 0, 0
 	for _, k := range keys {
 		if k.business == "" && hasFormat1Keys(s) {
 			return record, summary, errors.New("the missing history is in log format 1, whose idempotency keys do not identify a request")
 		}
-		status := max(known.Idempotency[operation.KeyFingerprint(k.idempotency)], known.Business[k.business])
+		status := known.Idempotency[operation.KeyFingerprint(k.idempotency)]
+		for _, reading := range k.businessKeys {
+			status = max(status, known.Business[reading])
+		}
 		if status != aggregate.KeyAbsent || calls.isKnown(k) {
 			summary.Known++
 		}
@@ -63,21 +69,28 @@ func Read(saved []byte, s *aggregate.State, o events.OperationName, at events.In
 		if k.business != "" || status <= aggregate.KeySeen {
 			k.addTo(&record)
 		}
-		record.IdempotencyKeys = append(record.IdempotencyKeys, calls.find(k.call, aggregate.KeyAbsent, aggregate.KeySeen)...)
+		record.IdempotencyKeys = append(record.IdempotencyKeys, calls.find(k.calls, aggregate.KeyAbsent, aggregate.KeySeen)...)
 		if len(record.IdempotencyKeys)+len(record.BusinessKeys) > before {
 			summary.Recorded++
 			if f.namesStep(k) {
 				steps++
 			}
+			if k.business != "" {
+				actions++
+			}
+			if k.otherReadings() > 0 {
+				summary.Ambiguous++
+			}
 		}
 	}
+	record.IdempotencyKeys, record.BusinessKeys = distinct(record.IdempotencyKeys), distinct(record.BusinessKeys)
 	summary.New = len(keys) - summary.Known
-	summary.LacksBusinessKeys = len(f.patterns) > 0 && len(record.BusinessKeys) < steps
+	summary.LacksBusinessKeys = len(f.templates) > 0 && actions < steps
 	summary.KeysLapse = !slices.ContainsFunc(keys, f.namesStep) &&
 		slices.ContainsFunc(f.versions, func(c *operation.Contract) bool { return c.Unique != nil && c.Unique.Within > 0 })
 	// Values that lack the rest of their business keys must not pass for the keys of calls.
 	if summary.CallKeys > 0 && len(known.Examples) > 0 && !slices.ContainsFunc(keys, calls.isKnown) {
-		if summary.Known == 0 || len(f.patterns) > 0 {
+		if summary.Known == 0 || len(f.templates) > 0 {
 			return record, summary, fmt.Errorf("the log knows no call whose key is in the file, so %q is probably from the wrong column; the file must "+
 				"reach back before the gap, and include the key of a call of operation %s that the log has", keys[slices.IndexFunc(keys, f.isOnlyCall)].call, o)
 		}
@@ -89,7 +102,7 @@ func Read(saved []byte, s *aggregate.State, o events.OperationName, at events.In
 	return record, summary, nil
 }
 
-func (f forms) namesStep(k key) bool { return k.idempotency != "" || f.isOnlyCall(k) }
+func (f forms) namesStep(k listedKey) bool { return k.idempotency != "" || f.isOnlyCall(k) }
 
 // continuesKnownStep reports whether a list has a later key of a step in the log, so it is the right column.
 func continuesKnownStep(s *aggregate.State, list home.SentKeys) bool {
@@ -104,7 +117,7 @@ func hasFormat1Keys(s *aggregate.State) bool {
 }
 
 // readKeys returns the distinct keys in a file, of which there is at least one.
-func (f forms) readKeys(saved []byte, summary *Summary) (keys []key, err error) {
+func (f forms) readKeys(saved []byte, summary *Summary) (keys []listedKey, err error) {
 	lines, err := readLines(saved)
 	if err != nil {
 		return nil, err
@@ -113,7 +126,7 @@ func (f forms) readKeys(saved []byte, summary *Summary) (keys []key, err error) 
 		return nil, errors.New("the file is empty; each line must have " + f.describe() +
 			"; omit --already-sent only if the service has never performed this operation")
 	}
-	isListed := map[key]bool{}
+	isListed, readings := map[key]bool{}, 0
 	// Either kind of line may be a value that lacks the rest of its business key.
 	var unexplained, inOtherFormat []line
 	for _, l := range lines {
@@ -133,17 +146,27 @@ func (f forms) readKeys(saved []byte, summary *Summary) (keys []key, err error) 
 		if k.business == "" && k.call == "" && f.registeredKey(l.text) == "" {
 			inOtherFormat = append(inOtherFormat, l)
 		}
-		if !isListed[k] {
-			keys, isListed[k] = append(keys, k), true
+		if isListed[k] {
+			continue
 		}
+		listed, err := f.withReadings(k)
+		if err != nil {
+			return nil, fmt.Errorf("%s %w", l, err)
+		}
+		readings += listed.otherReadings()
+		if readings > maxFileReadings {
+			return nil, fmt.Errorf("the lines up to %s have so many separators that they could be more than %d different keys; "+
+				"list the idempotency keys instead, or divide the file while the producers are stopped", l, maxFileReadings)
+		}
+		keys, isListed[k] = append(keys, listed), true
 	}
 	if len(keys) == 0 {
 		return nil, fmt.Errorf("the file has no usable key, so it is probably the wrong column: %s is not %s", lines[len(lines)-1], f.describe())
 	}
-	if slices.ContainsFunc(keys, func(k key) bool { return k.business != "" }) {
+	if slices.ContainsFunc(keys, func(k listedKey) bool { return k.business != "" }) {
 		unexplained = append(unexplained, inOtherFormat...)
 	}
-	if len(f.patterns) > 0 && len(unexplained) > 0 {
+	if len(f.templates) > 0 && len(unexplained) > 0 {
 		return nil, fmt.Errorf("%s is not %s; correct or remove the line", unexplained[0], f.describe())
 	}
 	return keys, nil
@@ -151,11 +174,9 @@ func (f forms) readKeys(saved []byte, summary *Summary) (keys []key, err error) 
 
 func (l line) String() string { return fmt.Sprintf("line %d (%.100q)", l.number, l.text) }
 
-func (k key) addTo(list *home.SentKeys) {
+func (k listedKey) addTo(list *home.SentKeys) {
 	if k.idempotency != "" {
 		list.IdempotencyKeys = append(list.IdempotencyKeys, k.idempotency)
 	}
-	if k.business != "" {
-		list.BusinessKeys = append(list.BusinessKeys, k.business)
-	}
+	list.BusinessKeys = append(list.BusinessKeys, k.businessKeys...)
 }

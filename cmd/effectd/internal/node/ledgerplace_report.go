@@ -162,6 +162,10 @@ func printSentKeys(p *cli.Page, r *confirmPlaceResult) {
 	for _, s := range r.AlreadySent {
 		p.Line(fmt.Sprintf("Operation %s: the file has %s, and %s that the log knows; %s %s as already sent. They do not count against budgets and limits.",
 			s.Operation, words.Count(s.New, "new key", "new keys"), words.Number(int64(s.Known)), words.Count(s.Recorded, "key", "keys"), verb))
+		if s.Ambiguous > 0 {
+			p.Line(words.Count(s.Ambiguous, "key has", "keys have") + " a separator or a % that may be part of a value, as in \"Nord A/S/7\". " +
+				"Every reading is refused, and counts as one key here.")
+		}
 		if s.Skipped > 0 {
 			p.Line("Skipped " + words.Count(s.Skipped, "line", "lines") + " without a key of this operation, starting with " + s.FirstSkipped + ".")
 		}
