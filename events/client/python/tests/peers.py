@@ -75,7 +75,7 @@ class Peer(socketserver.ThreadingTCPServer):
 
 
 class Http(BaseHTTPRequestHandler):
-    """The fault is "lose", "die", or the URL of a redirect. An action is a port and a body."""
+    """The fault is "lose", "die", a status or a redirect's URL. An action is a port and a body."""
 
     protocol_version, wbufsize = "HTTP/1.1", -1
 
@@ -88,7 +88,7 @@ class Http(BaseHTTPRequestHandler):
         if fault in ("lose", "die"):
             self.close_connection = True
             return
-        self.send_response(303 if fault else 200)
+        self.send_response(fault if isinstance(fault, int) else 303 if fault else 200)
         self.send_header("Location", fault or "")
         self.send_header("Content-Length", "2")
         self.end_headers()
@@ -96,6 +96,21 @@ class Http(BaseHTTPRequestHandler):
 
     def log_message(self, *_):
         pass
+
+
+class Hangup(socketserver.BaseRequestHandler):
+    """Closes each connection, as a TCP load balancer without a backend does."""
+
+
+class Proxy(Http):
+    """The fault is the status with which it answers CONNECT, or "close". No tunnel follows."""
+
+    def do_CONNECT(self):
+        self.server.actions.append(self.path)
+        self.close_connection = True
+        if self.server.fault != "close":
+            self.send_response(self.server.fault)
+            self.end_headers()
 
 
 class Smtp(socketserver.StreamRequestHandler):

@@ -25,8 +25,9 @@ class NoAnswer(TryLater):
 class NotConnected(TryLater):
     """A `once` function failed to connect and sent nothing, so the next call runs it again.
 
-    A call raises it only if it is listed in `nothing_done`. By listing it, you state that the
-    function does nothing irreversible before its request. `__cause__` is the function's exception.
+    A call raises it only if it is listed in `nothing_done`. `__cause__` is the function's
+    exception. By listing `NotConnected`, you state that the function makes one request. Load data
+    before it, and notify after it.
     """
 
 

@@ -15,6 +15,7 @@ O7  A call talks to one ledger. Connections, threads and claims never cross a fo
 O8  An unknown call reports a complete ending only if its function has raised an exception of its
     own, and nothing that it has started is known to go on.
 O9  Signs of life depend on neither the function's thread nor its event loop, and end with the call.
-O10 A connection error proves nothing after an observed send. NotConnected also needs the failed
-    connection to have been watched within the call, because seeing nothing proves nothing.
+O10 A connection error proves nothing after an observed send, or another connection that was not
+    seen to fail. NotConnected also needs the failed connection to have been watched within the
+    call, because seeing nothing proves nothing.
 """

@@ -39,6 +39,7 @@ from .claim import (
     is_granted,
     is_transient,
 )
+from .connections import count_remaining
 from .ending import has_running_work, was_interrupted
 from .evidence import Evidence
 from .function import Function
@@ -60,8 +61,9 @@ MAX_ERROR = 2000  # characters
 _BAD_CONTENT = ("invalid_request", "invalid_payload", "record_too_large")
 _DETAILS = ("result", "error", "ending")  # a report is valid without these
 _OFFER_NOT_CONNECTED = (
-    "If the function does nothing irreversible before its request, "
-    "nothing_done=effectd.NotConnected lets future calls that fail to connect run again"
+    "With nothing_done=effectd.NotConnected, future calls that fail to connect run again. "
+    "By listing `NotConnected`, you state that the function makes one request. "
+    "Load data before it, and notify after it."
 )
 
 
@@ -157,7 +159,6 @@ class Call:
         for name in then:
             if now[name] != then[name]:
                 raise InvalidRequest(name, "changed before the function could start; pass a copy")
-        self.scope.forget_sends()  # the requests of a check only read
         self.scope.mark_performed()
         self._outcome = {"outcome": "unknown", "ending": "abandoned"}
         return self._function.run(*self._args, **self._kwargs)
@@ -173,6 +174,7 @@ class Call:
                 "have yet to run, so the outcome is unknown; await or consume it in the function",
             )
         self._outcome = {"outcome": "succeeded"}
+        self.scope.forget_sends()
         self.scope.mark_finished()
         self._outcome.update(self._dump(value))
         self._report_by = Deadline(REPORT_TIME)
@@ -183,10 +185,11 @@ class Call:
             return
         with suppress(Exception):  # an error that cannot be examined proves nothing (invariant O3)
             evidence = Evidence(error, self._earlier_error)
+            causes = Causes(error, self._earlier_error)
+            count_remaining(self.scope, causes.roots)
             if has_running_work(evidence, self.scope, self._function.run.__module__):
                 return  # that work can still act, whatever the error says
             if self.scope.can_trust(error):
-                causes = Causes(error, self._earlier_error)
                 self._verdict = self._function.rules.judge(error, evidence, causes, self.scope)
             if self._verdict.outcome != "unknown":
                 self._outcome = {"outcome": self._verdict.outcome}
@@ -203,7 +206,8 @@ class Call:
 
     def record_error(self, error: BaseException) -> None:
         """Prepare the report of a call that ends with `error`, wherever that was raised."""
-        self.scope.is_running = False  # leaving the scope may have been interrupted
+        self.scope.end()  # leaving the scope may have been interrupted
+        self.scope.attempts.clear()
         self._pulse.stop()
         if self._outcome.get("ending") != "abandoned":
             self.scope.mark_finished()
@@ -213,12 +217,15 @@ class Call:
             self._outcome["error"] = self._describe_error(error)
 
     def _describe_error(self, error: BaseException) -> str:
-        """Begin with the type of the root cause, by which operators group unknown calls."""
-        root = error
+        """Begin with the root cause's type and the status, by which operators group calls."""
+        root, status = error, ""
         with suppress(Exception):
-            root = Causes(error, self._earlier_error).root
+            root = Causes(error, self._earlier_error).roots[0]
+            status = Evidence(error, self._earlier_error).describe_status()
         kind = re.sub(r"\W", "_", type(root).__name__)
         text = "".join(traceback.format_exception_only(error)).strip().removeprefix(f"{kind}: ")
+        if status and not text.startswith(status):
+            text = f"{status}: {text}"
         text = f"{kind}{'+sent' if self.scope.has_sent else ''}: {text}"
         doubt = self._verdict.doubt and f" (unknown, because {self._verdict.doubt})"
         return (text[: MAX_ERROR - len(doubt)] + doubt).encode(errors="replace").decode()
@@ -291,6 +298,7 @@ class Call:
 
         Returns None if the action did not happen, in which case the call must begin again.
         """
+        self.scope.forget_sends()  # the requests of a check only read
         if finding is None:
             raise self.unknown("check did not find it, which proves nothing")
         if finding is NotFound or isinstance(finding, NotFound):

@@ -1,23 +1,19 @@
 """Finds an error's root causes, and decides whether they prove that a call never connected."""
 
-import errno
 import opcode
 import socket
 import ssl
 from collections.abc import Iterator
 from typing import TypeAlias
 
+from .connections import connection_of
 from .evidence import NOT_CONNECTED, Evidence, find_wrapped, frames_of, is_cancellation, package_of
-from .observers import connection_of
 from .scope import Scope
 
 _Chain: TypeAlias = list[BaseException]  # from the outermost wrapper to a root cause
 
 _REJECTED = (ConnectionRefusedError, socket.gaierror, ssl.SSLCertVerificationError)
-_UNREACHABLE = (
-    *(errno.EHOSTUNREACH, errno.EHOSTDOWN),
-    *(errno.ENETUNREACH, errno.ENETDOWN, errno.EADDRNOTAVAIL),
-)
+_NETWORK_PACKAGES = ("http", "urllib3", "httpcore", "h11", "anyio", "trio")
 _CONNECTION_ERRORS = (
     *("URLError", "MaxRetryError", "ProxyError", "SSLError", "SMTPConnectError"),
     *("ClientConnectorCertificateError", "ClientConnectorSSLError"),
@@ -31,7 +27,7 @@ class Causes:
         self._earlier = earlier
         self._chains = list(self._extend([error]))
         self._links = [link for chain in self._chains for link in chain]
-        self.root = self._chains[0][-1]
+        self.roots = [chain[-1] for chain in self._chains]
 
     @property
     def has_connection_error(self) -> bool:
@@ -107,9 +103,9 @@ def _is_connect_failure(chain: _Chain) -> bool:
     root = chain[-1]
     if isinstance(root, _REJECTED) or type(root).__name__ == "CertificateError":  # of urllib3
         return True
-    # These can also end a connection that is in use.
-    is_unreachable = isinstance(root, OSError) and root.errno in _UNREACHABLE
-    return (is_unreachable or isinstance(root, TimeoutError)) and bool(_find_connections(chain))
+    # Any other error of the network can also end a connection that is in use.
+    is_network_error = isinstance(root, OSError) or package_of(type(root)) in _NETWORK_PACKAGES
+    return is_network_error and bool(_find_connections(chain))
 
 
 def _find_connections(links: _Chain) -> list[object]:

@@ -227,7 +227,10 @@ class Claim:
             cause += f"; {describe_running(effect)}"
         elif "held_until" in effect:
             cause = f"the next attempt is delayed until {effect['held_until']}"
-        return InProgress(f"{self._label}: {cause}; call again later with the same key", effect)
+        message = f"{self._label}: {cause}; call again later with the same key"
+        if "held_detail" in effect:  # it comes last, because it may end with a command
+            message += f"; {effect['held_detail']}"
+        return InProgress(message, effect)
 
 
 def is_effect(reply: dict[str, Any]) -> bool:

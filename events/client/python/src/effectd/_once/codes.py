@@ -17,6 +17,7 @@ _GRPC = {
 }
 _SMTP_SESSION = {"SMTPConnectError", "SMTPHeloError", "SMTPAuthenticationError"}
 _SMTP_MESSAGE = {"SMTPSenderRefused", "SMTPRecipientsRefused", "SMTPDataError"}
+_SMTP_LOGIN_REQUIRED = 530
 _CURL_NOT_CONNECTED = (5, 6, 7, 60)  # two name lookups, the connection and the certificate
 
 
@@ -37,13 +38,19 @@ def _translate_grpc(error: Any) -> int:
     return _GRPC.get(error.code().name, _DOUBTFUL)
 
 
-def _translate_smtp(error: Any, names: set[str]) -> int:
+def read_smtp_replies(error: Any) -> list[int]:
+    names = {base.__name__ for base in type(error).__mro__}
     if "SMTPRecipientsRefused" in names:
-        replies = [reply for reply, _ in error.recipients.values()]
-    else:
-        replies = [error.smtp_code]
+        return [reply for reply, _ in error.recipients.values()]
+    return [error.smtp_code] if "SMTPResponseException" in names else []
+
+
+def _translate_smtp(error: Any, names: set[str]) -> int:
+    replies = read_smtp_replies(error)
     if not all(400 <= reply < 600 for reply in replies):
         return _DOUBTFUL
+    if names & _SMTP_MESSAGE and _SMTP_LOGIN_REQUIRED in replies:
+        return _UNAUTHORIZED
     if names & _SMTP_MESSAGE:
         return _REFUSED if all(reply >= 500 for reply in replies) else _DEFERRED
     return _UNAUTHORIZED if names & _SMTP_SESSION else _DOUBTFUL

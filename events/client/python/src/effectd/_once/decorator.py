@@ -46,8 +46,9 @@ def once(
     unknown. After NothingDone, Declined or a listed class, the next call runs the function again,
     but a listed class never covers a timeout, a lost connection or a server's error.
 
-    List NotConnected in `nothing_done` if the function does nothing irreversible before its
-    request. A call that was seen to fail to connect, and to send nothing, then raises NotConnected.
+    With NotConnected in `nothing_done`, a call that was seen to fail to connect, and to send
+    nothing, raises NotConnected. By listing `NotConnected`, you state that the function makes one
+    request. Load data before it, and notify after it.
 
     A call that neither runs the function nor has a value raises AlreadyDone, InProgress,
     OutcomeUnknown, Mismatch, NeedsApproval, or one of the errors of `Client.call`. The error is

@@ -11,7 +11,7 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any
 
-from .codes import translate_code
+from .codes import read_smtp_replies, translate_code
 
 # `once` refuses a listed class with such a name, so additions belong in _DOUBTFUL.
 INTERRUPTED = re.compile(
@@ -73,6 +73,15 @@ class Evidence:
     @property
     def statuses(self) -> set[int]:
         return {status for link in self.links for status in _read_statuses(link)}
+
+    def describe_status(self) -> str:
+        """Return the outermost status, such as "HTTP 502" or "SMTP 451", or else ""."""
+        for link in self.links:
+            if replies := _select_statuses([*read_smtp_replies(link)], 100):
+                return f"SMTP {replies[0]}"
+            if statuses := _read_http_statuses(link):
+                return f"HTTP {statuses[0]}"
+        return ""
 
 
 def package_of(source: type | FrameType) -> str:
@@ -189,9 +198,13 @@ def _read_texts(link: object, *names: str) -> list[str]:
 def _read_statuses(link: object) -> list[int]:
     if status := translate_code(link):
         return [status]
-    values = [_read(part, name) for part in _find_parts(link) for name in _STATUS_NAMES]
     # Most numeric codes are the service's own, but some libraries have the status there.
-    return _select_statuses(values, 100) or _select_statuses([_read(link, "code")], 400)
+    return _read_http_statuses(link) or _select_statuses([_read(link, "code")], 400)
+
+
+def _read_http_statuses(link: object) -> list[int]:
+    values = [_read(part, name) for part in _find_parts(link) for name in _STATUS_NAMES]
+    return _select_statuses(values, 100)
 
 
 def _select_statuses(values: list[object], lowest: int) -> list[int]:

@@ -1,7 +1,7 @@
 """Watches a function connect and send, through the interpreter's own hooks (invariant O10).
 
 The hooks are permanent, run inside foreign code, and see secrets. So they never read what is sent,
-and keep only flags, and weak references to connections and event loops.
+and keep nothing beyond the end of the call.
 """
 
 import asyncio
@@ -9,39 +9,45 @@ import functools
 import sys
 import threading
 import traceback
+from collections.abc import Callable
+from concurrent.futures import Future
 from contextlib import suppress
+from itertools import islice
 from types import CodeType, FrameType
+from typing import Any
 
-from . import responses
-from .scope import current_scope, nearest_scope
+from . import connections, responses
+from .evidence import package_of
+from .scope import active, adopt, current_scope, find_callers
 
 _FREE_TOOL_IDS = (4, 3)  # the others are meant for debuggers, coverage, profilers and optimizers
-
-# The connections whose sends raise an audit event.
-_AUDITED = frozenset({"http.client.HTTPConnection", "smtplib.SMTP"})
-# Those whose sends only `sys.monitoring` shows, which needs Python 3.12.
-_MONITORED = frozenset({"httpcore.HTTPConnection", "httpcore.AsyncHTTPConnection"})
+_LOOKUP_DEPTH = 4  # frames, from a future's constructor up to the lookup of asyncio
 
 
 @functools.cache
 def install() -> None:
     sys.addaudithook(_audit)
+    _observe_futures()
     if sys.version_info >= (3, 12):
         monitoring = sys.monitoring
-        hooks = {
-            "HTTPConnection._new_conn": _mark_connecting,  # gevent hides the lookups of urllib3
-            "HTTPConnection._connect": _mark_connecting,  # httpcore
-            "AsyncHTTPConnection._connect": _mark_connecting,
+        hooks: dict[str, Callable[[FrameType], None]] = {
+            "HTTPConnection._new_conn": _watch,  # gevent hides the lookups of urllib3
+            "HTTPConnection._connect": _watch_httpcore,
+            "AsyncHTTPConnection._connect": _watch_httpcore,
+            "TunnelHTTPConnection.handle_request": _watch_httpcore,
+            "AsyncTunnelHTTPConnection.handle_async_request": _watch_httpcore,
             "HTTP11Connection.handle_request": _mark_sent,
             "HTTP2Connection.handle_request": _mark_sent,
             "AsyncHTTP11Connection.handle_async_request": _mark_sent,
             "AsyncHTTP2Connection.handle_async_request": _mark_sent,
-            "ClientRequest.send": _mark_sent,  # aiohttp
-            "Thread.start": _adopt_thread,
+            "TCPConnector._create_connection": connections.on_transport,  # aiohttp
+            "ClientRequest.send": _mark_sent,
+            "Thread.start": lambda frame: _adopt_thread(frame.f_locals.get("self")),
         }
         # The callbacks also run while the interpreter exits, when the module's globals are gone.
         readers, status_readers = responses.READERS, responses.STATUS_READERS
-        disable, events = monitoring.DISABLE, monitoring.events
+        disable, events, get_frame = monitoring.DISABLE, monitoring.events, sys._getframe
+        calls = active
 
         # A global event also finds code that is imported later, or that a tracer has wrapped. Any
         # other function raises it only once.
@@ -49,11 +55,13 @@ def install() -> None:
             if code.co_qualname in status_readers:
                 monitoring.set_local_events(tool, code, events.PY_RETURN)
             hook = hooks.get(code.co_qualname)
-            return hook() if hook else disable
+            return hook(get_frame(1)) if hook else disable
 
         def on_unwind(code: CodeType, _: int, error: BaseException) -> None:
             if code.co_qualname in readers:
-                responses.on_failure(sys._getframe(1), error)
+                responses.on_failure(get_frame(1), error)
+            if calls and code.co_name in connections.OPENER_NAMES:
+                connections.on_failure(get_frame(1))
 
         for tool in _FREE_TOOL_IDS:
             if monitoring.get_tool(tool) is None:
@@ -62,23 +70,32 @@ def install() -> None:
                 monitoring.register_callback(tool, events.PY_RETURN, responses.on_return)
                 monitoring.register_callback(tool, events.PY_UNWIND, on_unwind)
                 monitoring.set_events(tool, events.PY_START | events.PY_UNWIND)
+                connections.is_monitored = True
                 break
 
 
-def connection_of(frame: FrameType, kinds: frozenset[str] = _AUDITED | _MONITORED) -> object:
-    """Return the connection that `frame` opens, or None unless its class is one of `kinds`."""
-    if frame.f_code.co_name not in ("connect", "_connect", "_new_conn"):
-        return None
-    connection = frame.f_locals.get("self")
-    names = {f"{base.__module__}.{base.__name__}" for base in type(connection).__mro__}
-    if "urllib3.http2.connection.HTTP2Connection" in names:  # it bypasses its base's `send`
-        return None
-    return connection if names & kinds else None
+def _observe_futures() -> None:
+    """Work reaches a warm pool without the context, and without an audit event."""
+    initialize = Future.__init__
+
+    @functools.wraps(initialize)
+    def initialize_and_adopt(future: Future[Any], *args: Any, **kwargs: Any) -> None:
+        initialize(future, *args, **kwargs)
+        if (callers := find_callers()) and not _is_lookup(sys._getframe(1)):
+            adopt(future, callers)
+
+    Future.__init__ = initialize_and_adopt  # type: ignore[method-assign, assignment]
 
 
-def _audit(event: str, _: object) -> None:
+def _is_lookup(frame: FrameType) -> bool:
+    """A lookup goes on after its timeout, but cannot send a request."""
+    stack = islice(traceback.walk_stack(frame), _LOOKUP_DEPTH)
+    return any((package_of(f), f.f_code.co_name) == ("asyncio", "getaddrinfo") for f, _ in stack)
+
+
+def _audit(event: str, args: tuple[Any, ...]) -> None:
     if event in {"http.client.send", "smtplib.send"}:
-        _mark_sent()
+        _mark_sent(sys._getframe(1))
         responses.inspect_stripe_retry()
     elif event in {
         "http.client.connect",
@@ -86,32 +103,43 @@ def _audit(event: str, _: object) -> None:
         "socket.getaddrinfo",
         "socket.connect",
     }:
-        _mark_connecting(_AUDITED)
+        caller = sys._getframe().f_back or sys._getframe()  # a thread can begin in C
+        _watch(caller, connections.AUDITED)
+        if event == "socket.connect":
+            connections.on_socket(caller, *args)
         responses.inspect_stripe_retry()
+    elif event == "_thread.start_new_thread":
+        _adopt_thread(getattr(args[0], "__self__", None))
     elif event in {"subprocess.Popen", "os.system", "os.posix_spawn", "os.fork"}:
-        # The author vouches for what precedes the request, but not for a fallback such as sendmail.
-        scope = nearest_scope()
-        if scope and scope.has_tried:
-            scope.mark_may_have_sent()
+        # SDKs run programs such as uname before a request. A later one may be a fallback.
+        for scope in find_callers():
+            scope.may_have_sent |= scope.has_tried
 
 
-def _adopt_thread() -> None:
-    thread = sys._getframe(2).f_locals.get("self")  # of the frame that has raised the event
-    if isinstance(thread, threading.Thread) and (scope := nearest_scope()):
-        scope.adopt(thread)
+def _adopt_thread(thread: object) -> None:
+    if isinstance(thread, threading.Thread):
+        adopt(thread, find_callers())
 
 
-def _mark_sent() -> None:
+def _mark_sent(sender: FrameType) -> None:
+    callers = find_callers()
+    if callers and not connections.is_tunneling(sender):
+        peer = connections.describe_peer(sender.f_locals.get("self"))
+        for scope in callers:
+            connections.count_established(scope)
+            scope.mark_sent(peer, is_delegated=not current_scope())
+
+
+def _watch_httpcore(frame: FrameType) -> None:
+    if package_of(frame) == "httpcore":
+        connections.on_transport(frame)
+        _watch(frame)
+
+
+def _watch(caller: FrameType, kinds: frozenset[str] = connections.OBSERVED) -> None:
     if scope := current_scope():
-        scope.mark_sent()
-    elif scope := nearest_scope():  # a pool's thread may also be working for someone else
-        scope.mark_may_have_sent()
-
-
-def _mark_connecting(kinds: frozenset[str] = _AUDITED | _MONITORED) -> None:
-    if scope := current_scope():
-        for frame, _ in traceback.walk_stack(sys._getframe()):
-            if (connection := connection_of(frame, kinds)) is not None:
+        for frame, _ in traceback.walk_stack(caller):
+            if (connection := connections.connection_of(frame, kinds)) is not None:
                 scope.watched[id(connection)] = connection
                 scope.has_tried = True
                 with suppress(RuntimeError):  # no event loop is running

@@ -37,10 +37,11 @@ class Verdict(NamedTuple):
     doubt: str = ""  # why a listed error does not count
 
 
-_SENT = Verdict("unknown", doubt="the function had already sent something")
+_SENT = Verdict("unknown", doubt="the function had already sent something, or opened a connection")
+_SEVERAL = Verdict("unknown", doubt="the function had also connected to another service")
 _OPEN = Verdict("unknown", doubt="an earlier request got no response, or an inconclusive one")
 _DELEGATED = Verdict(
-    "unknown", doubt="a thread or a process that the function started may have sent something"
+    "unknown", doubt="another thread or process may have sent something for the function"
 )
 _UNLISTED = Verdict(
     "unknown",
@@ -83,10 +84,10 @@ class ErrorRules:
         else:
             depends_on_sends = causes.has_connection_error or may_wrap_connection_error(evidence)
         if not depends_on_sends:
-            return _OPEN if scope.has_open_request and outcome != "unknown" else Verdict(outcome)
+            return self._judge_response(outcome, scope)
         if scope.has_sent:
             return _SENT
-        if scope.may_have_sent:
+        if scope.may_have_sent or not all(future.done() for future in scope.futures):
             return _DELEGATED
         if self.lists_not_connected and causes.are_watched_failures(scope):
             return Verdict("no_effect", is_not_connected=True)
@@ -97,6 +98,14 @@ class ErrorRules:
         if outcome == "unknown" and not causes.has_connection:
             return _UNWATCHED
         return Verdict(outcome)
+
+    def _judge_response(self, outcome: str, scope: Scope) -> Verdict:
+        if outcome == "unknown":
+            return Verdict(outcome)
+        if scope.has_open_request:
+            return _OPEN
+        # The refusal of a receipt proves nothing about the payment before it.
+        return _SEVERAL if self.lists_not_connected and len(scope.peers) > 1 else Verdict(outcome)
 
     def _judge_class(self, error: Exception, evidence: Evidence) -> str:
         # A listed class may also cover, or wrap, a timeout or a server's error.

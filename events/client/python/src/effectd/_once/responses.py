@@ -7,8 +7,9 @@ import sys
 import traceback
 from types import CodeType, FrameType
 
+from .connections import is_tunneling
 from .evidence import NOT_CONNECTED, Evidence, frames_of, is_refusal, package_of
-from .scope import nearest_scope
+from .scope import find_callers
 
 _PACKAGES = ("http", "urllib3", "httpcore", "aiohttp", "smtplib")
 
@@ -43,18 +44,22 @@ def comes_from_transport(evidence: Evidence) -> bool:
 
 
 def on_return(_code: CodeType, _offset: int, value: object) -> None:
-    if package_of(sys._getframe(1)) in _PACKAGES and _is_inconclusive(value):
+    if _reads_response(sys._getframe(1)) and _is_inconclusive(value):
         _mark_open_request()
 
 
 def on_failure(reader: FrameType, error: BaseException) -> None:
-    if package_of(reader) in _PACKAGES and type(error).__name__ not in _HARMLESS:
+    if type(error).__name__ not in _HARMLESS and _reads_response(reader):
         _mark_open_request()
+
+
+def _reads_response(reader: FrameType) -> bool:
+    return package_of(reader) in _PACKAGES and not is_tunneling(reader)
 
 
 def inspect_stripe_retry() -> None:
     """Without `sys.monitoring`, only Stripe's running loop shows how its previous try ended."""
-    if not nearest_scope():
+    if not find_callers():
         return
     for frame, _ in traceback.walk_stack(sys._getframe()):
         if (package_of(frame), frame.f_code.co_name) == (
@@ -80,5 +85,5 @@ def _is_inconclusive(response: object) -> bool:
 
 
 def _mark_open_request() -> None:
-    if scope := nearest_scope():
-        scope.mark_open_request()
+    for scope in find_callers():
+        scope.has_open_request = True

@@ -1,19 +1,38 @@
 """Tracks the `once` functions that are running in the current context, and their nesting."""
 
+import sys
 import threading
+import traceback
 from asyncio import AbstractEventLoop
 from collections.abc import Iterator
+from concurrent.futures import Future
 from contextvars import Context, ContextVar, copy_context
+from dataclasses import dataclass
+from socket import socket as Socket
+from types import CodeType, FrameType
+from typing import Any
 from weakref import WeakSet, WeakValueDictionary
 
 from .._deadline import monotonic
+from .evidence import package_of
 
 _current: ContextVar["Scope | None"] = ContextVar("effectd_once", default=None)
+_is_own_request = ContextVar("effectd_request", default=False)
+active: set["Scope"] = set()  # the calls that are running, in any context
 
 # The time at which an exception last left a call. It is kept on the exception, which a future can
 # carry out of a thread that has no context.
 _LEFT_AT = "_effectd_left_at"
-_STARTED_BY = "_effectd_started_by"  # on a thread, the call that has started it
+_STARTED_BY = "_effectd_started_by"  # on a thread or a future, the calls that have started it
+
+
+@dataclass(eq=False)
+class Attempt:
+    """A try to connect. That of a monitored transport has no `peer`, because its sends have."""
+
+    is_delegated: bool  # to a thread without the context
+    peer: str | None = None
+    socket: Socket | None = None
 
 
 class Scope:
@@ -31,18 +50,30 @@ class Scope:
         self.has_open_request = False  # one whose response was lost or inconclusive
         self.has_tried = False  # to connect
         self.may_have_sent = False  # from a process, or a thread without the context
+        self.peers: set[str] = set()  # to which it may have sent
+        # The tries that are undecided, by the frame that opens the connection, or else by the
+        # instruction that connects the socket.
+        self.attempts: dict[FrameType | tuple[CodeType, int], Attempt] = {}
+        self.futures: WeakSet[Future[Any]] = WeakSet()
+        self._thread_id = 0
         self.loops: WeakSet[AbstractEventLoop] = WeakSet()  # those in which it has connected
         # The connections that it has tried to open, and whose sends are observed, by their `id`.
         self.watched: WeakValueDictionary[int, object] = WeakValueDictionary()
 
     def __enter__(self) -> None:
         _current.set(self)
+        self._thread_id = threading.get_ident()
         self.is_running = True
+        active.add(self)
 
     def __exit__(self, *_: object) -> None:
-        self.is_running = False  # a task that outlives the function still has this scope
+        self.end()
         if _current.get() is self:  # a coroutine can be closed from another context
             _current.set(self._parent)
+
+    def end(self) -> None:
+        self.is_running = False  # a task that outlives the function still has this scope
+        active.discard(self)
 
     def is_recursive(self) -> bool:
         return any(outer._work == self._work for outer in _running(self._parent))
@@ -70,23 +101,18 @@ class Scope:
         for outer in _running(self._parent):
             outer._performed.discard(self)
 
-    def mark_sent(self) -> None:
-        for scope in _running(self):
-            scope.has_sent = True
-
-    def mark_may_have_sent(self) -> None:
-        for scope in _running(self):
-            scope.may_have_sent = True
-
-    def mark_open_request(self) -> None:
-        for scope in _running(self):
-            scope.has_open_request = True
+    def mark_sent(self, peer: str | None, is_delegated: bool) -> None:
+        if is_delegated:  # the thread may also be working for someone else
+            self.may_have_sent = True
+        else:
+            self.has_sent = True
+        if peer:
+            self.peers.add(peer)
 
     def forget_sends(self) -> None:
         self.has_sent = self.has_tried = self.may_have_sent = self.has_open_request = False
-
-    def adopt(self, thread: threading.Thread) -> None:
-        vars(thread)[_STARTED_BY] = self
+        self.peers.clear()
+        self.attempts.clear()
 
     def can_trust(self, error: BaseException) -> bool:
         """Report whether `error` can describe everything that the function did (invariant O2)."""
@@ -94,19 +120,44 @@ class Scope:
 
 
 def current_scope() -> Scope | None:
-    return _current.get()
+    return next(_running(_current.get()), None)
 
 
-def nearest_scope() -> Scope | None:
-    """Return the call of the context or, without a context, the one that started this thread."""
-    starter: Scope | None = vars(threading.current_thread()).get(_STARTED_BY)
-    return _current.get(starter)
+def find_callers() -> list[Scope]:
+    """Return the running calls of the context, or else those that this thread may be serving."""
+    if not active or _is_own_request.get():
+        return []
+    if scopes := list(_running(_current.get())):
+        return scopes
+    holders: list[object] = [threading.current_thread()]
+    for frame, _ in traceback.walk_stack(sys._getframe()):
+        if frame.f_code.co_name == "run" and package_of(frame) == "concurrent":
+            holders.append(getattr(frame.f_locals.get("self"), "future", None))
+    starters = [scope for holder in holders for scope in getattr(holder, _STARTED_BY, ())]
+    return list({s for scope in (*starters, *_find_waiting()) for s in _running(scope)})
+
+
+def _find_waiting() -> list[Scope]:
+    """Return the calls that wait for some thread. A queue does not show whose work it carries."""
+    tops = sys._current_frames()
+    waiting = {thread for thread, top in tops.items() if package_of(top) == "threading"}
+    del tops  # it refers to this frame
+    return [scope for scope in active.copy() if scope._thread_id in waiting]
+
+
+def adopt(work: threading.Thread | Future[Any], callers: list[Scope]) -> None:
+    if callers:
+        vars(work)[_STARTED_BY] = callers
+    if isinstance(work, Future):
+        for scope in callers:
+            scope.futures.add(work)
 
 
 def outside_calls() -> Context:
     """Return a context for the library's own requests, which are not sends of a function."""
     context = copy_context()
     context.run(_current.set, None)
+    context.run(_is_own_request.set, True)
     return context
 
 
