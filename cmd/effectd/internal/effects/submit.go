@@ -113,6 +113,7 @@ type SubmitCmd struct {
 
 	format       int  // of the log; see [SubmitCmd.checkReplaceSupport]
 	hasSubmitted bool // a request may have reached the ledger
+	isMisnamed   bool // see [SubmitCmd.checkStepName]
 }
 
 // Validate checks that a new attempt names its step, and that a queued retry names its attempt. It is
@@ -152,7 +153,7 @@ func waitTimeoutMillis(wait string, timeout time.Duration) int64 {
 // Run implements the command.
 func (c *SubmitCmd) Run(e *cli.Env) error {
 	err := c.submit(e)
-	if err != nil && c.isReplacing() && !c.hasSubmitted && !c.DryRun {
+	if err != nil && c.isReplacing() && !c.hasSubmitted && !c.isMisnamed && !c.DryRun {
 		e.Note("warning: no correction has reached the ledger, so nothing was stopped; an earlier request that is waiting can still be sent, "+
 			"unless you run: effectd withdraw %s", cli.Sanitize(cli.FormatStepFlags(c.RunID, cmp.Or(c.CausalID, "STEP"))))
 	}

@@ -60,6 +60,9 @@ func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.C
 	if x.LatestAttempt != "" {
 		x, err = l.Get(ctx, wire.GetRequest{EffectID: x.LatestAttempt})
 	}
+	if isDuplicate := x.Reason == events.ReasonDuplicate; err == nil && (x.EffectID == "" || isDuplicate) {
+		err = c.checkStepName(ctx, e, l, r)
+	}
 	if err != nil || x.EffectID == "" {
 		return request, err
 	}
@@ -72,6 +75,31 @@ func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.C
 		return asCorrectionOf(x.EffectID, request), nil
 	}
 	return request, nil
+}
+
+// checkStepName refuses a correction that has no request of its own to correct, if another step has its
+// business key. The ledger would refuse it as a duplicate, and send that step with its old values.
+func (c *SubmitCmd) checkStepName(ctx context.Context, e *cli.Env, l *client.Client, r wire.PrepareRequest) error {
+	holder, err := batch.FindHolder(ctx, l, r)
+	if holder == nil {
+		return err
+	}
+	c.isMisnamed = true
+	x := holder.Latest
+	message := fmt.Sprintf("nothing was corrected or stopped, because the business key %q belongs to another step: the step %q in the run %q",
+		x.BusinessKey, holder.Step, x.RunID)
+	if len(x.MaxCost) > 0 {
+		message += ", for " + e.Units().FormatCost(x.MaxCost) + ","
+	}
+	command := c.formatCorrection(r, cli.FormatStepFlags(string(x.RunID), holder.Step), "--replace")
+	hints := []string{"if this request corrects that step, run: " + cli.Sanitize(command)}
+	if holder.CanBeWithdrawn {
+		hints = append(hints, "that step can still be sent with its old values, unless you correct it or run: effectd withdraw "+string(x.EffectID))
+	}
+	if holder.AllowsDuplicate {
+		hints = append(hints, "if this is separate work, leave out --replace, so that an approver can decide")
+	}
+	return clierr.Hint(wire.NewError(wire.DuplicateEffect, message+" "+holder.Fate), "%s", strings.Join(hints, "\n  → "))
 }
 
 func asCorrectionOf(id events.EffectID, r wire.SubmitRequest) wire.SubmitRequest {
@@ -114,7 +142,24 @@ func (c *SubmitCmd) describeReturn(e *cli.Env, r wire.PrepareRequest, latest *wi
 
 // formatReplacement returns the command that submits r in place of an attempt, with this command's terms.
 func (c *SubmitCmd) formatReplacement(r wire.PrepareRequest, replaces events.EffectID) string {
-	parts := []string{"effectd submit", cli.FormatStepFlags(c.RunID, string(*r.CausalID)), "--replaces", string(replaces)}
+	return c.formatCorrection(r, cli.FormatStepFlags(c.RunID, string(*r.CausalID)), "--replaces "+string(replaces))
+}
+
+func (c *SubmitCmd) formatCorrection(r wire.PrepareRequest, stepFlags, replaceFlag string) string {
+	parts := append([]string{"effectd submit", stepFlags, replaceFlag}, c.formatTerms(r)...)
+	if c.Queue {
+		parts = append(parts, "--queue")
+	} else if c.From != "" || c.Wait == wire.WaitNone { // a file does not wait for approvals either
+		parts = append(parts, "--wait=none")
+	}
+	if strings.HasPrefix(c.Payload, "@") {
+		return strings.Join(append(parts, display.ShellWord(c.Payload)), " ")
+	}
+	return strings.Join(append(parts, display.ShellWord(string(r.Payload))), " ")
+}
+
+// formatTerms returns the flags that give another command the terms of r.
+func (c *SubmitCmd) formatTerms(r wire.PrepareRequest) (parts []string) {
 	flags := map[string]*string{"task": &c.Task, "operation": &c.Operation, "expires": &c.Expires, "service": c.Service, "session": c.Session,
 		"process": c.Process, "host-binding": c.HostBinding, "subject": c.Subject, "require": new(strings.Join(c.Require, ",")),
 		"precondition": new(string(r.Precondition))}
@@ -123,21 +168,13 @@ func (c *SubmitCmd) formatReplacement(r wire.PrepareRequest, replaces events.Eff
 			parts = append(parts, "--"+name+"="+display.ShellWord(*value))
 		}
 	}
-	if c.Queue {
-		parts = append(parts, "--queue")
-	} else if c.From != "" || c.Wait == wire.WaitNone { // a file does not wait for approvals either
-		parts = append(parts, "--wait=none")
-	}
 	if r.Version != 0 {
 		parts = append(parts, fmt.Sprintf("--version=%d", r.Version))
 	}
 	for _, unit := range slices.Sorted(maps.Keys(r.MaxCost)) {
 		parts = append(parts, fmt.Sprintf("--max-cost %s=%d", unit, r.MaxCost[unit]))
 	}
-	if strings.HasPrefix(c.Payload, "@") {
-		return strings.Join(append(parts, display.ShellWord(c.Payload)), " ")
-	}
-	return strings.Join(append(parts, display.ShellWord(string(r.Payload))), " ")
+	return parts
 }
 
 // namesOutdatedAttempt reports whether --replaces has missed a later request, which can still be sent.
