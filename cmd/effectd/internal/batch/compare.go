@@ -183,6 +183,7 @@ func (c *comparison) check() error {
 	if repeats > 0 {
 		c.warn("because of --again, %d of the rows may repeat another step", repeats)
 	}
+	c.listReversions()
 	c.findDuplicates()
 	c.nameMissingSteps()
 	return c.respelled.explain(c.problems.err())

@@ -19,7 +19,7 @@ func (p *Plan) nameDoneRows() {
 	var worded, numbered []*row
 	for _, r := range p.rows {
 		switch {
-		case r.found == nil, r.skipped != "", p.maySend(r):
+		case r.found == nil, r.skipped != "", r.reversion != nil, p.maySend(r):
 		case r.found.advice != wire.AdviceDone && r.found.advice != wire.AdviceAccepted:
 		case strings.ContainsFunc(r.step, unicode.IsDigit):
 			numbered = append(numbered, r)

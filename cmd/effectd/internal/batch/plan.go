@@ -10,6 +10,7 @@
 //	B5  Even with Again, no row revives its step if another step may have performed its action.
 //	B6  With Replace, a changed row is sent as a correction even if it is invalid or too late, and before new rows.
 //	B7  With Replace, a plan that adds rows names the run's steps that the file lacks, unless they were decided against.
+//	B8  Only Revert returns to stopped values, and only to those of a latest attempt that nobody has given up.
 package batch
 
 import (
@@ -38,6 +39,7 @@ type Options struct {
 	Decimal      string
 	Retry, Again bool
 	Replace      bool
+	Revert       bool // with Replace, also continue the rows that a correction has stopped
 	DryRun       bool // compare the payloads of existing steps even without Replace
 	Units        words.Units
 	Contracts    string // the directory of the operation files, or ""
@@ -82,6 +84,9 @@ type Summary struct {
 	Skipped  []Remark       `json:"not_replaced,omitempty"`
 	Faults   []Remark       `json:"faults,omitempty"` // rows that the ledger will refuse
 	Missing  []MissingStep  `json:"not_in_file,omitempty"`
+	// Reverted lists the rows that Revert continues. Without Revert, Revertible counts them.
+	Reverted   []Reversion `json:"reverted,omitempty"`
+	Revertible int         `json:"revertible,omitzero"`
 	// Repeated lists the rows that Again submits although another step has, or may have, performed them.
 	Repeated []Remark `json:"repeated,omitempty"`
 	// Done counts the rows whose step was done or accepted earlier, and DoneRows names some of them.
@@ -100,6 +105,7 @@ type row struct {
 	found      *attempt    // the step's latest attempt at the time of the check
 	lookalikes []*attempt  // the latest attempts of other steps that may be the same action
 	successors []successor // steps whose names extend this one
+	reversion  *reversion  // set if the row takes a correction back
 	replaces   bool
 	isChanged  bool   // the payload is known to differ from that of found
 	skipped    string // why Replace leaves the step as it is

@@ -55,7 +55,7 @@ func (p *Plan) selectReplacement(ctx context.Context, r *row) error {
 	r.isChanged = refusal != nil && slices.Contains(refusal.Mismatch.Members, "payload")
 	switch {
 	case refusal != nil && refusal.Mismatch.Superseded, a.isSuperseded && !r.isChanged:
-		return p.skipReturn(ctx, r, refusal)
+		return p.selectReturn(ctx, r, refusal)
 	case p.format >= 7 && canBeSent && r.isChanged: // it stops the old request even if it cannot be applied
 		r.replaces = true
 	case !a.isReplaceable:
@@ -75,12 +75,8 @@ func (p *Plan) selectReplacement(ctx context.Context, r *row) error {
 }
 
 // skipReturn leaves out a row that has gone back to earlier values, because an old file looks the same.
-func (p *Plan) skipReturn(ctx context.Context, r *row, refusal *wire.Error) error {
-	x, err := p.getAttempt(ctx, wire.GetRequest{EffectID: r.found.id})
-	if err != nil {
-		return err
-	}
-	text := Return{&x, refusal, p.format, p.options.Command(p.requestOf(r), x.EffectID)}.Describe(p.options.Units)
+func (p *Plan) skipReturn(r *row, x *wire.Effect, refusal *wire.Error) {
+	text := Return{x, refusal, p.format, p.options.Command(p.requestOf(r), x.EffectID)}.Describe(p.options.Units)
 	if len(r.cost) > 0 {
 		text = "the row has " + p.formatCost(r.cost) + ", but " + text
 	}
@@ -88,7 +84,6 @@ func (p *Plan) skipReturn(ctx context.Context, r *row, refusal *wire.Error) erro
 		text = fmt.Sprintf("first check the similar step %q in %s, which %s; %s", other.step, other.describePlace(), other.predicate(), text)
 	}
 	r.skip(text)
-	return nil
 }
 
 // foreseeMismatches finds the changed rows in a dry run. A real run finds them by submitting them.
@@ -123,6 +118,9 @@ func (p *Plan) describeChange(r *row) string {
 }
 
 func (r *row) isCorrection() bool { return r.replaces && r.isChanged }
+
+// changesRequest reports whether r is a correction or takes one back. Neither waits for the end of a pause.
+func (r *row) changesRequest() bool { return r.isCorrection() || r.reversion != nil }
 
 // isLateCorrection reports whether r corrects a request that has been performed, or may have been.
 func (r *row) isLateCorrection() bool {
@@ -177,7 +175,7 @@ func (r *row) skip(reason string) {
 	if r.replaces {
 		reason += r.found.describeWithdrawal()
 	}
-	r.replaces, r.skipped = false, reason
+	r.replaces, r.reversion, r.skipped = false, nil, reason
 }
 
 // describeWithdrawal returns a clause about how to stop an unsent request, or "".

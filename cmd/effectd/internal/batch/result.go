@@ -80,7 +80,7 @@ func (p *Plan) Results(yield func(Result) bool) {
 	for _, r := range p.rows {
 		x := r.result
 		// An existing step must not look as if it had never been sent, nor an unsent correction as if it were underway.
-		if x.advice == "" && r.found != nil && !r.isCorrection() {
+		if x.advice == "" && r.found != nil && !r.changesRequest() {
 			x.advice, x.isReplaceable, x.next = r.found.advice, r.found.isReplaceable, r.found.next
 		}
 		if x.id == "" && r.found != nil {

@@ -55,8 +55,8 @@ func (p *Plan) Submit(ctx context.Context, progress Progress) error {
 
 // correctionsFirst orders the rows so that no refusal of other work, as during a pause, keeps a correction from the ledger.
 func (p *Plan) correctionsFirst() []*row {
-	corrections := slices.DeleteFunc(slices.Clone(p.rows), func(r *row) bool { return !r.isCorrection() })
-	return append(corrections, slices.DeleteFunc(slices.Clone(p.rows), (*row).isCorrection)...)
+	corrections := slices.DeleteFunc(slices.Clone(p.rows), func(r *row) bool { return !r.changesRequest() })
+	return append(corrections, slices.DeleteFunc(slices.Clone(p.rows), (*row).changesRequest)...)
 }
 
 func (p *Plan) requestOf(r *row) wire.PrepareRequest {
@@ -74,6 +74,8 @@ func (p *Plan) request(ctx context.Context, r *row) (wire.Effect, error) {
 		return p.ledger.Submit(ctx, request)
 	case r.skipped != "":
 		return p.getAttempt(ctx, wire.GetRequest{EffectID: a.id})
+	case r.reversion != nil:
+		return p.revert(ctx, r, request)
 	case r.replaces:
 		return p.correct(ctx, r, request)
 	case p.isRetry(r):
@@ -120,7 +122,7 @@ func (p *Plan) record(r *row, x *wire.Effect, err error) error {
 		p.recordEffect(r, refusal.Effect)
 		r.result.code, r.result.note, r.result.shortfall = refusal.Code, refusal.Message, refusal.Shortfall
 	case slices.Contains(rowFaults, refusal.Code), refusal.NotReplaced != "", connect.IsUndecided(err),
-		r.isCorrection() && refusal.Code != wire.CapacityExhausted: // the other corrections must still stop their requests
+		r.changesRequest() && refusal.Code != wire.CapacityExhausted: // the other corrections must still stop their requests
 		r.result = result{advice: Refused, code: refusal.Code, note: refusal.Message, shortfall: refusal.Shortfall}
 	default:
 		r.result = result{code: refusal.Code, note: refusal.Message}

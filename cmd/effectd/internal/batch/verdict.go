@@ -105,17 +105,16 @@ func (r Return) Describe(units words.Units) string {
 
 func (r Return) describeWayBack() string {
 	x := r.Latest
-	isStoppedPayload := r.Refusal == nil || !slices.Contains(r.Refusal.Mismatch.Members, "payload")
 	switch {
 	case r.Refusal != nil && r.Refusal.Mismatch.Withdrawn:
 		return "; these values were withdrawn, and stay refused"
-	case isStoppedPayload && r.Format < 8:
+	case isStoppedPayload(r.Refusal) && r.Format < 8:
 		return "; going back requires log format 8, and so version 0.8.0 on every node"
 	case x.Replaceable:
 		return "; to go back to these values, run: " + r.Command
 	case x.Fate == wire.FateStopped, r.Format < 7:
 		return ""
-	case isStoppedPayload:
+	case isStoppedPayload(r.Refusal):
 		return "; to request these values instead, run: " + r.Command
 	case x.Outcome == events.OutcomeSucceeded:
 		return "; if these values are right, pay or recover the difference separately"

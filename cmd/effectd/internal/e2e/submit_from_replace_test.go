@@ -76,7 +76,8 @@ func TestMistypedRowStopsItsStepOrSaysThatItHasNot(t *testing.T) {
 	k.do("get", a).wantFate(t, "underway")
 	k.submitSheet("a,0.00,\nb,5.00,\nb-2,0.02,\n").want(t, 1).wantStdout(t, "the correction is recorded")
 	k.do("get", a).wantFate(t, "not done, and stopped").wantStderr(t, "--replaces "+a)
-	k.submitSheet("a,9.00,\n").want(t, 1).wantStdout(t, "nothing will be paid").runOffered(t, "submit").want(t, 0)
+	k.submitSheet("a,9.00,\n").want(t, 1).wantStdout(t, "nothing will be paid")
+	k.submitSheet("a,9.00,\n", "--revert").want(t, 0)
 	k.do("submit", "-t", "shop", "-o", "pay", "--run-id", "r", "--step", "c", "--replace", `{"amount":6OO}`).
 		wantStderr(t, "nothing was stopped").runOffered(t, "withdraw").want(t, 0)
 	release()

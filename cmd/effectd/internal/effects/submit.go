@@ -106,7 +106,7 @@ type SubmitCmd struct {
 	Queue    bool          `help:"Add the request to the durable queue, and return without waiting for a decision. If the queue is full, wait for up to --timeout."`
 	Retry    bool          `help:"Request a new attempt if the step's latest attempt provably had no effect and may be repeated. Otherwise, this flag is ignored and the request is handled like any repeated request. Requires --run-id and --step, or --from."`
 	RetryOf  string        `name:"retry-of" placeholder:"EFFECT" help:"Like --retry, but only while this effect is the step's latest attempt, so that repeating the command starts nothing. With --queue, use it instead of --retry."`
-	Replace  bool          `help:"Correct the step in place: if its latest attempt was not done or is still unsent, make this request the next attempt. If it is too late for that, still stop the old request. Never goes back to a payload that was replaced. Requires --run-id and --step, or --from."`
+	Replace  bool          `help:"Correct the step in place: if its latest attempt was not done or is still unsent, make this request the next attempt. If it is too late for that, still stop the old request. Never goes back to a payload that was replaced or stopped. Requires --run-id and --step, or --from."`
 	Replaces string        `placeholder:"EFFECT" help:"Like --replace, but only if you have not replaced this attempt yet. It can also go back to an earlier payload."`
 	rowFlags
 	Payload string `arg:"" optional:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input. Required without --from."`
@@ -124,6 +124,8 @@ func (c *SubmitCmd) Validate() error {
 	switch {
 	case c.From != "":
 		return c.validateFrom()
+	case c.Revert:
+		return clierr.Usage("--revert requires --from and --replace; to go back with one step, use --replaces with the ID of its latest attempt", "")
 	case c.hasOptions():
 		return clierr.Usage("--step-column, --column, --money, --decimal, --again, --dry-run, --yes and --out require --from", "")
 	case c.isReplacing() && c.RetryOf != "":

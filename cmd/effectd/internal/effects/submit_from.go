@@ -28,6 +28,7 @@ type rowFlags struct {
 	Money      map[string]string `mapsep:"none" placeholder:"FIELD=CURRENCY" help:"With --from: read a field's column in this currency, and fill the field in minor units."`
 	Decimal    string            `placeholder:".|," help:"With --from: decimal separator (default: decided by each column)."`
 	Again      bool              `help:"With --from: also submit rows that exist in another run or under a similar name, so that their action happens once more."`
+	Revert     bool              `help:"With --from and --replace: list the rows whose values a correction has stopped, and send them after all. Never undoes a correction that was applied."`
 	DryRun     bool              `help:"With --from: check the rows and show the summary, but submit nothing."`
 	Yes        bool              `short:"y" help:"With --from: do not ask for confirmation. Required without a terminal."`
 	Out        string            `placeholder:"FILE" type:"path" help:"With --from: write each row's result to this CSV file."`
@@ -43,6 +44,8 @@ func (c *SubmitCmd) validateFrom() error {
 		return clierr.Usage("--from requires --run-id; use the same run whenever you submit these rows, so that none is sent twice", "")
 	case c.StepColumn == "":
 		return clierr.Usage("--from requires --step-column with the column that identifies a row, such as the invoice number", "")
+	case c.Revert && !c.Replace:
+		return clierr.Usage("--revert requires --replace", "")
 	case c.Replaces != "":
 		return clierr.Usage("--replaces names one effect; with --from, use --replace", "")
 	case c.Payload != "", c.CausalID != "", c.RetryOf != "", c.Precondition != "", c.Queue:
@@ -73,13 +76,18 @@ func (c *SubmitCmd) submitFile(e *cli.Env) error {
 		if err := turn.Take(ctx); err != nil {
 			return noteNothingSubmitted(err)
 		}
-		plan, err := c.checkRows(ctx, e, l, observer, file)
+		terms, err := c.buildTerms(e)
+		if err != nil {
+			return noteNothingSubmitted(err)
+		}
+		plan, err := c.checkRows(ctx, e, l, observer, file, terms)
 		if err != nil {
 			return noteNothingSubmitted(err)
 		}
 		if e.JSON {
 			e.PrintJSON(plan.Summary)
 		}
+		defer c.suggestRevert(e, terms, plan.Summary.Revertible)
 		if err := c.confirmRows(ctx, e, plan, turn); err != nil {
 			return err
 		}
@@ -107,11 +115,9 @@ func (c *SubmitCmd) openTable(e *cli.Env) (*table.File, error) {
 	return table.Open(e.ResolvePath(c.From), wanted...)
 }
 
-func (c *SubmitCmd) checkRows(ctx context.Context, e *cli.Env, l, observer *client.Client, file *table.File) (_ *batch.Plan, err error) {
+func (c *SubmitCmd) checkRows(ctx context.Context, e *cli.Env, l, observer *client.Client, file *table.File, terms wire.PrepareRequest) (_ *batch.Plan, err error) {
 	o := batch.Options{StepColumn: c.StepColumn, Columns: c.Column, Money: c.Money, Decimal: c.Decimal, Retry: c.Retry, Again: c.Again, Replace: c.Replace}
-	if o.Request, err = c.buildTerms(e); err != nil {
-		return nil, err
-	}
+	o.Request, o.Revert = terms, c.Revert
 	if o.Units, err = e.LoadUnits(); err != nil {
 		return nil, err
 	}

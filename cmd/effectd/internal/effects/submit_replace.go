@@ -28,7 +28,12 @@ func (c *SubmitCmd) checkReplaceSupport(ctx context.Context, l *client.Client) (
 		return false, nil
 	}
 	status, err := l.Status(ctx)
-	if c.format = status.Format; err != nil || status.Format >= 6 {
+	c.format = status.Format
+	if err == nil && c.Revert && status.Format < 8 {
+		return false, clierr.Hint(wire.NewError(wire.Unsupported, "--revert requires log format 8, so nothing was submitted"),
+			"once every node is running version 0.8.0 or later, an operator can run: effectd ledger upgrade")
+	}
+	if err != nil || status.Format >= 6 {
 		return status.Format >= 7, err
 	}
 	return false, clierr.Hint(wire.NewError(wire.Unsupported, "replacements require log format 6, so nothing was submitted"),

@@ -29,6 +29,10 @@ func printRowSummary(p *cli.Page, s batch.Summary) {
 			remark("changed", c.Line, c.Step, p.Cost(c.Old)+" → "+p.Cost(c.New))
 		}
 	}
+	for _, r := range s.Reverted {
+		label, text := describeReversion(p, r)
+		p.Field(label, fmt.Sprintf("line %d, step %q: %s", r.Line, r.Step, text))
+	}
 	for _, r := range s.Skipped {
 		remark("not replaced", r.Line, r.Step, r.Message)
 	}
