@@ -59,12 +59,13 @@ func TestSubmitReplaceCorrectsStepInPlace(t *testing.T) {
 func TestApproverSeesReplacementsAndRivals(t *testing.T) {
 	t.Parallel()
 	b := openBooks(t, uniqueInvoice, producersMayAsk+`forbid (principal, action == Action::"commit", resource);`)
-	ask := func(step, invoice string, cents int) string {
-		return string(decodeJSON[wire.Effect](t, b.submitAmount(step, invoice, cents, "--replace", "--wait", "none", "--json").want(t, 0)).EffectID)
+	ask := func(step, invoice string, cents int, more ...string) string {
+		return string(decodeJSON[wire.Effect](t, b.submitAmount(step, invoice, cents, append(more, "--wait", "none", "--json")...).want(t, 0)).EffectID)
 	}
-	replaced := ask("a", "A", 900)
+	replaced := ask("a", "A", 900, "--replace")
 	b.submitAmount("a", "A", 0, "--replace").want(t, 1).wantStderr(t, replaced+" was not replaced", "will not be sent")
-	corrected, older, newer := ask("a", "A", 600), ask("b", "B", 800), ask("c", "B", 700)
+	corrected, older, newer := ask("a", "A", 600, "--replace"), ask("b", "B", 800), ask("c", "B", 700)
+	b.submitAmount("d", "B", 701, "--replace", "--queue").want(t, 1).wantStderr(t, `the step "b"`)
 	const change = "amount USD 9.00 → USD 6.00"
 	b.do("pending").want(t, 0).wantStdout(t, change, "amount is USD 7.00 there, and USD 8.00 here")
 	b.do("approve", "--yes", corrected, older, newer).want(t, 1).wantStderr(t, change, older+" was skipped", newer+" was skipped")
