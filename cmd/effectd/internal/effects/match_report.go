@@ -27,6 +27,7 @@ func (c *MatchCmd) printWarnings(e *cli.Env, result *match.Result, ledger *match
 		e.Note("warning: no row names an effect of %s; check the file's period, --by and --key-column", c.Operation)
 	}
 	printMatchDoubts(e, result.Doubts())
+	printRespellings(e, result.Respellings)
 	if result.IsSignInDoubt {
 		e.Note("warning: the file does not show whether payments are negative or positive; pass --sign negative or --sign positive")
 	}
@@ -49,6 +50,16 @@ func printMatchDoubts(e *cli.Env, doubts []*match.Doubt) {
 		}
 		e.Note("warning: %s: the row counts as agreeing, but may not be a payment, because its %s is %.80q; "+
 			"check it with the service, and select the payments with --where COLUMN=VALUE", lines, cli.Sanitize(d.Column), d.Value)
+	}
+}
+
+func printRespellings(e *cli.Env, pairs []match.Respelling) {
+	for _, p := range pairs[:min(len(pairs), maxShownFindings)] {
+		e.Note("warning: %q (effect %s) and %q (effect %s) have the same cost and differ only in their spelling; "+
+			"check whether one invoice was paid twice", p.Names[0], p.First.ID, p.Names[1], p.Second.ID)
+	}
+	if more := len(pairs) - maxShownFindings; more > 0 {
+		e.Note("warning: and %d more such pairs, which --out FILE marks", more)
 	}
 }
 
@@ -140,6 +151,9 @@ func printMatchSummary(p *cli.Page, s match.Summary) {
 		}
 		cells := []string{string(class), strconv.Itoa(s.Counts[class]), p.Figure(s.Unit, s.Sums[class].Ledger), p.Figure(s.Unit, s.Sums[class].Statement)}
 		p.Row(cells[:len(header)]...)
+	}
+	if s.SuspectedDuplicates > 0 {
+		p.Line(words.Count(s.SuspectedDuplicates, "payment", "payments") + " may repeat another one under a different spelling; see the warnings")
 	}
 	if s.Settled > 0 {
 		p.Line("settled " + words.Count(s.Settled, "effect", "effects") + " as succeeded")

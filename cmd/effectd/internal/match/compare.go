@@ -83,6 +83,8 @@ type Result struct {
 	Notes []int
 	// Excluded is the number of rows that name an effect, but that --where leaves out.
 	Excluded int
+	// Respellings are suspicions, which change no class.
+	Respellings []Respelling
 
 	statement           *Statement
 	unmatched           []*Row // the rows that name no effect, including those that --where leaves out
@@ -91,6 +93,8 @@ type Result struct {
 	isSignedByDirection bool
 	// unkeyed holds the amounts of the effects that a row may refer to although they lack the key.
 	unkeyed map[int64]bool
+	// respelled has the other effect of each pair in Respellings.
+	respelled map[*Entry]*Entry
 }
 
 // maxNamedEntries limits the effects that each key adds to the finding of a row with several keys.
@@ -123,6 +127,7 @@ func Compare(entries []*Entry, s *Statement, o Options) (*Result, error) {
 	}
 	r.checkLikeness(groups)
 	r.checkPartialKeys(ix)
+	r.findRespellings(entries)
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(a.firstLine(), b.firstLine()) })
 	return r, nil
 }

@@ -2,10 +2,12 @@ package match
 
 import (
 	"cmp"
+	"fmt"
 	"strconv"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/spelling"
 	"github.com/effectd/effectd/cmd/effectd/internal/table"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -42,6 +44,8 @@ type Entry struct {
 	returned           int64    // the part of the payment that the ledger records as returned
 	returnedAt         events.Instant
 	requested          int64
+	maxCost            string // in all units
+	businessKey        string
 	stepKey            events.IdempotencyKey
 	mayBeAbsent        bool // was replaced, and either failed or was sent outside the period
 	standing           standing
@@ -57,6 +61,7 @@ type Entry struct {
 func NewEntry(x *wire.Effect, o *Options) *Entry {
 	e := &Entry{Review: Review{x.EffectID, x.Position, x.UpdatedAt}, Run: x.RunID, Step: string(x.CausalID), At: SentAt(x),
 		requested: x.MaxCost[o.Unit], standing: standingOf(x, o.Unit), Amount: x.CurrentCost()[o.Unit], isAlreadySent: x.AlreadySent}
+	e.maxCost, e.businessKey = fmt.Sprint(x.MaxCost), x.BusinessKey
 	e.restoredAt = o.lastRestore(e.At)
 	e.wasSent, e.canBeSent = x.SentAt != 0, x.LatestAttempt == "" && canBeSent(x)
 	e.stepKey, e.IsCall, e.running = x.IdempotencyKey, x.ByCaller, x.DescribeRunning()
@@ -104,7 +109,7 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 		key, fits := variablePart(x.BusinessKey, o.KeyTemplate)
 		e.Key, e.alias, e.lacksCurrentKey = key, x.BusinessKey, !fits
 		if o.KeyColumns > 1 && fits {
-			e.parts = splitBusinessKey(key, o.KeyTemplate)
+			e.parts = spelling.ParseTemplate(o.KeyTemplate).Values(key)
 		}
 	}
 	return e

@@ -42,6 +42,9 @@ func (r *Result) Describe(f Finding) Line {
 	}
 	for _, e := range f.Entries {
 		l.Key, l.Effects = e.Key, append(l.Effects, e.ID)
+		if other := r.respelled[e]; other != nil {
+			l.Detail = strings.TrimPrefix(l.Detail+"; effect "+string(other.ID)+" may be the same payment under another spelling", "; ")
+		}
 		if r.Unit != "" {
 			ledger, l.Ledger = addAmounts(ledger, e.Amount), &ledger
 		}
@@ -88,11 +91,13 @@ type Summary struct {
 	Sums   map[Class]Sum `json:"sums,omitempty"`
 	// Settled is the number of findings that agree because the command has settled them.
 	Settled int `json:"settled"`
+	// SuspectedDuplicates is the number of [Result.Respellings].
+	SuspectedDuplicates int `json:"suspected_duplicates,omitzero"`
 }
 
 // Summarize adds up the findings.
 func (r *Result) Summarize() Summary {
-	s := Summary{Counts: map[Class]int{}, Unit: r.Unit, Sums: map[Class]Sum{}}
+	s := Summary{Counts: map[Class]int{}, Unit: r.Unit, Sums: map[Class]Sum{}, SuspectedDuplicates: len(r.Respellings)}
 	for _, class := range Classes {
 		s.Counts[class] = 0
 	}

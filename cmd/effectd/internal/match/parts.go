@@ -3,30 +3,8 @@ package match
 import (
 	"cmp"
 	"fmt"
-	"net/url"
-	"regexp"
 	"slices"
-	"strings"
 )
-
-var templateValue = regexp.MustCompile(`\$\{[^}]*\}`)
-
-// splitBusinessKey returns the values in the variable part of a business key, or nil if the template
-// does not separate them.
-func splitBusinessKey(key, template string) (parts []string) {
-	literals := templateValue.Split(strings.ToLower(template), -1)
-	for i := 1; i < len(literals)-1; i++ {
-		part, rest, found := strings.Cut(key, literals[i])
-		if !found || part == "" {
-			return nil
-		}
-		if plain, err := url.PathUnescape(part); err == nil {
-			part = plain
-		}
-		parts, key = append(parts, strings.TrimSpace(part)), rest
-	}
-	return append(parts, key)
-}
 
 // A path leads from the first values of a key, through one more value, to a longer beginning.
 type path struct{ beginning, value *group }
