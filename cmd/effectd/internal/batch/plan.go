@@ -135,6 +135,7 @@ func Check(ctx context.Context, l *client.Client, f *table.File, o Options) (*Pl
 		return nil, cmp.Or(taskErr, err)
 	}
 	p.summarize(task)
+	p.warnAboutListedKeys(&status)
 	if taskErr != nil {
 		return nil, p.explainMissingTask(taskErr)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"slices"
+	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/spelling"
 	"github.com/effectd/effectd/cmd/effectd/internal/table"
@@ -35,16 +36,21 @@ type respellings struct {
 	// and also without one, because a collected step has none.
 	open  map[likeness][]*row
 	found map[*row]respelling
+	ofRow [][]likeness      // at the row's cost, in the order of the rows
+	costs map[likeness]bool // of the rows; it saves folding the names of most of the history
 }
 
 func newRespellings(p *Plan) *respellings {
-	s := &respellings{plan: p, seed: maphash.MakeSeed(), open: map[likeness][]*row{}, found: map[*row]respelling{}}
+	s := &respellings{plan: p, seed: maphash.MakeSeed(), open: map[likeness][]*row{}, found: map[*row]respelling{},
+		ofRow: make([][]likeness, len(p.rows)), costs: map[likeness]bool{}}
 	if p.terms.Unique != nil {
 		s.template = spelling.ParseTemplate(p.terms.Unique.Key)
 	}
-	for _, r := range p.rows {
+	for i, r := range p.rows {
 		for _, l := range s.likenessesOfRow(r) {
-			s.open[s.at(l, r.cost)] = append(s.open[s.at(l, r.cost)], r)
+			priced := s.at(l, r.cost)
+			s.open[priced], s.ofRow[i] = append(s.open[priced], r), append(s.ofRow[i], priced)
+			s.costs[s.at(likeness{}, r.cost)] = true
 			if len(r.cost) > 0 && !l.isKey { // a collected step has no key either
 				s.open[l] = append(s.open[l], r)
 			}
@@ -83,6 +89,9 @@ func (s *respellings) add(a *attempt) {
 	if len(s.open) == 0 || !a.isOrMayBePaid() || !a.isCollected() && a.operation != s.plan.terms.Name {
 		return
 	}
+	if a.cost != nil && !s.costs[s.at(likeness{}, a.cost)] {
+		return
+	}
 	for _, l := range s.likenesses(spelling.SplitName(a.step, len(s.plan.stepColumns)), a.key) {
 		l = s.at(l, a.cost)
 		rows, isWanted := s.open[l]
@@ -109,15 +118,14 @@ func (a *attempt) isOrMayBePaid() bool {
 // findTwins compares the rows that may be sent with each other. [respellings.add] has seen the steps of the others.
 func (s *respellings) findTwins() {
 	first := map[likeness]*row{}
-	for _, r := range s.plan.rows {
+	for i, r := range s.plan.rows {
 		if x := s.found[r]; r.replaces && x.attempt != nil && !x.attempt.rulesOutReplacement(r) {
 			delete(s.found, r)
 		}
-		if len(s.open) == 0 || r.fault != nil || !s.plan.maySend(r) {
+		if r.fault != nil || !s.plan.maySend(r) {
 			continue
 		}
-		for _, l := range s.likenessesOfRow(r) {
-			l = s.at(l, r.cost)
+		for _, l := range s.ofRow[i] {
 			switch twin := first[l]; {
 			case twin == nil:
 				first[l] = r
@@ -172,4 +180,16 @@ func (s *respellings) explain(err error) error {
 	}
 	return fmt.Errorf("%w\nif rows with a similar spelling are really other work, submit them in a file of their own, with the same "+
 		"flags and --again; then submit the whole file without --again", err)
+}
+
+// gapWarningAge is how long after a gap a file is likely to have rows that were paid during it.
+const gapWarningAge = 90 * 24 * time.Hour
+
+// warnAboutListedKeys states a limit of the comparison: no verb returns the keys of --already-sent.
+func (p *Plan) warnAboutListedKeys(status *wire.Status) {
+	isRecent := func(g wire.Gap) bool { return status.Time < g.ConfirmedAt.Add(gapWarningAge) }
+	if p.terms.Unique != nil && p.terms.Until == 0 && p.Summary.New > 0 && slices.ContainsFunc(status.Gaps, isRecent) {
+		p.warn("part of the ledger's history is missing, and a key that is listed as already sent stops no other spelling; " +
+			"check that the new rows are spelled as they were before")
+	}
 }

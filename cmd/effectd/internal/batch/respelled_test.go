@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -100,6 +102,17 @@ func TestRespellingOfAnotherStepCounts(t *testing.T) {
 		s.add(&c.attempt)
 		if doubt, _ := s.describe(r); (doubt != "") != c.want {
 			t.Errorf("%s: doubt = %q, want one: %v", label, doubt, c.want)
+		}
+	}
+}
+
+func TestRecentGapIsMentioned(t *testing.T) {
+	now := events.InstantOf(time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC))
+	for days, want := range map[time.Duration]int{1: 1, 100: 0} {
+		p := &Plan{terms: &terms{Operation: wire.Operation{Unique: &wire.Unique{}}}, Summary: Summary{New: 1}}
+		p.warnAboutListedKeys(&wire.Status{Time: now, Gaps: []wire.Gap{{ConfirmedAt: now.Add(-days * 24 * time.Hour)}}})
+		if got := p.Summary.Warnings; len(got) != want {
+			t.Errorf("after %d days: warnings = %q, want %d", days, got, want)
 		}
 	}
 }

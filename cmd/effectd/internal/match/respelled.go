@@ -1,8 +1,6 @@
 package match
 
-import (
-	"github.com/effectd/effectd/cmd/effectd/internal/spelling"
-)
+import "github.com/effectd/effectd/cmd/effectd/internal/spelling"
 
 // A Respelling is a pair of effects that may have paid one invoice under two spellings (invariant T9).
 type Respelling struct {
@@ -32,8 +30,12 @@ func (r *Result) findRespellings(entries []*Entry) {
 		return other
 	}
 	r.respelled = map[*Entry]*Entry{}
+	counts := map[string]int{} // by cost
 	for _, e := range entries {
-		if e.standing == notPerformed || e.standing == reversed || e.isForeign {
+		counts[e.maxCost]++
+	}
+	for _, e := range entries {
+		if counts[e.maxCost] < 2 || e.standing == notPerformed || e.standing == reversed || e.isForeign {
 			continue
 		}
 		byName, byKey := find(e, spelling.SplitName(e.Step, r.KeyColumns), false), find(e, template.Split(e.businessKey), true)
