@@ -3,6 +3,7 @@
 package spelling
 
 import (
+	"html"
 	"slices"
 	"strings"
 	"unicode"
@@ -23,7 +24,7 @@ func Fingerprints(splits ...[]string) (all []string) {
 		}
 		var whole, bare []byte
 		for _, part := range parts {
-			part = operation.NormalizeKey(part)
+			part = operation.NormalizeKey(unescapeHTML(part))
 			words := splitWords(part)
 			if len(words) == 0 {
 				words = []word{{text: part}}
@@ -41,6 +42,14 @@ func Fingerprints(splits ...[]string) (all []string) {
 		}
 	}
 	return all
+}
+
+// unescapeHTML restores the punctuation that an export from a web page leaves as &amp; or &#39;.
+func unescapeHTML(text string) string {
+	if !strings.Contains(text, ";") { // the library also reads &reg in Hans&regina
+		return text
+	}
+	return html.UnescapeString(text)
 }
 
 // A word is a run of letters or of digits.

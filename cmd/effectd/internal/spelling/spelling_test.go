@@ -13,12 +13,12 @@ func isShared(a, b [][]string) bool {
 
 func TestSpellingsOfOneSupplier(t *testing.T) {
 	for _, group := range []string{
-		"O'Brien|O’Brien|O‘Brien|Oʼbrien|O´Brien|O`Brien|OBrien|O Brien|O?Brien|o'brien Ltd.|O'BRIEN, Limited",
+		"O'Brien|O’Brien|O‘Brien|Oʼbrien|O´Brien|O`Brien|OBrien|O Brien|O?Brien|O&#39;Brien|o'brien Ltd.|O'BRIEN, Limited",
 		"Acme|Acme GmbH|Acme G.m.b.H.|ACME, Inc.|Acme GmbH & Co. KG|Acme GmbH und Co KG|Acme S.à r.l.|Acme Sp. z o.o.|Acme Pty Ltd|acme-gmbh|" +
 			"Acme UG (haftungsbeschränkt)|Acme Co.,Ltd.|Acme Co.Ltd|Acme S.A. de C.V.|Acme A/S|„Acme“|Ａｃｍｅ|Ac\u00adme|Acme®",
 		"Acme GmbH|AcmeGmbH", "Müller|Mu\u0308ller|Mueller|Muller|MÜLLER AG|MUELLER", "Größe|Groesse|GROSSE", "Bau Elektro|BauElektro|Bau-Elektro",
 		"Société Générale|Societe Generale SA", "Søren|Soeren|Sören|Soren", "Århus|Aarhus", "Århus|Arhus", "Łódź|Lodz", "Işık|ISIK|İşik",
-		"Smith & Sons|Smith and Sons|Smith+Sons|Smith &Sons Ltd", "Supplier 7|Supplier 7 GmbH|Supplier-07|Supplier7", "Ромашка ООО|«Ромашка»",
+		"Smith & Sons|Smith and Sons|Smith+Sons|Smith &amp; Sons|Smith &Sons Ltd", "Supplier 7|Supplier 7 GmbH|Supplier-07|Supplier7", "Ромашка ООО|«Ромашка»",
 		"100% Bio|100 Bio", "AG|A.G.",
 	} {
 		names := strings.Split(group, "|")
