@@ -58,6 +58,24 @@ func rootCauseType(err error) string {
 	return typeName(all[len(all)-1])
 }
 
+// describeStatus returns the outermost status in err, such as "HTTP 502", or "". It divides a group of calls.
+//
+//nolint:errorlint // the loop visits every cause
+func describeStatus(err error) string {
+	for _, cause := range flatten(err) {
+		if code, isSMTP := smtpCodeOf(cause); isSMTP {
+			return fmt.Sprint("SMTP ", code)
+		}
+		if program, ok := cause.(interface{ ExitCode() int }); ok && program.ExitCode() > 0 {
+			return fmt.Sprint("exit ", program.ExitCode())
+		}
+		if status := statusOf(cause); status != 0 {
+			return fmt.Sprint("HTTP ", status)
+		}
+	}
+	return ""
+}
+
 // typeName returns a name such as "net.DNSError", without type arguments or the fields of a literal.
 func typeName(err error) string {
 	return strings.FieldsFunc(fmt.Sprintf("%T", err), func(r rune) bool { return strings.ContainsRune("*[ ", r) })[0]

@@ -89,5 +89,5 @@
 //	C10 A reply that is about another request counts as lost.
 //	C11 A connection that has gone silent is replaced within 30 seconds.
 //	C12 For Once, a failure to connect proves that nothing was done only if it has observed that try,
-//	    and no connection of the function.
+//	    and no other connection of the function. A socket whose handshake or CONNECT failed carried no request.
 package client

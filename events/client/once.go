@@ -44,11 +44,16 @@ func WithCheck[T any](check func(context.Context) (value T, found bool, err erro
 	return func(o *onceCall) { o.check = check }
 }
 
-// WithNotConnected states that the function does nothing irreversible before its request. If it fails
-// to connect, [Once] then frees the key, and returns [ErrNotConnected].
+// WithNotConnected makes [Once] free the key, and return [ErrNotConnected], if the function fails to
+// connect. By listing `NotConnected`, you state that the function makes one request. Load data before
+// it, and notify after it.
 //
-// Once must have observed the failure, and no connection to any host. It observes only net/http, so
-// make every request with that package and the function's context, and wrap its error with %w.
+// Make that request with net/http and the function's context, and wrap its error with %w. Once must have
+// observed the failure, in a lookup, a dial, the first TLS handshake or a proxy's CONNECT.
+//
+// Any other connection that Once sees leaves the outcome unknown, but that is only a safety net. A request
+// without the context is seen only if net/http has opened a connection for it, which is still open. To find
+// those, Once runs the function under a label of runtime/pprof.
 func WithNotConnected() OnceOption { return func(o *onceCall) { o.acceptsNotConnected = true } }
 
 // WithLogger selects the logger for warnings. The default is [slog.Default].

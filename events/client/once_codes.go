@@ -42,10 +42,17 @@ func describeCodeDoubt(err error, isDecline bool) (doubt string, hasCode bool) {
 			return grpcRefusals.describeDoubt("gRPC", int64(code.Uint()), isDecline), true
 		}
 	}
-	if name, code := typeName(err), fieldOf(err, "Code"); code.CanInt() && (name == "textproto.Error" || strings.HasSuffix(name, ".SMTPError")) {
-		return smtpRefusals.describeDoubt("SMTP", code.Int(), isDecline), true
+	if code, isSMTP := smtpCodeOf(err); isSMTP {
+		return smtpRefusals.describeDoubt("SMTP", code, isDecline), true
 	}
 	return "", false
+}
+
+func smtpCodeOf(err error) (_ int64, isSMTP bool) {
+	if name, code := typeName(err), fieldOf(err, "Code"); code.CanInt() && (name == "textproto.Error" || strings.HasSuffix(name, ".SMTPError")) {
+		return code.Int(), true
+	}
+	return 0, false
 }
 
 // callGetter returns the only result of a method without parameters, or else the zero Value.

@@ -75,7 +75,8 @@ func (o *onceCall) newError(err error) error {
 		return nil
 	}
 	if errors.Is(err, ErrOutcomeUnknown) && o.effect.State == wire.StateUnknown && !o.acceptsNotConnected {
-		err = fmt.Errorf("%w; if the function failed to connect, see WithNotConnected for future calls", err)
+		err = fmt.Errorf("%w; if the function failed to connect, WithNotConnected can free the keys of future calls. "+
+			"By listing `NotConnected`, you state that the function makes one request. Load data before it, and notify after it.", err) //nolint:staticcheck // the manual's own sentence
 	}
 	return &OnceError{Name: string(o.request.Operation), Key: o.request.Key, Effect: o.effect, Err: err}
 }
@@ -119,7 +120,11 @@ func newWaitError(e *wire.Effect) error {
 		return fmt.Errorf("%w at %s (effectd approve %s); %s", ErrNeedsApproval, e.ApprovalURL, e.EffectID, next)
 	case e.State == wire.StatePrepared:
 		return fmt.Errorf("%w (effectd approve %s); %s", ErrNeedsApproval, e.EffectID, next)
-	case e.HeldUntil != 0:
+	}
+	if e.HeldDetail != "" {
+		next += "; " + e.HeldDetail
+	}
+	if e.HeldUntil != 0 {
 		return fmt.Errorf("%w: the next attempt is delayed until %s; %s", ErrInProgress, e.HeldUntil, next)
 	}
 	return fmt.Errorf("%w: effect %s is waiting to start; %s", ErrInProgress, e.EffectID, next)

@@ -121,6 +121,7 @@ func (o *onceCall) giveUp(err error, maybeProcessed bool) error {
 func (c *Client) sendForEffect(ctx context.Context, verb wire.Verb, body []byte, connectTime time.Duration) (*wire.Effect, error) {
 	if scopeOf(ctx) != nil {
 		ctx = unwatchedContext{ctx}
+		defer hideFromLabel(ctx)()
 	}
 	// A report must not queue behind requests for new work.
 	if verb != wire.EffectFinish {

@@ -36,7 +36,12 @@ func perform[T any](ctx context.Context, o *onceCall, do func(context.Context) (
 		}
 		o.report(ctx, r)
 	}()
-	value, err = do(scope.sends.attach(scope.attach(ctx)))
+	watched := scope.sends.attach(scope.attach(ctx))
+	if o.acceptsNotConnected {
+		scope.sends.runLabeled(watched, func(ctx context.Context) { value, err = do(ctx) })
+	} else {
+		value, err = do(watched)
+	}
 	if err == nil && holdsLazy(reflect.ValueOf(value), map[[2]uintptr]bool{}) {
 		err = fmt.Errorf("%w: the function returned a %T, whose work may not have run yet", ErrOutcomeUnknown, value)
 		r.Error = describeError(err, scope.sends.hasSent())
@@ -75,6 +80,9 @@ func (o *onceCall) judge(err error, scope *onceScope) (_ events.Outcome, isNotCo
 	if o.acceptsNotConnected {
 		isNotConnected, doubt = judgeConnectFailure(err, &scope.sends)
 	}
+	if isNotConnected && doubt == "" && scope.sends.recordOpenConnection() {
+		doubt = "a network failure after the function had opened another connection"
+	}
 	isDecline := !isNotConnected && errors.Is(err, ErrDeclined)
 	if !isNotConnected {
 		if !claimsNothingDone(err) {
@@ -103,7 +111,11 @@ func findObjection(scope *onceScope, doubt string) string {
 }
 
 func describeError(err error, hasSent bool) string {
-	return formatError(rootCauseType(err), hasSent, err.Error())
+	message := err.Error()
+	if status := describeStatus(err); status != "" && !strings.HasPrefix(message, status) {
+		message = status + ": " + message
+	}
+	return formatError(rootCauseType(err), hasSent, message)
 }
 
 // formatError returns the `error` of a report, which begins with the call's group.

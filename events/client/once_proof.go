@@ -49,7 +49,7 @@ func claimsNothingDone(err error) bool {
 //
 //nolint:errorlint // the function walks the tree of errors itself
 func findDoubt(err error, isDecline bool, sends *sendWatch) string {
-	if canBeConnectFailure(err) {
+	if sends.canBeConnectFailure(err) {
 		return sends.findDoubt(err)
 	}
 	switch err.(type) {
@@ -77,7 +77,7 @@ func judgeConnectFailure(err error, sends *sendWatch) (isFailure bool, doubt str
 	case usedProofError, *OnceError:
 		return false, ""
 	}
-	if canBeConnectFailure(err) {
+	if sends.canBeConnectFailure(err) {
 		return true, sends.findDoubt(err)
 	}
 	for _, cause := range causesOf(err) {

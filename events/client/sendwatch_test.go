@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httptrace"
+	"net/textproto"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -304,11 +305,12 @@ func wantOutcomeOfCallAndJob(t *testing.T, want events.Outcome, do func(context.
 	}
 }
 
+type statusError struct {
+	error
+	StatusCode int
+}
+
 func TestServeDoubtsTheSameErrorsAsOnce(t *testing.T) {
-	type statusError struct {
-		error
-		StatusCode int
-	}
 	boom := errors.New("boom")
 	for err, want := range map[error]events.Outcome{
 		fmt.Errorf("%w: %w", ErrNothingDone, context.DeadlineExceeded):    "unknown",
@@ -336,6 +338,10 @@ func TestOnceReportsTypeOfRootCause(t *testing.T) {
 		"^EOF: read":                     &net.OpError{Op: "read", Err: io.EOF},
 		"^struct: ":                      struct{ error }{io.EOF},
 		"was not observed":               syscall.ECONNREFUSED,
+
+		`^client.statusError: HTTP 502: pay: boom`: fmt.Errorf("pay: %w", statusError{errors.New("boom"), 502}),
+		`^client.statusError: HTTP 429$`:           statusError{errors.New("HTTP 429"), 429},
+		`^textproto.Error: SMTP 421: 421`:          &textproto.Error{Code: 421, Msg: "busy"},
 	} {
 		l := newGrantingLedger(t)
 		l.call(t.Context(), "k", returning(err), WithNotConnected())
