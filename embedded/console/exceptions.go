@@ -63,15 +63,15 @@ func (v *userRequest) tryReadException(x *wire.Effect) (text string, isRead bool
 	return text, refusal == nil
 }
 
-// ExceptionType returns the type of an unknown call's exception, or "" if that was not read.
+// ExceptionType returns the type of an unknown call's exception with any status, or "" if that was not read.
 func (v *userRequest) ExceptionType(x *wire.Effect) string {
 	if text, isRead := v.tryReadException(x); isRead {
-		return words.ExceptionType(text)
+		return strings.TrimSuffix(words.ExceptionSubgroup(text), "/none")
 	}
 	return ""
 }
 
-// filterByException wraps add so that it gets only the unknown calls of one group.
+// filterByException wraps add so that it gets only the unknown calls of one group or subgroup.
 func (v *userRequest) filterByException(name string, add func(*wire.Effect) error) func(*wire.Effect) error {
 	return func(x *wire.Effect) error {
 		if !hasGroup(x) {
@@ -80,16 +80,16 @@ func (v *userRequest) filterByException(name string, add func(*wire.Effect) erro
 		switch text, refusal := v.readException(x); {
 		case refusal != nil:
 			return refusal
-		case words.ExceptionType(text) != name:
+		case words.ExceptionType(text) != name && words.ExceptionSubgroup(text) != name:
 			return nil
 		}
 		return add(x)
 	}
 }
 
-// An exceptionGroup has the unknown calls of one operation whose exceptions have one type.
+// An exceptionGroup has the unknown calls of one operation whose exceptions have one type and status.
 type exceptionGroup struct {
-	Type    string
+	Type    string // the name that selects no other calls
 	Oldest  *wire.Effect
 	Example string // the exception of Oldest
 	Count   int
@@ -105,7 +105,7 @@ func (v *userRequest) groupByException(i *incident, x *wire.Effect) {
 		}
 		return
 	}
-	name := words.ExceptionType(text)
+	name := words.ExceptionSubgroup(text)
 	n := slices.IndexFunc(i.Exceptions, func(g *exceptionGroup) bool { return g.Type == name })
 	if n < 0 {
 		n, i.Exceptions = len(i.Exceptions), append(i.Exceptions, &exceptionGroup{Type: name, Oldest: x, Example: text})
@@ -116,8 +116,21 @@ func (v *userRequest) groupByException(i *incident, x *wire.Effect) {
 	}
 }
 
+// shortenGroupNames names each group by its type alone, unless a call of that type has a status.
+func shortenGroupNames(groups []*exceptionGroup) {
+	for _, g := range groups {
+		name := words.ExceptionType(g.Example)
+		hasStatus := func(h *exceptionGroup) bool { return strings.HasPrefix(h.Type, name+"/") && h.Type != name+"/none" }
+		if !slices.ContainsFunc(groups, hasStatus) {
+			g.Type = name
+		}
+	}
+}
+
 // HasSent reports whether the library observed a send in the group's calls.
-func (g *exceptionGroup) HasSent() bool { return strings.HasSuffix(g.Type, "+sent") }
+func (g *exceptionGroup) HasSent() bool {
+	return strings.HasSuffix(words.ExceptionType(g.Example), "+sent")
+}
 
 // ExportURL returns the address of the group's file.
 func (g *exceptionGroup) ExportURL() string {

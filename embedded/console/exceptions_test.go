@@ -20,7 +20,7 @@ import (
 )
 
 // newMailOutage leaves 57 refused calls unknown, one that was abandoned, and one with a send, which it returns.
-func newMailOutage(t *testing.T) (*fixture, wire.Effect) {
+func newMailOutage(t *testing.T, more ...string) (*fixture, wire.Effect) {
 	w := newFixture(t, func(w *fixture) {
 		w.writeFile("operations/mail.yaml", "{name: mail, version: 1, timeout: 1h, adapter: {kind: caller}, payload: protected, exposes: [order]}")
 	})
@@ -42,6 +42,9 @@ func newMailOutage(t *testing.T) (*fixture, wire.Effect) {
 		fail(i, "ConnectionRefusedError: [Errno 111] Connection refused", events.EndingComplete)
 	}
 	fail(57, "", events.EndingAbandoned)
+	for i, text := range more {
+		fail(59+i, text, events.EndingComplete)
+	}
 	return w, fail(58, "ConnectionRefusedError+sent: <smtp> refused the second connection", events.EndingComplete)
 }
 
@@ -62,6 +65,20 @@ func TestOnlyOperatorsSeeExceptions(t *testing.T) {
 		}
 		if status, _ := auditor.get(path); status != http.StatusForbidden {
 			t.Errorf("%s: an auditor's status = %d, want 403", path, status)
+		}
+	}
+}
+
+func TestGroupsAreDividedByStatus(t *testing.T) {
+	t.Parallel()
+	w, _ := newMailOutage(t, "HTTPError+sent: HTTP 502: a", "HTTPError+sent: HTTP 502: b", "HTTPError+sent: HTTP 429: c", "HTTPError+sent: d")
+	operator := w.newSignedInBrowser("operator")
+	operator.assertPage("/", "2 calls: <code>HTTPError&#43;sent/502<", "1 call: <code>HTTPError&#43;sent/429<", "1 call: <code>HTTPError&#43;sent/none<",
+		"unknown_mail_HTTPError&#43;sent-502.csv", "57 calls: <code>ConnectionRefusedError<")
+	for name, want := range map[string]int{"HTTPError+sent": 4, "HTTPError+sent/502": 2, "HTTPError+sent/none": 1, "HTTPError": 0} {
+		path := "/effects.csv?exception=" + url.QueryEscape(name)
+		if got := len(readColumn(t, operator.mustGetPage(path), "unchanged_since")); got != want {
+			t.Errorf("%s has %d rows, want %d", path, got, want)
 		}
 	}
 }

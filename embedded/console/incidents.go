@@ -105,6 +105,7 @@ func (v *userRequest) collectIncidents(failing []monitor.Failure) (all []*incide
 	for _, i := range all {
 		slices.SortStableFunc(i.Causes, func(a, b *unknownCause) int { return b.Count - a.Count })
 		slices.SortStableFunc(i.Exceptions, func(a, b *exceptionGroup) int { return b.Count - a.Count })
+		shortenGroupNames(i.Exceptions)
 		for _, c := range i.Causes {
 			if c.Status != 0 && reads < maxResponsesPerPage {
 				reads++

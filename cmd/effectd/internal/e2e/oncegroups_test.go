@@ -93,6 +93,33 @@ func TestOperatorClearsAGroupWithTwoCommands(t *testing.T) {
 	o.do("verify").want(t, 0)
 }
 
+func TestOperatorTellsStatusesApart(t *testing.T) {
+	t.Parallel()
+	o := newCallOutage(t)
+	for i, status := range []string{"HTTP 429", "HTTP 502", "HTTP 502", "HTTP 503", "from an older library"} {
+		o.fail(fmt.Sprint(i), "HTTPError+sent: "+status+": failed", events.EndingComplete)
+	}
+	o.do("attention", "--json").wantStdout(t, `"type":"HTTPError+sent","count":5,"statuses":[{"status":502,"count":2},`)
+	o.do("list").wantStdout(t, "HTTPError+sent/429")
+	effectd(t, "once", "job", "curl", "--data", o.data, "--", "sh", "-c", "exit 7").want(t, 7)
+	shown := o.do("attention").out
+	countRows := func(r cmdResult) int { return strings.Count(r.want(t, 0).out, "\n") - 1 }
+	for name, want := range map[string]int{"HTTPError+sent/429": 1, "HTTPError+sent/502": 2, "HTTPError+sent/503": 1, "HTTPError+sent/none": 1, "once.ExitError/7": 1} {
+		list := regexp.MustCompile(`effectd (list .*` + regexp.QuoteMeta(name) + `.*) > unknown.csv`).FindStringSubmatch(shown)
+		if list == nil || !strings.Contains(shown, fmt.Sprint(want, " ", name)) {
+			t.Fatalf("attention printed:\n%s\nwant %d %s, and their export", shown, want, name)
+		}
+		if got := countRows(effectd(t, strings.Fields(list[1])...)); got != want {
+			t.Errorf("the file of %s has %d calls, want %d", name, got, want)
+		}
+	}
+	for name, want := range map[string]int{"HTTPError+sent": 5, "HTTPError": 0, "HTTPError/502": 0, "HTTPError+sent/50": 0, "once.ExitError": 1} {
+		if got := countRows(o.do("list", "--exception", name, "--csv")); got != want {
+			t.Errorf("--exception %s selects %d calls, want %d", name, got, want)
+		}
+	}
+}
+
 func TestSingleUnknownCallNeedsNoFile(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{"": "look each up", refusedText: "1 ConnectionRefusedError"} {

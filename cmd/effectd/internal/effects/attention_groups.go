@@ -48,10 +48,12 @@ func printGroups(p *cli.Page, item wire.AttentionItem, groups exceptionGroups) {
 		case item.Cause != wire.AttentionUnknown || g.Operation != item.Operation:
 		case item.Count > 1:
 			grouped += g.Count
-			p.Choice("export the "+g.String()+" to a file", fmt.Sprintf("effectd list --operation %s --cause unknown --exception %s --csv > unknown.csv",
-				display.ShellWord(string(g.Operation)), display.ShellWord(g.Type)))
+			for _, part := range g.parts() {
+				p.Choice("export the "+part.String()+" to a file", fmt.Sprintf("effectd list --operation %s --cause unknown --exception %s --csv > unknown.csv",
+					display.ShellWord(string(g.Operation)), display.ShellWord(part.name)))
+			}
 		case g.Type != "untyped":
-			p.Fact("exception: " + g.String())
+			p.Fact("exception: " + g.parts()[0].String())
 		}
 	}
 	if grouped == 0 {

@@ -38,7 +38,7 @@ type ListCmd struct {
 	Until      string          `placeholder:"TIME|1h" help:"Show only effects created before this time. A duration such as 1h means one hour ago."`
 	Timezone   string          `placeholder:"ZONE" help:"Time zone for a date in --since and --until, such as Europe/Berlin. With --csv, it adds the local time of each effect (default: UTC)."`
 	// Exception is a pointer so that an empty value is rejected instead of selecting every effect.
-	Exception *string `placeholder:"TYPE" help:"Show only unknown calls whose exception has this type, as shown by effectd attention."`
+	Exception *string `placeholder:"TYPE" help:"Show only unknown calls whose exception has this type, or this TYPE/STATUS, as shown by effectd attention."`
 	// Token is a pointer so that an empty value is rejected instead of selecting every effect.
 	Token        *string             `placeholder:"ID" help:"Show only effects that were requested with this bearer token. Run \"effectd user remove-token NAME\" to list a user's token IDs."`
 	Contradicted bool                `help:"Show only effects with an open contradiction."`
@@ -104,7 +104,7 @@ func (c *ListCmd) Run(e *cli.Env) error {
 		if outcome.isEmpty {
 			explainEmptyList(e, r, c.Tenant(), c.lookUpFacts(ctx, l, r))
 			if c.Exception != nil {
-				e.Note("note: --exception matches only the whole type; to see the types, run: effectd list --state unknown")
+				e.Note("note: --exception matches only a whole type, with or without its /STATUS; to see the types, run: effectd list --state unknown")
 			}
 		}
 		noteOmittedSubtasks(e, l, r)

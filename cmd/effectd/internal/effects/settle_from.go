@@ -121,7 +121,9 @@ func (c *SettleCmd) reviewBatch(e *cli.Env, s *batchSettler, rows []match.Listed
 	return open, s.confirm(c.Yes, func(p *cli.Page) {
 		held.print(p, r.Outcome)
 		for _, g := range groups {
-			p.Field("exceptions", string(g.Operation)+": "+g.String())
+			for _, part := range g.parts() {
+				p.Field("exceptions", string(g.Operation)+": "+part.String())
+			}
 		}
 		p.Field("charges", p.Cost(charged.sum))
 		p.Field("evidence", display.Fields(r.Evidence))

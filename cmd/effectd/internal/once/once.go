@@ -76,6 +76,9 @@ func (abandonedError) Is(target error) bool { return target == context.Canceled 
 func (e *ExitError) Error() string { return e.err.Error() }
 func (e *ExitError) Unwrap() error { return e.err }
 
+// ExitCode lets [client.Once] report the code, by which operators tell unknown calls apart.
+func (e *ExitError) ExitCode() int { return e.Code }
+
 // Run runs the program if the ledger grants the key, and reports whether it did so. The error is an
 // [*ExitError], or as for [client.Once].
 func (c *Call) Run(ctx context.Context, options ...client.OnceOption) (isGranted bool, err error) {
