@@ -248,7 +248,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 		}
 	}
 	reads[wire.LedgerStatus] = withDeclaredUnits(n.withFindings(reads[wire.LedgerStatus]), n.dir.Config.DisplayUnits())
-	writes[wire.EffectBegin] = n.assistCaller(writes[wire.EffectBegin])
+	writes[wire.EffectBegin] = chain(n.assistCaller(writes[wire.EffectBegin]), n.addDelayHint)
 	reads[wire.EffectResponse] = serveResponse
 	reads[wire.LogRead] = n.newLogServer().serve
 	return handlers{reads: reads, proofs: proofs, commands: writes, upgrade: n.incarnation.upgrade}
