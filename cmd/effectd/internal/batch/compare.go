@@ -5,7 +5,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -74,8 +76,19 @@ func (c *comparison) addObserved(x *wire.Effect) {
 	if a.run != *c.options.Request.RunID {
 		c.add(a)
 	} else if events.ActorOf(x.Tenant, x.Principal) != c.ledger.User() && len(c.problems.first) == 0 {
-		c.problems.add(fmt.Errorf("a run belongs to its first user, and the run %q belongs to %s; continue it with --as %[2]s", a.run, a.producer))
+		c.problems.add(c.refuseForeignRun(a))
 	}
+}
+
+func (c *comparison) refuseForeignRun(a *attempt) error {
+	return fmt.Errorf("a run belongs to its first user, and the run %q belongs to %s; if that user may have requested the same actions, ask an "+
+		"operator to check that first, because a new run would repeat them; for different work, use a run of your own, such as --run-id %s",
+		a.run, a.producer, display.ShellWord(string(c.ownPrincipal())+"-"+string(a.run)))
+}
+
+func (c *comparison) ownPrincipal() events.Principal {
+	_, principal, _ := strings.Cut(string(c.ledger.User()), "/")
+	return events.Principal(principal)
 }
 
 func (c *comparison) add(a *attempt) {
@@ -248,6 +261,8 @@ func (c *comparison) describeDoubt(r *row) (doubt, remedy string, other *attempt
 	case a == nil:
 	case a.step != r.step:
 		return fmt.Sprintf("seems to be the existing step %q in %s", a.step, a.describePlace()), "restore that name, check --step-column", a
+	case a.producer != c.ownPrincipal(): // only that user can continue the run
+		return "already exists in " + a.describePlace(), "remove the row", a
 	case a.isReplaceable:
 		return "already exists in " + a.describePlace(), "use that --run-id with --replace, or remove the row", a
 	default:

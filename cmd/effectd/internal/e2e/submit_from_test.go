@@ -42,8 +42,11 @@ func TestSubmitFrom(t *testing.T) {
 
 	b.do("user", "add", "bob", "--role", "producer").want(t, 0)
 	b.do("task", "open", "bobs", "-b", "USD=100", "--holder", "bob").want(t, 0)
-	finish(rows, "--as", "bob", "-t", "bobs").want(t, 1).wantStderr(t, "--as producer")
-	finish(rows, "--as", "bob", "-t", "bobs", "--run-id", "other").want(t, 1).wantStderr(t, `already exists in the run "r" of producer`)
+	foreign := finish(rows, "--as", "bob", "-t", "bobs").want(t, 1).wantStderr(t, "ask an operator to check that first", "--run-id bob-r")
+	if strings.Contains(foreign.err, "--as producer") {
+		t.Errorf("want no advice to act as the run's owner: %s", foreign.err)
+	}
+	finish(rows, "--as", "bob", "-t", "bobs", "--run-id", "other").want(t, 1).wantStderr(t, `already exists in the run "r" of producer; remove the row`)
 
 	submit("B1;200;Ann\n", "--yes").want(t, 0).wantStderr(t, "1 row is waiting for approval")
 	submit("B1;200;Ann\n", "--yes", "--wait", "terminal", "--timeout", "10ms").want(t, 3)
