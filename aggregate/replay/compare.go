@@ -29,6 +29,10 @@ func CompareWithoutDigests(from, to Moment, part Part) (*wire.Difference, *wire.
 		return nil, refusal
 	}
 	was := from.buildReplay(part, sel)
+	if part.Effect != "" {
+		from.addRecordsShownIn(was, is)
+		to.addRecordsShownIn(is, was)
+	}
 	d := &wire.Difference{From: newInstance(was), To: newInstance(is)}
 	if was.Policy != is.Policy {
 		d.Policy = &wire.Change[events.PolicyChanged]{Was: &was.Policy, Is: &is.Policy}
@@ -54,6 +58,25 @@ func CompareWithoutDigests(from, to Moment, part Part) (*wire.Difference, *wire.
 		}
 	}
 	return d, nil
+}
+
+// addRecordsShownIn adds to `out`, which shows m, the tasks and runs that only `other` shows. They
+// exist before the effect that selects them, and after its collection.
+func (m Moment) addRecordsShownIn(out, other *wire.Replay) {
+	if len(out.Tasks) == 0 {
+		for _, shown := range other.Tasks {
+			if t := m.State.Task(shown.Tenant, shown.TaskID); t != nil {
+				out.Tasks = append(out.Tasks, wire.TenantTask{Tenant: t.Tenant, Task: *m.State.TaskViewAt(t, m.Time, aggregate.LimitScope{})})
+			}
+		}
+	}
+	if len(out.Runs) == 0 {
+		for _, shown := range other.Runs {
+			if r := m.State.Run(shown.Tenant, shown.RunID); r != nil {
+				out.Runs = append(out.Runs, wire.TenantRun{Tenant: r.Tenant, Run: *m.State.RunView(r, m.Time)})
+			}
+		}
+	}
 }
 
 // isUntouchedSuccess reports whether c concerns a plain success that no event has changed. Leaving those out

@@ -29,8 +29,12 @@ type DiffCmd struct {
 func (c *DiffCmd) Validate() error {
 	hasPoint := c.From+c.FromFlag+c.Until != ""
 	hasChoice := c.EffectChoiceFlags != cli.EffectChoiceFlags{}
-	if c.Projection && hasPoint || !c.Projection && !hasPoint && !hasChoice {
+	switch {
+	case c.Projection && hasPoint:
 		return clierr.Usage("specify either a starting point in the log or --projection, but not both", "")
+	case !c.Projection && !hasPoint && !hasChoice:
+		return clierr.Usage("specify a starting point in the log, an effect, a run or --projection",
+			"for example, add 1h for the last hour, 7 12 for two positions, or 0 for the whole log")
 	}
 	return nil
 }
@@ -40,6 +44,9 @@ func (c *DiffCmd) Validate() error {
 func (c *DiffCmd) parseArguments(e *cli.Env) (points [2]replay.Point, effect string, err error) {
 	texts := [2]string{c.FromFlag, c.Until}
 	for _, argument := range []string{c.From, c.To, c.Effect} {
+		if err := e.RefuseCopyAsArgument(argument); err != nil {
+			return points, "", err
+		}
 		switch {
 		case argument == "":
 		case effect == "" && cli.IsEffectName(argument):
@@ -69,7 +76,7 @@ func (c *DiffCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	choice, err := c.ParseChoice(effect, &c.Target, c.Tenant)
+	choice, err := c.ParseChoice(e, &c.LogSourceFlags, effect, c.Tenant)
 	if err != nil {
 		return err
 	}
@@ -85,15 +92,15 @@ func (c *DiffCmd) Run(e *cli.Env) error {
 		compare = replay.Compare
 	}
 	var d *wire.Difference
-	var part replay.Part
+	var parts []replay.Part
 	var notFound error
 	err = past.Ask(func() {
-		part, notFound = choice.Narrow(c.replayScope(), past.Then())
+		parts, notFound = choice.Narrow(c.replayScope(), past.Then())
 		if notFound != nil {
 			return
 		}
 		var refusal *wire.Error
-		d, refusal = compare(past.Moments[0], past.Then(), part)
+		d, refusal = compareParts(compare, past.Moments[0], past.Then(), parts)
 		if refusal != nil {
 			notFound = refusal
 		}
@@ -103,6 +110,12 @@ func (c *DiffCmd) Run(e *cli.Env) error {
 	}
 	if notFound != nil {
 		return blameDamage(past.Damage, notFound)
+	}
+	part := parts[0]
+	// An effect with a starting point has always been shown with the changes of rules.
+	hasStart := points[0] != replay.Behind(0)
+	if choice.RunID != "" || choice.IsEffect() && !hasStart {
+		dropUnrelatedChanges(d, past.Then().State, part)
 	}
 	d.Runs = slices.DeleteFunc(d.Runs, func(r wire.Change[wire.TenantRun]) bool { return isOtherRun(part, r.Was) || isOtherRun(part, r.Is) })
 	d.Damage = toWireDamage(past.Damage)

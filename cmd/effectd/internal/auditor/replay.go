@@ -28,7 +28,7 @@ func (c *ReplayCmd) Run(e *cli.Env) error {
 	if _, err := c.ParsePoint(e, "", c.Effect); err == nil && c.Until == "" { // as in `diff`, an argument may be a point
 		c.Until, c.Effect = c.Effect, ""
 	}
-	choice, err := c.ParseChoice(c.Effect, &c.Target, c.Tenant)
+	choice, err := c.ParseChoice(e, &c.LogSourceFlags, c.Effect, c.Tenant)
 	if err != nil {
 		return err
 	}
@@ -44,15 +44,15 @@ func (c *ReplayCmd) Run(e *cli.Env) error {
 		return err
 	}
 	now := moments[0]
-	part, err := choice.Narrow(c.replayScope(), now)
+	parts, err := choice.Narrow(c.replayScope(), now)
 	if err != nil {
 		return blameDamage(damage, err)
 	}
-	shown, refusal := now.Show(part)
+	shown, refusal := showParts(now, parts)
 	if refusal != nil {
 		return blameDamage(damage, cli.MissingAt(refusal, now))
 	}
-	shown.Runs = slices.DeleteFunc(shown.Runs, func(r wire.TenantRun) bool { return isOtherRun(part, &r) })
+	shown.Runs = slices.DeleteFunc(shown.Runs, func(r wire.TenantRun) bool { return isOtherRun(parts[0], &r) })
 	shown.Damage = toWireDamage(damage)
 	e.Show(shown, func(p *cli.Page) { printReplay(p, shown) })
 	return e.ReportDamage(damage)

@@ -61,11 +61,14 @@ func (c *ReplayCmd) findTrialScope(e *cli.Env, choice *cli.EffectChoice, until r
 	if err != nil {
 		return part, err
 	}
-	part, err = choice.Narrow(part, moments[0])
+	parts, err := choice.Narrow(part, moments[0])
 	if err != nil {
 		return part, blameDamage(damage, err)
 	}
-	return part, nil
+	if len(parts) > 1 {
+		e.Note("note: this evaluates only the latest of the step's %d attempts, effect %s", len(parts), parts[0].Effect)
+	}
+	return parts[0], nil
 }
 
 // parseProposedPolicy parses a policy. If any operations are registered, it also validates the

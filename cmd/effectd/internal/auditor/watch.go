@@ -32,7 +32,7 @@ func (c *WatchCmd) Run(e *cli.Env) error {
 	if err := c.ValidateSource(); err != nil {
 		return err
 	}
-	q, err := c.ParseQuery(e, &c.Target, c.Effect)
+	q, err := c.ParseQuery(e, &c.LogSourceFlags, c.Effect)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (c *WatchCmd) Run(e *cli.Env) error {
 	}
 	defer closeLog()
 	reader := c.newReader(e, q, e.NewScan("watch").Reading(log))
-	start, stored, err := c.findStart(e, log, reader.Read, point, stored)
+	start, stored, err := c.findStart(e, log, q, reader.Read, point, stored)
 	if err != nil {
 		return err
 	}
@@ -139,10 +139,13 @@ func (c *WatchCmd) parseStart(e *cli.Env, q *cli.EventQuery) (replay.Point, erro
 }
 
 // findStart returns the first position to print, and the cursor that precedes it, if one is needed.
-func (c *WatchCmd) findStart(e *cli.Env, log eventlog.Log, read replay.ReadFunc, point replay.Point, stored *cursor) (events.Position, *cursor, error) {
+func (c *WatchCmd) findStart(e *cli.Env, log eventlog.Log, q *cli.EventQuery, read replay.ReadFunc, point replay.Point, stored *cursor) (events.Position, *cursor, error) {
 	last, err := log.Last(e.Ctx)
 	if err != nil {
 		return events.Position{}, nil, err
+	}
+	if q.First.Seq > last+1 { // a watch may wait for the next entry
+		return events.Position{}, nil, cli.CheckStart(q.First.Seq, last)
 	}
 	if stored != nil {
 		return events.Position{Seq: stored.Position.Seq, Index: stored.Position.Index + 1}, stored, stored.check(e.Ctx, log, last, c.CursorFile)

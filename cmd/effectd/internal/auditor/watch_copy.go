@@ -14,11 +14,11 @@ func (c *WatchCmd) printCopy(e *cli.Env, q *cli.EventQuery, from replay.Point) e
 	if c.CursorFile != "" {
 		return clierr.Usage("--cursor-file requires a ledger, because an export or a backup is not followed", "to skip earlier events, pass --from POSITION")
 	}
-	if err := c.resolveEffectInCopy(e, q.Choice); err != nil {
+	spool, end, err := c.SpoolCopy(e, q)
+	if err != nil {
 		return err
 	}
-	spool, _, err := c.SpoolCopy(e, q)
-	if err != nil {
+	if err := cli.CheckStart(from.Entry(), end.Seq); err != nil {
 		return err
 	}
 	reader := c.newReader(e, q, spool.Read)
@@ -50,25 +50,4 @@ func (c *WatchCmd) printCopy(e *cli.Env, q *cli.EventQuery, from replay.Point) e
 		e.Note("note: %s", caveat)
 	}
 	return err
-}
-
-// resolveEffectInCopy finds the ID of an effect that is named by its key or its intent.
-func (c *WatchCmd) resolveEffectInCopy(e *cli.Env, choice *cli.EffectChoice) error {
-	if !choice.IsIndirect() {
-		return nil
-	}
-	finder, err := c.NewAttemptFinder(e, choice)
-	if err != nil {
-		return err
-	}
-	end, damage, err := c.FoldLogWith(e, replay.New(replay.Point{}), finder.Add)
-	if err != nil {
-		return err
-	}
-	attempts, err := finder.Attempts(end[0])
-	if err != nil {
-		return blameDamage(damage, err)
-	}
-	choice.Effect = string(attempts[0])
-	return nil
 }

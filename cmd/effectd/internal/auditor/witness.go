@@ -41,9 +41,9 @@ type WitnessResult struct {
 
 // Run implements the command.
 func (c *WitnessCmd) Run(e *cli.Env) error {
-	key, err := checkpoint.ParseVerifier(c.Key)
+	key, err := verify.ParseKey(c.Key)
 	if err != nil {
-		return clierr.Usage("--key: "+err.Error(), "get the key by running this command on the ledger's machine: effectd keys --ledger")
+		return err
 	}
 	if _, err := c.load(key); err != nil {
 		return err

@@ -51,7 +51,7 @@ func (s *LogSourceFlags) foldWholeLog(e *Env, log *logsource.Entries, fold *repl
 		err := firstReadError(fold.Cut())
 		return errors.Join(err, scratch.Close())
 	})
-	err := readEntries(e, log, "replay", 1, func(stored *events.Stored) (bool, error) {
+	apply := func(stored *events.Stored) (bool, error) {
 		visit(stored)
 		err := fold.Entry(stored)
 		var beyond *replay.BeyondError
@@ -59,8 +59,11 @@ func (s *LogSourceFlags) foldWholeLog(e *Env, log *logsource.Entries, fold *repl
 			err = &eventlog.Distrust{Reason: err.Error(), Seq: stored.Seq}
 		}
 		return !fold.Done(), err
-	})
-	return finishFold(fold, err)
+	}
+	if s.IsCopy() {
+		return finishFold(fold, readSoundEntries(e, log, apply))
+	}
+	return finishFold(fold, readEntries(e, log, "replay", 1, apply))
 }
 
 // finishFold returns the states of a fold whose reading of the log has ended with err.
@@ -108,7 +111,7 @@ func (e *Env) ReportDamage(d *eventlog.Distrust) error {
 		return nil
 	}
 	refusal, code := ClassifyError(d)
-	next := "for details, run effectd verify"
+	next := "for details, run effectd verify" + e.copyFlag()
 	if d.Newer {
 		next = clierr.StartNewer
 	}

@@ -76,11 +76,8 @@ func (f *AttemptFinder) Attempts(end replay.Moment) ([]events.EffectID, error) {
 	if err := f.choice.checkUnambiguous(end); err != nil {
 		return nil, err
 	}
-	if len(f.found) == 0 && end.State.HasGapDuring(0, 0) {
-		return nil, end.State.ExplainAbsence(wire.NoSuchEffect(), true)
-	}
 	if len(f.found) == 0 {
-		return nil, f.choice.NotFound()
+		return nil, f.choice.NotFound(end.State, true)
 	}
 	first := f.Records[f.found[0]][0].Event
 	if c := end.State.Causal(first.Tenant, first.RunID, first.CausalID); c != nil && f.request.IdempotencyKey != "" {

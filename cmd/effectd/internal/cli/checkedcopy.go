@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
@@ -38,6 +36,8 @@ func (s *CheckedSourceFlags) ValidateSource() error {
 	return nil
 }
 
+const adviceForHeadFile = "the ledger's owner can write a head file with: effectd witness --key KEY --state FILE --once"
+
 // LoadSignedHead returns the head in a file, or the ledger's latest one, if the key has signed it.
 func (t *Target) LoadSignedHead(e *Env, flag, name, key, anchorDir string) (head checkpoint.Head, err error) {
 	keys, err := verify.Keys(key, t.Resolver())
@@ -49,6 +49,10 @@ func (t *Target) LoadSignedHead(e *Env, flag, name, key, anchorDir string) (head
 		signed, err = verify.LatestHead(e.Ctx, t.Resolver(), anchorDir)
 	} else {
 		signed, err = verify.ReadHead(e.ResolvePath(name))
+	}
+	if errors.Is(err, home.ErrNotLedger) {
+		return head, clierr.Hint(fmt.Errorf("%s latest requires the ledger: %w", flag, err),
+			"specify the ledger with --data or --nats, or give --head a file; %s", adviceForHeadFile)
 	}
 	if err == nil {
 		head, err = verify.OpenHead(signed, keys)
@@ -82,19 +86,21 @@ func (s *CheckedSourceFlags) CheckCopy(e *Env, visit func(*events.Stored) error)
 	if err != nil {
 		return replay.Moment{}, err
 	}
-	a, scratch := audit.New(), home.ScratchStore()
-	a.Keep(scratch, aggregate.Resident)
-	e.AddCleanup(func() error { return errors.Join(a.Unread(), scratch.Close()) })
-	err = s.Read(e, "verify", func(entry *events.Stored) (bool, error) {
+	end, err := s.auditCopy(e, head, visit)
+	if err == nil {
+		s.noteExtentOfCopy(e, end, head)
+	}
+	return end, err
+}
+
+func (s *CheckedSourceFlags) auditCopy(e *Env, head checkpoint.Head, visit func(*events.Stored) error) (replay.Moment, error) {
+	a := newAudit(e)
+	err := s.Read(e, "verify", func(entry *events.Stored) (bool, error) {
 		if err := compareWithHead(entry, head); err != nil {
 			return false, err
 		}
-		a.Entry(*entry)
-		if err := a.Unread(); err != nil {
-			return false, verify.HintScratchSpace(err)
-		}
-		if f := a.FirstFinding(); f != nil {
-			return false, &eventlog.Distrust{Seq: entry.Seq, Reason: display.Finding(f)}
+		if err := auditEntry(a, entry); err != nil {
+			return false, err
 		}
 		return true, visit(entry)
 	})
@@ -104,9 +110,7 @@ func (s *CheckedSourceFlags) CheckCopy(e *Env, visit func(*events.Stored) error)
 	if err != nil {
 		return replay.Moment{}, s.explainRefusedCopy(err)
 	}
-	end := replay.Moment{State: a.State(), Time: a.State().Head().Time}
-	noteExtentOfCopy(e, end, head)
-	return end, nil
+	return replay.Moment{State: a.State(), Time: a.State().Head().Time}, nil
 }
 
 // compareWithHead checks one entry, whose digest covers all earlier ones through the hash chain.
@@ -130,7 +134,7 @@ func (s *CheckedSourceFlags) explainRefusedCopy(err error) error {
 
 // noteExtentOfCopy tells what the check cannot prove: a copy that was cut between two entries is
 // valid.
-func noteExtentOfCopy(e *Env, end replay.Moment, head checkpoint.Head) {
+func (s *CheckedSourceFlags) noteExtentOfCopy(e *Env, end replay.Moment, head checkpoint.Head) {
 	extent := fmt.Sprintf("the copy ends at position %s, of %s, and breaks no rule", end.Position(), display.Time(end.Time))
 	switch {
 	case head.Size == 0:
@@ -140,10 +144,17 @@ func noteExtentOfCopy(e *Env, end replay.Moment, head checkpoint.Head) {
 	default:
 		e.Note("note: %s; the signed head covers all of it", extent)
 	}
+	if s.Head == "" && s.Key != "" {
+		e.Note("warning: without --head, the key shows only that the copy names that ledger, which a forgery can also do; %s", adviceForHeadFile)
+	}
 }
 
 // SpoolCopy checks the copy, and returns the entries that the query needs, and the last position.
+// It fails if the copy lacks the chosen effect or run.
 func (s *CheckedSourceFlags) SpoolCopy(e *Env, q *EventQuery) (*logsource.Spool, events.Position, error) {
+	if err := s.resolveEffect(e, q.Choice); err != nil {
+		return nil, events.Position{}, err
+	}
 	spool, err := logsource.NewSpool()
 	if err != nil {
 		return nil, events.Position{}, verify.HintScratchSpace(err)
@@ -158,5 +169,32 @@ func (s *CheckedSourceFlags) SpoolCopy(e *Env, q *EventQuery) (*logsource.Spool,
 	if err != nil {
 		return nil, events.Position{}, err
 	}
-	return spool, end.Position(), q.CheckEnd(end.Position().Seq)
+	if q.Choice.isMissing() {
+		return nil, events.Position{}, q.Choice.NotFound(end.State, true)
+	}
+	return spool, end.Position(), q.CheckBounds(end.Position().Seq)
+}
+
+// resolveEffect finds the ID of an effect that is named by its key or its intent.
+func (s *CheckedSourceFlags) resolveEffect(e *Env, choice *EffectChoice) error {
+	if !choice.IsIndirect() {
+		return nil
+	}
+	finder, err := s.NewAttemptFinder(e, choice)
+	if err != nil {
+		return err
+	}
+	end, err := s.auditCopy(e, checkpoint.Head{}, func(entry *events.Stored) error {
+		finder.Add(entry)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	attempts, err := finder.Attempts(end)
+	if err != nil {
+		return err
+	}
+	choice.Effect = string(attempts[0])
+	return nil
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -24,14 +25,20 @@ type EffectChoiceFlags struct {
 }
 
 // ParseChoice combines the flags with the effect in the command's argument. A run belongs to the
-// given tenant, or else to that of the target's user.
-func (f *EffectChoiceFlags) ParseChoice(argument string, t *Target, tenant string) (*EffectChoice, error) {
+// given tenant, or else to that of the source's user.
+func (f *EffectChoiceFlags) ParseChoice(e *Env, s *LogSourceFlags, argument, tenant string) (*EffectChoice, error) {
+	if err := e.RefuseCopyAsArgument(argument); err != nil {
+		return nil, err
+	}
 	if argument != "" && f.EffectFlag != "" && argument != f.EffectFlag {
 		return nil, clierr.Usage("the argument and --effect name different effects", "give only one of them")
 	}
-	c := &EffectChoice{EffectRef: EffectRef{Effect: cmp.Or(argument, f.EffectFlag), RunID: f.RunID, CausalID: f.CausalID}, Tenant: events.Tenant(tenant)}
+	c := &EffectChoice{EffectRef: EffectRef{Effect: cmp.Or(argument, f.EffectFlag), RunID: f.RunID, CausalID: f.CausalID}, Tenant: events.Tenant(tenant), isInCopy: s.IsCopy()}
 	if c.RunID != "" && c.Tenant == "" {
-		c.Tenant = t.Tenant()
+		c.Tenant = s.Tenant()
+	}
+	if c.CausalID != "" && c.RunID+c.Effect == "" {
+		return nil, clierr.Usage("--step requires --run-id, because a step's name is unique only within its run", "add --run-id RUN")
 	}
 	if !c.IsEffect() {
 		return c, nil
@@ -51,6 +58,8 @@ type EffectChoice struct {
 	EffectRef
 	Tenant events.Tenant // may be empty unless a run is named
 
+	isInCopy    bool
+	isFound     bool                     // see [EffectChoice.isMissing]
 	otherTenant events.Tenant            // one that has a run of the same name
 	lookalikes  map[events.EffectID]bool // steps of their own that are named like an attempt of this one
 }
@@ -66,6 +75,17 @@ func (c *EffectChoice) IsIndirect() bool { return c.Effect != "" && c.BuildGetRe
 
 // Matches reports whether the next event of a log concerns the choice, which must not be indirect.
 func (c *EffectChoice) Matches(ev *events.Event) bool {
+	isMatch := c.matches(ev)
+	if isMatch && (c.Tenant == "" || ev.Tenant == c.Tenant) {
+		c.isFound = true
+	}
+	return isMatch
+}
+
+// isMissing reports whether something is named that no event has matched so far.
+func (c *EffectChoice) isMissing() bool { return !c.isFound && (c.IsEffect() || c.IsRun()) }
+
+func (c *EffectChoice) matches(ev *events.Event) bool {
 	switch {
 	case c.Effect != "":
 		return concerns(ev, events.EffectID(c.Effect))
@@ -102,13 +122,18 @@ func (c *EffectChoice) isOfLaterAttempt(ev *events.Event) bool {
 	return !c.lookalikes[ev.EffectID]
 }
 
-// NotFound returns the error for a choice that no event concerns.
-func (c *EffectChoice) NotFound() error {
+// NotFound returns the error for a choice that no event concerns, given the state at the end of the
+// log.
+func (c *EffectChoice) NotFound(end *aggregate.State, isTrusted bool) error {
 	err := wire.NoSuchEffect()
 	if c.IsRun() {
 		err = wire.NoSuchRun()
 	}
-	if c.otherTenant == "" {
+	err = end.ExplainAbsence(err, isTrusted)
+	switch {
+	case err.DueTo == wire.CauseGap, c.otherTenant == "" && c.isInCopy:
+		return err
+	case c.otherTenant == "":
 		return clierr.Hint(err, "check the name; a request has no events while it is in the queue, or if it was refused without creating an effect")
 	}
 	return clierr.Hint(err, "only tenant %s was searched; another tenant has a run of this name, so try --tenant %s",
@@ -128,31 +153,47 @@ func (c *EffectChoice) checkUnambiguous(m replay.Moment) error {
 	return nil
 }
 
-// Narrow limits a part of the ledger to the choice. A step selects its latest attempt as of m.
-func (c *EffectChoice) Narrow(part replay.Part, m replay.Moment) (replay.Part, error) {
+// Narrow limits a part of the ledger to the choice. A step gives one part for each of its attempts
+// as of m, newest first. Any other choice gives one part.
+func (c *EffectChoice) Narrow(part replay.Part, m replay.Moment) ([]replay.Part, error) {
 	switch {
 	case c.IsRun():
-		if m.State.Run(c.Tenant, events.RunID(c.RunID)) == nil {
-			return part, clierr.Hint(MissingAt(wire.NoSuchRun(), m), "check the name, the point and --tenant; only tenant %s was searched", Sanitize(string(c.Tenant)))
-		}
 		part.Tenant, part.RunID = c.Tenant, events.RunID(c.RunID)
-		return part, nil
+		return []replay.Part{part}, c.checkRunExists(m)
 	case c.CausalID == "" && !c.IsIndirect():
 		part.Effect = events.EffectID(c.Effect)
-		return part, nil
+		return []replay.Part{part}, nil
 	}
 	if err := c.checkUnambiguous(m); err != nil {
-		return part, err
+		return nil, err
 	}
 	x, refusal := m.Find(c.Tenant, c.BuildGetRequest())
 	if refusal != nil {
-		return part, MissingAt(refusal, m)
+		return nil, MissingAt(refusal, m)
 	}
 	part.Effect = x.EffectID
-	if c.NamesLaterAttempts(x) {
-		part.Effect = x.LatestAttempt
+	parts := []replay.Part{part}
+	for c.NamesLaterAttempts(x) && part.Effect != x.LatestAttempt {
+		next, refusal := m.Named(x.Tenant, x.RunID, aggregate.AttemptName(x.CausalID, len(parts)+1))
+		if refusal != nil {
+			return nil, MissingAt(refusal, m)
+		}
+		part.Effect = next.EffectID
+		parts = append(parts, part)
 	}
-	return part, nil
+	slices.Reverse(parts)
+	return parts, nil
+}
+
+func (c *EffectChoice) checkRunExists(m replay.Moment) error {
+	if m.State.Run(c.Tenant, events.RunID(c.RunID)) != nil {
+		return nil
+	}
+	err := MissingAt(wire.NoSuchRun(), m)
+	if m.State.HasGapDuring(0, 0) {
+		return err
+	}
+	return clierr.Hint(err, "check the name, the point and --tenant; only tenant %s was searched", Sanitize(string(c.Tenant)))
 }
 
 // MissingAt adds the position of a past state to a not-found error, and a warning if that state has a gap.

@@ -48,8 +48,8 @@ func (f *EventFilterFlags) FiltersByContent() bool {
 }
 
 // ParseQuery returns the query that the flags and the effect in the command's argument describe.
-func (f *EventFilterFlags) ParseQuery(e *Env, t *Target, argument string) (*EventQuery, error) {
-	choice, err := f.ParseChoice(argument, t, f.TenantName)
+func (f *EventFilterFlags) ParseQuery(e *Env, s *LogSourceFlags, argument string) (*EventQuery, error) {
+	choice, err := f.ParseChoice(e, s, argument, f.TenantName)
 	if err != nil {
 		return nil, err
 	}

@@ -34,12 +34,21 @@ func (q *EventQuery) IsInPeriod(at events.Position, recorded events.Instant) boo
 	return !isOutside
 }
 
-// CheckEnd fails if the query ends at an entry that the log does not have.
-func (q *EventQuery) CheckEnd(lastEntry uint64) error {
+// CheckStart fails if a period starts at an entry that the log does not have.
+func CheckStart(firstEntry, lastEntry uint64) error {
+	if firstEntry <= lastEntry {
+		return nil
+	}
+	return clierr.Hint(fmt.Errorf("the period starts at entry %d, which does not exist, because the log ends at entry %d", firstEntry, lastEntry),
+		"give an earlier position, or write a date with hyphens, such as 2026-01-31")
+}
+
+// CheckBounds fails if the query starts or ends at an entry that the log does not have.
+func (q *EventQuery) CheckBounds(lastEntry uint64) error {
 	if q.Last != noLastPosition && q.Last.Seq > lastEntry {
 		return fmt.Errorf("--until: entry %d does not exist, because the log ends at entry %d", q.Last.Seq, lastEntry)
 	}
-	return nil
+	return CheckStart(q.First.Seq, lastEntry)
 }
 
 // Select returns the entry's events that match. The reader must have the query's filter.

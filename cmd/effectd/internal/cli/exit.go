@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,7 +53,7 @@ func (e *Env) ReportError(err error) int {
 		if e.JSON {
 			e.PrintJSON(wire.ErrorReply{Error: wire.NewError(codeUsage, bad.What)})
 		}
-		e.Note("effectd: %s\n  → %s", bad.What, bad.Next)
+		e.Note("effectd: %s\n  → %s", bad.What, cmp.Or(bad.Next, e.helpCommand()))
 		return int(exitUsage)
 	}
 	refusal, code := ClassifyError(err)
@@ -61,6 +62,13 @@ func (e *Env) ReportError(err error) int {
 	}
 	e.PrintErrorWithHint(err, refusal)
 	return int(code)
+}
+
+func (e *Env) helpCommand() string {
+	if e.Command == nil {
+		return "effectd --help"
+	}
+	return e.Command.FullPath() + " --help"
 }
 
 // ClassifyError converts err to a wire error and an exit code.

@@ -136,6 +136,8 @@ func (e *Env) PrintErrorWithHint(err error, refusal *wire.Error) {
 	n.set("UNIT", string(short.Unit))
 	next := n.adviceForError(err, refusal)
 	switch remote := remoteAdviceByCode[refusal.Code]; {
+	case e.copyFlag() != "" && isAbsence(refusal.Code):
+		next = adviceForAbsenceInCopy(err, refusal, e.copyFlag())
 	case remote != "" && next == n.Expand(adviceByCode[refusal.Code]) && e.isRemote():
 		next = remote
 	case refusal.Code == wire.Forbidden && next == string(adviceByCode[wire.Forbidden]) && e.natsContext.InboxPrefix != "":

@@ -123,7 +123,8 @@ func TestMissingEffectMayHaveHappenedAfterARollback(t *testing.T) {
 		t.Helper()
 		id := string(x.EffectID)
 		for _, args := range [][]string{{"get", id}, {"get", "--run-id", "r", "--step", "s"}, {"get", "--run-id", "r", "--step", "s", "--as", "producer"},
-			{"get", string(x.IdempotencyKey)}, {"history", id}, {"response", id}, {"receipt", id}, {"admit", id}, {"run", "get", "r"}} {
+			{"get", string(x.IdempotencyKey)}, {"history", id}, {"response", id}, {"receipt", id}, {"admit", id}, {"run", "get", "r"},
+			{"history", "--run-id", "r"}, {"history", "--run-id", "r", "--as", "operator"}, {"history", "--run-id", "r", "--as", "producer"}} {
 			do(args...).want(t, 1).wantStderr(t, "unknown_", warning, "check the service's records")
 		}
 	}
@@ -136,7 +137,12 @@ func TestMissingEffectMayHaveHappenedAfterARollback(t *testing.T) {
 	wantWarnings()
 	do("revoke", string(x.EffectID)).want(t, 1).wantStderr(t, "unknown_effect", warning, "history was lost")
 	stopNode(t, node)
-	for _, args := range [][]string{{"history", string(x.EffectID)}, {"replay", "--effect", string(x.EffectID)}, {"replay", "--run-id", "r"}} {
-		do(args...).want(t, 1).wantStderr(t, "unknown_", warning, "history was lost")
+	for _, args := range [][]string{{"history", string(x.EffectID)}, {"replay", "--effect", string(x.EffectID)}, {"replay", "--run-id", "r"}, {"history", "--run-id", "r"}} {
+		do(args...).want(t, 1).wantStderr(t, "unknown_", warning, "history was lost", "check the service's records")
+	}
+	export := filepath.Join(t.TempDir(), "log.jsonl")
+	do("export", "--out", export).want(t, 0)
+	for _, command := range []string{"history", "watch", "replay", "diff"} {
+		effectd(t, command, "--export", export, "--run-id", "r").want(t, 1).wantStderr(t, "unknown_run", warning, "effectd history --export")
 	}
 }

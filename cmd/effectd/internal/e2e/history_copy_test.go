@@ -245,3 +245,103 @@ func TestHistoryOfExportHasCollectedEffects(t *testing.T) {
 	}
 	p.do("history", "--run-id", "keyless", "--as", "operator").want(t, 0).wantStderr(t, "have been collected")
 }
+
+func TestReplayAndDiffShowNoAlteredEntry(t *testing.T) {
+	t.Parallel()
+	p := newPastRun(t)
+	p.do("task", "close", "shop").want(t, 0) // the end of the run is not the last entry
+	lines := slices.Collect(strings.Lines(p.do("export").want(t, 0).out))
+	entryWith := func(text string) int {
+		return 1 + slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, text) })
+	}
+	alter := func(entry int, old, forged string) []string {
+		altered := slices.Clone(lines)
+		altered[entry-1] = strings.ReplaceAll(lines[entry-1], old, forged)
+		return altered
+	}
+	prepared, cancelled := entryWith(p.b), entryWith(`"over `)
+	for name, c := range map[string]struct {
+		lines []string
+		entry int
+	}{
+		"broken rule":              {alter(prepared, `"B"`, `"Z"`), prepared},
+		"broken rule at the end":   {alter(prepared, `"B"`, `"Z"`)[:prepared], prepared},
+		"only the next hash fails": {alter(cancelled, `"over `, `"oven `), cancelled},
+		"torn line":                {slices.Concat(lines[:prepared-1], []string{lines[prepared-1][:40]}), prepared},
+		"missing line":             {slices.Delete(slices.Clone(lines), prepared-1, prepared), prepared},
+	} {
+		file := writeFileInDir(t, t.TempDir(), "log.jsonl", strings.Join(c.lines, ""))
+		at, before := fmt.Sprint(c.entry), fmt.Sprint(c.entry-1)
+		want := decodeJSON[wire.Replay](t, p.offline(p.export, "replay", "--json", "--until", before).want(t, 0))
+		for _, until := range [][]string{nil, {"--until", at}, {"--until", at + ".0"}, {"--until", "2200-01-01"}} {
+			r := p.offline(file, append([]string{"replay", "--json"}, until...)...).want(t, 4).wantStderr(t, "entry "+at+":", "effectd verify --export")
+			if got := decodeJSON[wire.Replay](t, r); got.Digest != want.Digest {
+				t.Errorf("%s, %v: replay shows position %s, want the true state at %s", name, until, got.Position, want.Position)
+			}
+		}
+		if d := decodeJSON[wire.Difference](t, p.offline(file, "diff", "--json", before, at).want(t, 4)); d.To.Digest != want.Digest {
+			t.Errorf("%s: diff ends at %s, want the true state at %s", name, d.To.Position, want.Position)
+		}
+		p.offline(file, "replay", "--until", before).want(t, 0)
+	}
+	p.offline(p.export, "replay").want(t, 0).wantStderr(t, "no later entry")
+}
+
+func TestDiffAndReplayShowEveryAttemptAndNothingElse(t *testing.T) {
+	t.Parallel()
+	p := newPastRun(t)
+	p.do("task", "open", "idle", "-b", "usd_cents=1", "--holder", "producer").want(t, 0)
+	for _, command := range []string{"replay", "diff"} {
+		p.do(command, "--run-id", "r", "--step", "a").want(t, 0).wantStdout(t, p.first, p.second).wantNoStdout(t, p.b)
+		p.do(command, "--run-id", "r", "--step", "a#2").want(t, 0).wantStdout(t, p.second).wantNoStdout(t, p.first)
+	}
+	for _, selection := range [][]string{{p.second}, {"--run-id", "r", "--step", "a"}, {"--run-id", "r"}, {"1", "--run-id", "r"}} {
+		p.do(append([]string{"diff"}, selection...)...).want(t, 0).wantStdout(t, p.second, "shop").wantNoStdout(t, "policy", "rival", "ledger-opened", "idle")
+	}
+	p.do("diff", "1", "--effect", p.second).want(t, 0).wantStdout(t, "policy")
+
+	// The task and the run are older than the second attempt.
+	from := fmt.Sprint(decodeJSON[wire.History](t, p.do("history", p.second, "--json").want(t, 0)).Items[0].Position.Seq - 1)
+	want := decodeJSON[wire.Task](t, p.do("task", "get", "shop", "--as-of", from, "--json").want(t, 0)).Budgets["usd_cents"]
+	for _, selection := range [][]string{{"--effect", p.second}, {"--run-id", "r", "--step", "a"}} {
+		r := p.do(append([]string{"diff", from, "--json"}, selection...)...).want(t, 0)
+		d := decodeJSON[wire.Difference](t, r)
+		if len(d.Tasks) != 1 || d.Tasks[0].Was == nil || d.Tasks[0].Was.Budgets["usd_cents"] != want || len(d.Runs) != 1 || d.Runs[0].Was == nil {
+			t.Errorf("diff %v: want the earlier run, and the earlier task with the budget %+v:\n%s", selection, want, r.out)
+		}
+	}
+}
+
+func TestLogCommandsExplainEmptyAnswersAndMistakes(t *testing.T) {
+	t.Parallel()
+	p := newPastRun(t)
+	for _, args := range [][]string{{"history"}, {"history", p.b}, {"history", "--run-id", "r"}, {"watch"}} {
+		args = append(args, "--since", "20270101")
+		p.do(args...).want(t, 1).wantStderr(t, "does not exist", "2026-01-31")
+		p.offline(p.export, args...).want(t, 1).wantStderr(t, "does not exist")
+	}
+	p.do("history", "--run-id", "r", "--as", "operator", "--since", "20270101").want(t, 1).wantStderr(t, "does not exist")
+	p.offline(p.export, "watch", "--from", "20270101").want(t, 1).wantStderr(t, "does not exist")
+
+	for _, command := range []string{"history", "watch", "replay", "diff"} {
+		for _, missing := range [][]string{{"--run-id", "none"}, {"--run-id", "r", "--step", "none"}, {"--run-id", "other", "--tenant", "eu"},
+			{"01JABCDEFGHJKMNPQRSTVWXYZ0"}, {"ek_none"}, {p.b, "--tenant", "eu"}} {
+			r := p.offline(p.export, append([]string{command}, missing...)...).want(t, 1).wantStderr(t, "unknown_", "effectd history --export "+p.export+" --type prepared --csv")
+			if strings.Contains(r.err, "effectd list") || strings.Contains(r.err, "queue") {
+				t.Errorf("%s %v: want no advice that needs a ledger: %s", command, missing, r.err)
+			}
+		}
+		p.offline(p.export, command, "--step", "a").want(t, 2).wantStderr(t, "→ add --run-id")
+		p.offline(p.export, command, "--effect", p.b, "--run-id", "r").want(t, 2).wantStderr(t, "→ effectd "+command+" --help")
+		p.do(command, p.export).want(t, 2).wantStderr(t, "--export "+p.export)
+	}
+	p.offline(p.export, "history", "--type", "prepared", "--csv").want(t, 0).wantStdout(t, ",r,b,"+p.b)
+	p.offline(p.export, "diff").want(t, 2).wantStderr(t, "0 for the whole log")
+
+	key := strings.TrimSpace(p.do("keys", "--ledger").want(t, 0).out)
+	p.offline(p.export, "history", p.b, "--key", key).want(t, 0).wantStderr(t, "warning: without --head", "effectd witness")
+	p.offline(p.export, "history", p.b, "--key", "ledger.pub").want(t, 2).wantStderr(t, `--key "$(cat ledger.pub)"`)
+	if r := p.offline(p.export, "history", p.b, "--key", key, "--head", "latest").want(t, 1).wantStderr(t, "effectd witness"); strings.Contains(r.err, "effectd init") {
+		t.Errorf("want no advice to create a ledger: %s", r.err)
+	}
+}

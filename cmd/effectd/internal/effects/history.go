@@ -73,7 +73,7 @@ func (c *HistoryCmd) parseQuery(e *cli.Env) (*cli.EventQuery, error) {
 		return nil, clierr.Usage("--from and --since cannot be combined", "give only one of them")
 	}
 	c.Since += c.From
-	q, err := c.ParseQuery(e, &c.Target, c.Effect)
+	q, err := c.ParseQuery(e, &c.LogSourceFlags, c.Effect)
 	if err != nil {
 		return nil, err
 	}

@@ -1,11 +1,12 @@
 package effects
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/aggregate/sheet"
 	"github.com/effectd/effectd/aggregate/words"
@@ -44,8 +45,7 @@ func (c *HistoryCmd) printEvents(e *cli.Env, q *cli.EventQuery) error {
 
 func (c *HistoryCmd) newListing(e *cli.Env, q *cli.EventQuery, read replay.ReadFunc) *listing {
 	reader := &replay.Reader{Filter: q.Filter, Read: read, Units: e.Units(), Diffs: (c.Changes || !e.JSON) && !q.Choice.IsRun()}
-	return &listing{query: q, reader: reader, out: eventPrinter{env: e, isCSV: c.CSV, isRun: q.Choice.IsRun()},
-		isWholeRun: q.Choice.IsRun() && !q.HasPeriod() && !c.FiltersByContent()}
+	return &listing{query: q, reader: reader, out: eventPrinter{env: e, isCSV: c.CSV, isRun: q.Choice.IsRun()}}
 }
 
 func (c *HistoryCmd) printEventsOfCopy(e *cli.Env, q *cli.EventQuery) error {
@@ -59,7 +59,8 @@ func (c *HistoryCmd) printEventsOfCopy(e *cli.Env, q *cli.EventQuery) error {
 	if err != nil {
 		return err
 	}
-	return l.explain(words.Count(int64(end.Seq), "entry", "entries") + " of the copy")
+	l.explain(words.Count(int64(end.Seq), "entry", "entries") + " of the copy")
+	return nil
 }
 
 func (c *HistoryCmd) printEventsOfLedger(e *cli.Env, q *cli.EventQuery, entries *logsource.Entries) error {
@@ -67,7 +68,7 @@ func (c *HistoryCmd) printEventsOfLedger(e *cli.Env, q *cli.EventQuery, entries 
 	if err != nil {
 		return err
 	}
-	if err := q.CheckEnd(end); err != nil {
+	if err := q.CheckBounds(end); err != nil {
 		return err
 	}
 	scan := e.NewScan("history")
@@ -95,25 +96,53 @@ func (c *HistoryCmd) printEventsOfLedger(e *cli.Env, q *cli.EventQuery, entries 
 	switch {
 	case isDamaged:
 		l.noteCaveats()
-		err = nil
 	case err != nil:
 		return err
+	case l.out.count == 0 && q.Choice.IsRun() && !q.HasPeriod() && !c.FiltersByContent():
+		return c.explainMissingRun(e, l)
 	default:
-		err = l.explain(words.Count(int64(last+1-min(first, last+1)), "entry", "entries") + " of this period")
+		l.explain(words.Count(int64(last+1-min(first, last+1)), "entry", "entries") + " of this period")
 	}
 	c.noteWhatTheNodeKnows(e)
-	return cmp.Or(err, e.ReportDamage(damage))
+	return e.ReportDamage(damage)
+}
+
+// explainMissingRun warns if the log may have lost the run. Only a log with a recovery can have a
+// gap, so no other is replayed.
+func (c *HistoryCmd) explainMissingRun(e *cli.Env, l *listing) error {
+	state := aggregate.New()
+	if l.hasRecovery {
+		moments, _, err := c.LoadStates(e, replay.Point{})
+		if err != nil {
+			return err
+		}
+		state = moments[0].State
+	}
+	return l.query.Choice.NotFound(state, !c.isDistrustedByNode(e))
+}
+
+// isDistrustedByNode is false if no node answers.
+func (c *HistoryCmd) isDistrustedByNode(e *cli.Env) (isDistrusted bool) {
+	_ = c.Call(e, events.RoleAuditor, func(ctx context.Context, l *client.Client) error {
+		status, err := l.Status(ctx)
+		isDistrusted = err == nil && !status.Trusted
+		return err
+	})
+	return isDistrusted
 }
 
 // A listing prints the events that match a query, as their entries are read.
 type listing struct {
-	query      *cli.EventQuery
-	reader     *replay.Reader
-	out        eventPrinter
-	isWholeRun bool // an empty result then means that there is no such run
+	query       *cli.EventQuery
+	reader      *replay.Reader
+	out         eventPrinter
+	hasRecovery bool
 }
 
 func (l *listing) add(s events.Stored) error {
+	if slices.ContainsFunc(s.Events, func(ev events.Event) bool { return ev.Type == events.TypeLedgerRecovered }) {
+		l.hasRecovery = true
+	}
 	for _, item := range l.query.Select(l.reader, &s) {
 		l.out.print(item)
 	}
@@ -124,17 +153,14 @@ func (l *listing) add(s events.Stored) error {
 }
 
 // explain tells what the finished listing lacks.
-func (l *listing) explain(searched string) error {
-	defer l.noteCaveats()
+func (l *listing) explain(searched string) {
 	switch {
-	case l.out.count == 0 && l.isWholeRun:
-		return l.query.Choice.NotFound()
 	case l.out.count == 0:
 		l.out.env.Note("No event matches in the %s. Requests that were refused without creating an effect are not in the log.", searched)
 	case l.out.isRun:
 		noteQueueTime(l.out.env)
 	}
-	return nil
+	l.noteCaveats()
 }
 
 func (l *listing) noteCaveats() {

@@ -32,7 +32,7 @@ func (c *HistoryCmd) printTimelineFromLog(e *cli.Env, q *cli.EventQuery) error {
 		return err
 	}
 	attempts, err := finder.Attempts(end)
-	err = cmp.Or(err, q.CheckEnd(end.Position().Seq))
+	err = cmp.Or(err, q.CheckBounds(end.Position().Seq))
 	if err != nil && damage != nil {
 		return e.ReportDamage(damage)
 	}

@@ -28,12 +28,14 @@ func (c *HistoryCmd) lacksLogAccess() bool {
 // printRunFromNode merges the histories of the run's effects that the user may see.
 func (c *HistoryCmd) printRunFromNode(e *cli.Env, q *cli.EventQuery) error {
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		items, omissions, err := fetchRunEvents(ctx, l, events.RunID(q.Choice.RunID))
+		items, omissions, err := fetchRunEvents(ctx, l, q)
 		if err != nil {
 			return err
 		}
-		if len(items) == 0 && len(omissions) == 0 {
-			return q.Choice.NotFound()
+		if len(items) == 0 { // the node's error tells whether the run may have been lost
+			if _, err := l.RunGet(ctx, wire.RunRequest{RunID: events.RunID(q.Choice.RunID)}); err != nil {
+				return err
+			}
 		}
 		if err := c.printFetchedEvents(e, q, items); err != nil {
 			return err
@@ -48,10 +50,13 @@ func (c *HistoryCmd) printRunFromNode(e *cli.Env, q *cli.EventQuery) error {
 }
 
 // fetchRunEvents returns the events in the order of the log.
-func fetchRunEvents(ctx context.Context, l *client.Client, run events.RunID) (items []wire.HistoryItem, omissions []wire.Omission, err error) {
-	for r := (wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: run}}); ; {
+func fetchRunEvents(ctx context.Context, l *client.Client, q *cli.EventQuery) (items []wire.HistoryItem, omissions []wire.Omission, err error) {
+	for r := (wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: events.RunID(q.Choice.RunID)}}); ; {
 		list, err := l.List(ctx, r)
 		if err != nil {
+			return nil, nil, err
+		}
+		if err := cli.CheckStart(q.First.Seq, list.Position.Seq); err != nil {
 			return nil, nil, err
 		}
 		omissions = append(omissions, list.MayOmit...)

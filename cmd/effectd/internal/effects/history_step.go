@@ -111,6 +111,9 @@ func (t *timeline) readPeriod(id events.EffectID) ([]wire.History, error) {
 		return pages, err
 	}
 	for i := range pages {
+		if err := cli.CheckStart(t.query.First.Seq, pages[i].Position.Seq); err != nil {
+			return nil, err
+		}
 		pages[i].Items = slices.DeleteFunc(pages[i].Items, func(item wire.HistoryItem) bool {
 			ev, err := item.Open()
 			return err == nil && !t.query.IsInPeriod(item.Position, ev.Time) // printing reports the error

@@ -125,6 +125,23 @@ func (es *Entries) At(ctx context.Context, seq uint64, use func(events.Stored)) 
 	})
 }
 
+// BreaksChainAfter reports whether a file that begins at entry 1 has the successor of an entry, but
+// with another hash for it. Either of the two may then have been altered.
+func (es *Entries) BreaksChainAfter(e *events.Stored) (bool, error) {
+	file, err := es.reopen()
+	if err != nil {
+		return false, err
+	}
+	defer file.Close()
+	for range e.Seq {
+		if _, err := file.Body(); err != nil {
+			return false, err
+		}
+	}
+	next, unreadable := file.Entry()
+	return unreadable == nil && next.Seq == e.Seq+1 && next.Prev != e.SHA256, nil
+}
+
 func (es *Entries) forEachLogEntry(ctx context.Context, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
 	last, err := es.Log.Last(ctx)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
@@ -26,14 +27,27 @@ import (
 	"github.com/effectd/effectd/projector/heads"
 )
 
+const adviceForKey = "get the key by running this command on the ledger's machine: effectd keys --ledger"
+
+// ParseKey parses the value of --key.
+func ParseKey(key string) (checkpoint.Verifier, error) {
+	parsed, err := checkpoint.ParseVerifier(key)
+	if err == nil {
+		return parsed, nil
+	}
+	if _, statErr := os.Stat(key); statErr == nil || strings.HasSuffix(key, ".pub") {
+		return parsed, clierr.Usage("--key takes the key itself, not the name of a file", `pass the file's contents: --key "$(cat `+display.ShellWord(key)+`)"`)
+	}
+	return parsed, clierr.Usage("--key: "+err.Error(), adviceForKey)
+}
+
 // Keys parses the given public key. If key is empty, Keys returns the ledger's public keys from the
 // target's data directory, oldest first.
 func Keys(key string, t connect.Target) ([]checkpoint.Verifier, error) {
-	const next = "get the key by running this command on the ledger's machine: effectd keys --ledger"
 	if key != "" {
-		parsed, err := checkpoint.ParseVerifier(key)
+		parsed, err := ParseKey(key)
 		if err != nil {
-			return nil, clierr.Usage("--key: "+err.Error(), next)
+			return nil, err
 		}
 		return []checkpoint.Verifier{parsed}, nil
 	}
@@ -42,7 +56,7 @@ func Keys(key string, t connect.Target) ([]checkpoint.Verifier, error) {
 			return keys, nil
 		}
 	}
-	return nil, clierr.Usage("the ledger's public key is required; pass it with --key KEY", next)
+	return nil, clierr.Usage("the ledger's public key is required; pass it with --key KEY", adviceForKey)
 }
 
 // IsPassport reports whether a file starts with the prefix of a passport or receipt. It returns
