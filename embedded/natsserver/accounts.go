@@ -155,7 +155,7 @@ func AccountsConfig(l Layout) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return globalAccountWarning + "# effectd's NATS accounts. Include this file inside your accounts block: accounts { include effectd.conf }\n" +
+	return globalAccountWarning + "# effectd's NATS accounts. Include this file inside your accounts block: accounts { include effectd-accounts.conf }\n" +
 		"# Do not use either of these names for another account, because the later definition would replace the earlier one.\n" +
 		"# When you first add this file, reload each server twice, or restart it. The first reload does not activate the imports.\n" +
 		l.requirementsComment() + l.formatAccountDefinitions(members), nil

@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -99,6 +100,8 @@ const (
 	adviceNewProcess = "stop the effectd serve process, and start it again"
 	adviceRestore    = "restore the log from the backup by running"
 	adviceAcceptLoss = "if a backup or an export has the missing entries, pass it to recover with --export FILE; otherwise, run"
+	adviceFindStream = "a missing stream may be intact elsewhere, so first check that the servers have the same --account of nats-config, " +
+		"JetStream domain and store_dir as before; if one has changed, only change it back, and restart the servers and the node"
 )
 
 // forked names two remedies, because only a person knows which copy is the real ledger.
@@ -136,6 +139,9 @@ func (e *Evidence) behind() Verdict {
 
 func (e *Evidence) damaged() Verdict {
 	problem := e.Fault.Error()
+	if e.IsShared && e.mayLackStream() {
+		problem += "; " + adviceFindStream
+	}
 	if e.IsShared && !e.IsStreamMissing {
 		problem += "; if only the stream's settings or one replica are at fault, repair them and restart the node; " +
 			"otherwise, first give the servers empty stores, and keep the old ones"
@@ -147,6 +153,13 @@ func (e *Evidence) damaged() Verdict {
 		return advise(wire.CauseDamaged, problem, "this node cannot read a backup, so pass a copy of the log to recover with --export FILE", "")
 	}
 	return advise(wire.CauseDamaged, problem, adviceAcceptLoss, e.Commands.Recover("--accept-loss"))
+}
+
+// mayLackStream reports whether the fault may be a missing stream. A running node judges a new fault
+// before it has looked the stream up, so only a fault in a particular entry rules that out.
+func (e *Evidence) mayLackStream() bool {
+	var d *eventlog.Distrust
+	return e.IsStreamMissing || !errors.As(e.Fault, &d) || d.Seq == 0
 }
 
 // restoreCommand returns the command that restores the log from the backup.

@@ -49,6 +49,26 @@ func TestEveryCombinationOfEvidence(t *testing.T) {
 	}
 }
 
+// The advice for a missing stream on external servers begins with their configuration, whether or not
+// the node has looked the stream up.
+func TestMissingStreamSuspectsTheAccountFirst(t *testing.T) {
+	missing := NewDistrustError(0, "stream EFFECTS is missing")
+	for _, c := range []struct {
+		evidence Evidence
+		want     bool
+	}{
+		{Evidence{Facts: Facts{IsShared: true, Fault: missing}, IsStreamMissing: true}, true},
+		{Evidence{Facts: Facts{IsShared: true, Fault: missing}}, true},
+		{Evidence{Facts: Facts{Fault: missing}, IsStreamMissing: true}, false},
+		{Evidence{Facts: Facts{IsShared: true, Fault: NewDistrustError(3, "altered")}}, false},
+	} {
+		reason := Judge(&c.evidence).Reason
+		if got := strings.HasPrefix(reason, c.evidence.Fault.Error()+"; "+adviceFindStream); got != c.want {
+			t.Errorf("reason %q begins with the account = %v, want %v", reason, got, c.want)
+		}
+	}
+}
+
 // Only a confirmation of a gap that includes a loss stands for the confirmation of that loss.
 func TestConfirmationMustIncludeTheLoss(t *testing.T) {
 	for _, c := range []struct {

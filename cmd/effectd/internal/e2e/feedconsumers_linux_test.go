@@ -199,8 +199,6 @@ func TestFeedCanBeMirroredOnExternalServer(t *testing.T) {
 		t.Helper()
 		return effectd(t, append(args, "--data", data)...).want(t, 0)
 	}
-	effectd(t, "init", "--example", "--nats", "nats://127.0.0.1:1", "--data", data).want(t, 1)
-	writeFileInDir(t, data, "effectd.yaml", singleReplicaConfig)
 	writeFileInDir(t, dir, "feed-exports.conf", configs[0])
 	account := configs[1]
 	for _, name := range []string{"ADMINISTRATOR_KEY", "READER_KEY"} {
@@ -215,11 +213,19 @@ func TestFeedCanBeMirroredOnExternalServer(t *testing.T) {
 		runChildProgram(t, "env", "PATH="+filepath.Dir(testkit.Effectd(t))+":"+filepath.Dir(requireNATSCLI(t))+":"+os.Getenv("PATH"), "XDG_CONFIG_HOME="+dir,
 			"NATS_URL="+url, "NATS_NKEY=ADMINISTRATOR_KEY", "NATS_TIMEOUT=60s", "bash", "-eo", "pipefail", "-c", `cd "$0"; `+script, dir).want(t, 0)
 	}
-	shell("", scripts[0])
-	config := fmt.Sprintf("max_payload: 2MB\njetstream { store_dir: %q, sync_interval: always }\naccounts {\n%s%s}\n",
-		store, account, readFile(t, filepath.Join(dir, "effectd-accounts.conf")))
-	server, url := startNATS(t, config)
+	serverConfig := func(otherAccounts string) string {
+		return fmt.Sprintf("max_payload: 2MB\njetstream { store_dir: %q, sync_interval: always }\naccounts {\n%s%s}\n",
+			store, otherAccounts, readFile(t, filepath.Join(dir, "effectd-accounts.conf")))
+	}
+	_, setup, _ := strings.Cut(readDocPage(t, "nats-servers.md"), "### Accounts in a configuration file\n")
+	shell("", extractCodeBlocks(setup, "text")[0])
+	writeFileInDir(t, data, "effectd.yaml", singleReplicaConfig)
+	server, url := startNATS(t, serverConfig(""))
 	do("init", "--example", "--nats", url)
+	server.signalAndWait(t, syscall.SIGTERM)
+	shell("", scripts[0])
+	config := serverConfig(account)
+	server, url = startNATS(t, config)
 	startNode := func() *backgroundCmd {
 		return invocation{}.start(t, "serve", "--data", data, "--nats", url, "--nkey", filepath.Join(data, "keys", "ledger.nk"),
 			"--console", "127.0.0.1:0", "--json").wantReady(t)
