@@ -108,7 +108,7 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # tls:
 #   cert:                          # the embedded server's certificate chain
 #   key:
-#   ca:                            # roots for an external NATS server; default: the system roots
+#   ca:                            # roots for NATS contexts and external servers; default: the system roots
 # Set this to s2 to compress new log blocks to about a fifth of their size once they are full.
 # Startup after a crash then takes about five times as long.
 # compression: none

@@ -19,7 +19,8 @@ type TLSConfig struct {
 	// Key is the certificate's private key. Set both `cert` and `key`, or neither.
 	// Values: PEM file.
 	Key string `yaml:"key"`
-	// CA holds the CAs that the node trusts for an external NATS server. `--tls-ca` overrides it.
+	// CA holds the CAs for the printed NATS contexts, and for the node's connection to an external
+	// NATS server, where `--tls-ca` overrides it.
 	// Values: PEM file.
 	// Default: the system's CAs.
 	CA string `yaml:"ca"`

@@ -2,7 +2,7 @@ package cli
 
 import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/events/natsconn"
 )
 
@@ -40,7 +40,8 @@ func (f NATSFlags) CheckWithCredentials(url, nkey string) error {
 		return err
 	}
 	if (url == "") != (nkey == "" && f.Creds == "") {
-		return clierr.Usage("--nats must be used together with --nkey or --creds", "effectd nats-config --help")
+		return clierr.Usage("--nats must be used together with --nkey or --creds", "pass the servers' URL and the ledger's key, "+
+			"which is keys/ledger.nk in the first node's data directory unless you chose another")
 	}
 	return nil
 }
@@ -48,14 +49,6 @@ func (f NATSFlags) CheckWithCredentials(url, nkey string) error {
 // FormatFlags returns the flags that another effectd command would need in order to connect to the
 // same server. Each flag is preceded by a space, so the result can be appended directly to a
 // command.
-func (f NATSFlags) FormatFlags(url, nkey string) (text string) {
-	if nkey == f.Creds {
-		nkey = ""
-	}
-	for _, flag := range [][2]string{{"nats", url}, {"nkey", nkey}, {"creds", f.Creds}, {"tls-ca", f.TLSCA}, {"tls-cert", f.TLSCert}, {"tls-key", f.TLSKey}, {"js-domain", f.JSDomain}} {
-		if flag[1] != "" {
-			text += " --" + flag[0] + " " + display.ShellWord(flag[1])
-		}
-	}
-	return text
+func (f NATSFlags) FormatFlags(url, nkey string) string {
+	return connect.FormatServerFlags(url, nkey, f.Settings())
 }

@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/nodefile"
 )
 
@@ -21,9 +23,45 @@ var ErrNotRunning = errors.New("no node is running in this data directory")
 func Node(h *home.Home) (nodefile.Info, error) {
 	node, err := nodefile.Read(h.Dir())
 	if errors.Is(err, os.ErrNotExist) {
-		return node, clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), ErrNotRunning), "start a node: effectd serve --data %s%s", display.ShellWord(h.Dir()), ConfigFlag(h.Dir()))
+		return node, clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), ErrNotRunning), "start a node: %s", ServeCommand(h))
 	}
 	return node, err
+}
+
+// ServeCommand returns the command that starts the node of a data directory.
+func ServeCommand(h *home.Home) string {
+	return "effectd serve --data " + display.ShellWord(h.Dir()) + ConfigFlag(h.Dir()) + serverFlags(h.Dir())
+}
+
+// serverFlags returns the flags with which a directory's node connects to an external server, or ""
+// if it has none. Only a killed node leaves its settings behind, so otherwise URL is a placeholder.
+func serverFlags(data string) string {
+	h, err := home.Open(data, "")
+	if err != nil || !h.Elsewhere() {
+		return ""
+	}
+	node, err := nodefile.Read(h.Dir())
+	if err != nil || !node.External {
+		key := h.ExistingLedgerKeyFile()
+		node = nodefile.Info{NATSURL: "URL", NKeyFile: cmp.Or(key, "FILE")}
+		if _, err := os.Stat(natsconn.CredsFile(key)); key != "" && err == nil {
+			node.Creds = natsconn.CredsFile(key)
+		}
+	}
+	return FormatServerFlags(node.NATSURL, node.NKeyFile, node.Settings())
+}
+
+// FormatServerFlags returns the flags that connect to a server, each preceded by a space.
+func FormatServerFlags(url, nkey string, s natsconn.Settings) (text string) {
+	if nkey == s.Creds {
+		nkey = ""
+	}
+	for _, flag := range [][2]string{{"nats", url}, {"nkey", nkey}, {"creds", s.Creds}, {"tls-ca", s.CA}, {"tls-cert", s.Cert}, {"tls-key", s.Key}, {"js-domain", s.Domain}} {
+		if flag[1] != "" {
+			text += " --" + flag[0] + " " + display.ShellWord(flag[1])
+		}
+	}
+	return text
 }
 
 // ConfigFlag returns " --config DIR" if the node of a data directory last ran with that flag, or else "".

@@ -62,13 +62,13 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 		"user's subjects. This check runs as a client, so it cannot cover other subjects, other servers, other keys accepted by the accounts, or exports to other accounts", r.Checked, r.Users)))
 }
 
-// checkSync checks that the servers sync every write to a lasting directory. These settings are
+// checkSync checks that the servers sync every write to persistent storage. These settings are
 // exposed only by the servers' monitoring endpoints.
 func (doc *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (found []Diagnosis) {
 	const check, askMonitor = "sync", "pass the monitoring address of each server with --nats-monitor URL"
 	if len(doc.Monitors) == 0 {
 		return []Diagnosis{newWarningDiagnosis(check, "not checked: a client cannot tell whether the NATS servers are configured with "+
-			"\"sync_interval: always\" and a lasting store_dir", askMonitor)}
+			"\"sync_interval: always\" and a store_dir on persistent storage", askMonitor)}
 	}
 	var seen, syncing []string
 	for _, address := range doc.Monitors {

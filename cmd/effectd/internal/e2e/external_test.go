@@ -52,7 +52,8 @@ func TestSetupOnExternalServer(t *testing.T) {
 
 	// Try first without a server, and then with a server configured for another ledger.
 	do("init", "--nats", "nats://127.0.0.1:1").want(t, 1).wantStderr(t, "effectd nats-config --data "+dir, "effectd init --data "+dir+" --nats nats://127.0.0.1:1", "replicas: 1 in "+dir)
-	config := do("nats-config", "--store", t.TempDir()).want(t, 0).out
+	store := t.TempDir()
+	config := do("nats-config", "--store", store).want(t, 0).out
 	_, foreign := startNATS(t, effectd(t, "nats-config", "--data", newLedgerDir(t), "--store", t.TempDir()).want(t, 0).out)
 	do("init", "--nats", foreign).want(t, 1).wantStderr(t, "Authorization Violation", "effectd nats-config")
 	do("serve", "--listen", "127.0.0.1:0").want(t, 1).wantStderr(t, "effectd init")
@@ -101,6 +102,9 @@ func TestSetupOnExternalServer(t *testing.T) {
 	do("verify").want(t, 1).wantStderr(t, "external NATS server", "--nats")
 	do("doctor").want(t, 0)
 	do("rebuild", "--nats", url, "--nkey", key).want(t, 0)
+	for _, command := range []string{"status", "restart"} {
+		do("ledger", command).want(t, 4).wantStderr(t, "effectd serve --data "+dir+" --nats URL --nkey "+key)
+	}
 
 	// An attempt to create a second ledger on the same server fails and leaves the log unchanged,
 	// even if it uses the first ledger's key.
@@ -113,6 +117,19 @@ func TestSetupOnExternalServer(t *testing.T) {
 	}
 	server.signalAndWait(t, syscall.SIGTERM)
 	do("serve", "--nats", url, "--nkey", key).want(t, 1).wantStderr(t, "cannot use the NATS server for this ledger")
+
+	// Under another account name the log seems to be missing, and the previous name brings it back.
+	server, url = startNATS(t, do("nats-config", "--store", store, "--account", "RENAMED").want(t, 0).out)
+	node = invocation{}.start(t, "serve", "--data", dir, "--nats", url, "--console", "off", "--json")
+	eventually(t, "the node suspects the account", func() bool { return strings.Contains(node.errs.String(), "same --account") })
+	node.signalAndWait(t, syscall.SIGTERM)
+	server.signalAndWait(t, syscall.SIGTERM)
+	server, url = startNATS(t, config)
+	node = serve(t, dir, "--nats", url)
+	awaitLeader(t, "--data", dir)
+	node.signalAndWait(t, syscall.SIGKILL)
+	server.signalAndWait(t, syscall.SIGTERM)
+	do("ledger", "status").want(t, 4).wantStderr(t, "effectd serve --data "+dir+" --nats "+url+" --nkey "+key)
 }
 
 // awaitLeader polls `ledger status` until it reports a leader that is dispatching effects. The

@@ -30,6 +30,18 @@ func contextCommands(output string) string {
 	return strings.Join(contextCommandPattern.FindAllString(output, -1), "\n")
 }
 
+var firstCommandPattern = regexp.MustCompile(`(?m)^ +nats --context .*$`)
+
+// firstCommands returns the lines of an output that use contexts, and checks their number.
+func firstCommands(t *testing.T, output string, want int) []string {
+	t.Helper()
+	found := firstCommandPattern.FindAllString(output, -1)
+	if len(found) != want {
+		t.Fatalf("commands that use a context = %q, want %d\n%s", found, want, output)
+	}
+	return found
+}
+
 // A natsUser has a directory of contexts, and no other configuration of the nats tool.
 type natsUser struct {
 	t      *testing.T
@@ -100,7 +112,8 @@ func TestPrintedContextsGetFirstReply(t *testing.T) {
 			u, listen := newNATSUser(t), fmt.Sprint("127.0.0.1:", porttest.Free(t))
 			owner := invocation{dir: t.TempDir(), env: map[string]string{"EFFECTD_LISTEN": listen, "EFFECTD_DATA": `it's "my" data`}}
 			dir := filepath.Join(owner.dir, owner.env["EFFECTD_DATA"])
-			lines := owner.run(t, "init", "--example").want(t, 0).err
+			lines := owner.run(t, "init", "--example").want(t, 0).wantStderr(t, "effects.api.main.producer.effect.submit", "effects.requests.main.producer").err
+			first := firstCommands(t, lines, 2)
 			if transport == "tls" {
 				certtest.New(t).Issue(t, dir, "node.test", time.Now().Add(time.Hour))
 				appendToFile(t, filepath.Join(dir, "effectd.yaml"), "\ntls: {cert: server.pem, key: server.key}\n")
@@ -108,6 +121,8 @@ func TestPrintedContextsGetFirstReply(t *testing.T) {
 			}
 			u.sh(contextCommands(lines))
 			node := serve(t, dir, "--listen", listen)
+			u.wantOutput(first[0], `"note"`)
+			u.wantOutput(first[1], "Nats-Expected-Last-Sequence")
 			u.effectd("task", "open", "press", "--budget", "notes=1", "--holder", "producer", "--nats-context", "effectd-operator").want(t, 0)
 			u.wantOutput(`nats --context effectd-producer req effects.api.main.producer.effect.submit '{"task_id": "press", "operation": "note",
 				"run_id": "r", "causal_id": "s", "wait": "terminal", "timeout_ms": 60000, "payload": {"name": "a", "text": "b"}}'`, `"succeeded"`)
@@ -117,6 +132,12 @@ func TestPrintedContextsGetFirstReply(t *testing.T) {
 			for _, command := range [][]string{{"add", "--role", "operator"}, {"rotate"}} {
 				u.sh(contextCommands(owner.run(t, slices.Concat([]string{"user"}, command, []string{"--tenant", "eu", "producer"})...).want(t, 0).err))
 				u.wantOutput("nats --context effectd-eu.producer req effects.api.eu.producer.ledger.status '{}'", `"ledger_id"`)
+			}
+
+			for _, command := range [][]string{{"add", "--role", "producer"}, {"rotate"}} {
+				lines := owner.run(t, slices.Concat([]string{"user"}, command, []string{"--tenant", "eu", "shop"})...).want(t, 0).err
+				u.sh(contextCommands(lines))
+				u.wantOutput(firstCommands(t, lines, 1)[0], `"operations"`)
 			}
 
 			u.sh("nats --context effectd-producer sub --count 1 --wait 100ms _INBOX.default || true")
@@ -142,6 +163,10 @@ func TestPrintedContextsFollowTheDirectory(t *testing.T) {
 	if r := run("", "user", "add", "quiet", "--role", "producer", "--json").want(t, 0); r.err != "" {
 		t.Errorf("stderr with --json = %q, want none", r.err)
 	}
+
+	firstCommands(t, run("", "user", "add", "witness", "--role", "auditor", "--no-log").want(t, 0).err, 0)
+	created.wantStderr(t, "effectd schema request.effect.submit")
+	run("", "schema", "effect.submit").want(t, 0).wantStdout(t, run("", "schema", "request.effect.submit").want(t, 0).out)
 
 	list("0.0.0.0:4333").want(t, 0).wantStdout(t, "--server nats://127.0.0.1:4333 ")
 	list("[::1]:4333").want(t, 0).wantStdout(t, "--server 'nats://[::1]:4333' ")

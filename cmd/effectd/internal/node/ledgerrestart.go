@@ -9,7 +9,6 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/embedded"
@@ -28,8 +27,8 @@ func (c *ledgerRestartCmd) Run(e *cli.Env) error {
 		return err
 	}
 	if !isNodeRunning(h.Dir()) {
-		return clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), connect.ErrNotRunning), "start a node: effectd serve --data %s; "+
-			"if the directory was replaced while a node was running, first stop that process", display.ShellWord(h.Dir())+connect.ConfigFlag(h.Dir()))
+		return clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), connect.ErrNotRunning), "start a node: %s; "+
+			"if the directory was replaced while a node was running, first stop that process", connect.ServeCommand(h))
 	}
 	if err := embedded.RestartWaiting(e.Ctx, c.Data); err != nil {
 		return err

@@ -30,13 +30,16 @@ type nodeFlags struct {
 	cli.DataDirFlag
 	Config string `placeholder:"DIR" type:"path" help:"Directory that contains the operation files, policy, secrets and settings (default: the data directory)."`
 	Anchor string `placeholder:"DIR" type:"path" help:"Directory for the anchor file, which is used to detect a truncated log. Put it on a separate disk if possible. The data directory remembers it (default: inside the data directory)."`
-	NATS   string `name:"nats" placeholder:"URL" help:"Use this NATS server instead of the embedded one. Separate several URLs with commas. Requires --nkey or --creds."`
-	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File containing the nkey seed that the ledger uses to connect to the server specified by --nats."`
+	NATS   string `name:"nats" placeholder:"URL" help:"Use this NATS server instead of the embedded one. Separate several URLs with commas."`
+	NKey   string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File containing the nkey seed that the ledger uses to connect to the server specified by --nats (default: keys/ledger.nk, if the log is already on an external server)."`
 	cli.NATSFlags
 	cli.LedgerContextFlag
 }
 
 func (f *nodeFlags) options(e *cli.Env, log *slog.Logger, p *cli.Progress) (embedded.Options, error) {
+	if h, err := home.Open(f.Data, f.Config); err == nil && h.Elsewhere() && f.NATS != "" && f.NKey+f.Creds == "" {
+		f.NKey = h.ExistingLedgerKeyFile()
+	}
 	if err := f.CheckWithCredentials(f.NATS, f.NKey); err != nil {
 		return embedded.Options{}, err
 	}

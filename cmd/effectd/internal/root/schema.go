@@ -17,7 +17,7 @@ import (
 
 // schemaCmd prints the generated JSON Schemas.
 type schemaCmd struct {
-	Name       string `arg:"" optional:"" help:"Name of the schema to print, such as event.prepared or request.effect.submit. If omitted, all schemas are printed, keyed by name."`
+	Name       string `arg:"" optional:"" help:"Name of the schema to print, such as event.prepared or request.effect.submit. The prefix of a request's name is optional. If omitted, all schemas are printed, keyed by name."`
 	List       bool   `short:"l" xor:"what" help:"List only the schema names."`
 	AsyncAPI   bool   `name:"asyncapi" xor:"what" help:"Print an AsyncAPI 3.0 document that describes every subject."`
 	OpenAPI    bool   `name:"openapi" xor:"what" help:"Print an OpenAPI 3.1 document that describes the HTTP API."`
@@ -49,6 +49,9 @@ func (c *schemaCmd) Run(e *cli.Env) error {
 		return printSchema(e, all)
 	default:
 		one, known := all[c.Name]
+		if !known {
+			one, known = all["request."+c.Name]
+		}
 		if !known {
 			return clierr.Usage("unknown schema name", "effectd schema --list")
 		}

@@ -5,9 +5,11 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/natscontext"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // NATSContextHelp is part of the help of each command that calls [NoteNATSContexts].
@@ -36,7 +38,8 @@ func NATSContexts(e *cli.Env, h *home.Home, server natscontext.Server, users []e
 	return contexts
 }
 
-// NoteNATSContexts prints the commands that add the users' contexts, unless the output is JSON.
+// NoteNATSContexts prints the commands that add the users' contexts, and commands that use
+// them, unless the output is JSON.
 func NoteNATSContexts(e *cli.Env, h *home.Home, server natscontext.Server, users ...events.User) {
 	if e.JSON || len(users) == 0 {
 		return
@@ -54,6 +57,29 @@ func NoteNATSContexts(e *cli.Env, h *home.Home, server natscontext.Server, users
 		e.Note("The server's URL is unknown until the node runs. Then print the complete command: effectd user list --nats-contexts")
 	case server.IsAssumed:
 		e.Note("If the node uses another address, run this while it is running: effectd user list --nats-contexts")
+	}
+	noteFirstCommands(e, users)
+}
+
+// noteFirstCommands prints a read-only command of the nats tool for the first producer, and for the
+// first auditor who may read the log.
+func noteFirstCommands(e *cli.Env, users []events.User) {
+	note := func(u events.User, arguments string) {
+		e.NotePage(func(p *cli.Page) {
+			p.Line("  nats --context " + display.ShellWord(natscontext.NameOf(u.Tenant, u.Principal)) + " " + arguments)
+		})
+	}
+	if i := slices.IndexFunc(users, func(u events.User) bool { return u.Role == events.RoleProducer }); i >= 0 {
+		u := users[i]
+		e.Note("\nWhile the node is running, a producer can list the operations:")
+		note(u, "req "+wire.APISubject(u.Tenant, u.Principal, wire.OperationList)+" '{}'")
+		e.Note("To submit an effect, send a request to %s, or publish it to the queue, %s.",
+			wire.APISubject(u.Tenant, u.Principal, wire.EffectSubmit), wire.RequestsSubject(u.Tenant, u.Principal))
+		e.Note("For the request's fields, run: effectd schema request.effect.submit")
+	}
+	if i := slices.IndexFunc(users, func(u events.User) bool { return u.Role == events.RoleAuditor && u.ReadsLog() }); i >= 0 {
+		e.Note("\nAn auditor can read the log's newest entry:")
+		note(users[i], "stream get "+wire.LogStream+" --last-for "+wire.LogSubject)
 	}
 }
 
