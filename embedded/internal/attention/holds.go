@@ -121,7 +121,24 @@ func (b *builder) explainOperation(ctx context.Context, of scope, waiting []*Ite
 	if len(holds.Holds) > 0 {
 		first.insertBeforeResume(listHolds)
 	}
+	if first.Cause == causeFailing && holds.Resources == 0 && !b.state.HoldOf(of.operation).InForce() {
+		first.narrowResume(holds.heldTasks())
+	}
 	first.Choices = append(asides, first.Choices...)
+}
+
+// narrowResume makes the item's resume end the hold of one task. That of the operation would also
+// release the tasks that nobody has repaired.
+func (i *Item) narrowResume(held []events.TaskID) {
+	at := slices.IndexFunc(i.Choices, isResume)
+	if at < 0 || len(held) == 0 {
+		return
+	}
+	task := "TASK"
+	if len(held) == 1 {
+		task = words.ShellWord(string(held[0]))
+	}
+	i.Choices[at].Command = "effectd resume --task " + task
 }
 
 // findHolds returns an empty page if the holds are not known, because an item is valid without them.

@@ -148,7 +148,7 @@ func TestFailingWorkIsNamedAndSetAside(t *testing.T) {
 		}, listHeld, []string{"no unpaused effect left", "!effectd pause"}},
 		"outage": {func(w *shop) {
 			w.send(500, append(w.queue("a", "campaign", 9)[:2], w.queue("b", "orders", 5)[0])...)
-		}, listHeld, []string{"!all in", "!pause"}},
+		}, listHeld, []string{"!all in", "!pause", "resume --operation bill"}},
 		"hidden failure in another run": {func(w *shop) {
 			w.send(500, append(w.queue("a", "campaign", 9)[:2], w.queue("a", "secret", 1)...)...)
 			w.queue("a", "orders", 5)
@@ -159,7 +159,7 @@ func TestFailingWorkIsNamedAndSetAside(t *testing.T) {
 			w.send(500, w.queue("a", "campaign", 9)[:2]...)
 			w.send(200, w.queue("b", "orders", 1)...)
 			holdTasks(w, "a")
-		}, pauseTaskA, []string{`task "a" is held`, `in run "campaign"`, "!be down", listHeld}},
+		}, pauseTaskA, []string{`task "a" is held`, `in run "campaign"`, "!be down", listHeld, "resume --task a", "!resume --operation"}},
 		"held task with other runs": {func(w *shop) {
 			w.send(500, w.queue("a", "campaign", 9)[:2]...)
 			w.queue("a", "orders", 1)
@@ -168,7 +168,7 @@ func TestFailingWorkIsNamedAndSetAside(t *testing.T) {
 		"many held tasks": {func(w *shop) {
 			w.queue("a", "campaign", 1)
 			holdTasks(w, "a", "b", "c", "d", "e", "f", "g")
-		}, "effectd pause --task TASK --reason TEXT", []string{`7 tasks are held, including "a"`, `!"f"`, listHeld}},
+		}, "effectd pause --task TASK --reason TEXT", []string{`7 tasks are held, including "a"`, `!"f"`, listHeld, "resume --task TASK"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newShop(t)

@@ -56,8 +56,9 @@ func (c *PauseCmd) pauseRun(e *cli.Env, run events.RunID) error {
 		}
 		err = moveAside(e, l, run, waiting)
 		e.Note("note: the run's later requests are not paused, and the moved effects can expire")
+		e.Note("note: other held work follows at the hold's next test; to see when, run: effectd attention --held")
 		for _, task := range tasks {
-			e.Note("  → to send them (%s): %s", words.ResumeRisk, cli.Sanitize(words.ResumeCommand(wire.PauseScope{TaskID: task})))
+			e.Note("  → to send the moved effects (%s): %s", words.ResumeRisk, cli.Sanitize(words.ResumeCommand(wire.PauseScope{TaskID: task})))
 		}
 		return err
 	})
