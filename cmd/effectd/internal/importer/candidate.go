@@ -48,14 +48,15 @@ type draft struct {
 	resource    string
 	// exposes lists the fields that must be exposed. Other fields are exposed too, as long as the
 	// total does not exceed [maxExposedFields].
-	exposes   []string
-	adapter   orderedObject
-	secrets   []string
-	succeeded string        // the condition under which a response counts as a success
-	failed    string        // the condition under which it counts as a failure; may be empty
-	wrapped   orderedObject // the `wrapped` section; may be nil
-	origin    string
-	notes     []string
+	exposes     []string
+	adapter     orderedObject
+	idempotency orderedObject // the `idempotency` section; may be nil
+	secrets     []string
+	succeeded   string        // the condition under which a response counts as a success
+	failed      string        // the condition under which it counts as a failure; may be empty
+	wrapped     orderedObject // the `wrapped` section; may be nil
+	origin      string
+	notes       []string
 }
 
 // A File is a generated operation file.

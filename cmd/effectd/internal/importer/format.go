@@ -18,6 +18,14 @@ const (
 #   read_only: true
 #   cost: {}
 `
+	payloadComment = `# The log keeps every payload permanently, including any text or address in it. To keep a field out
+# of the log, remove it from "exposes", and add this line before the first request:
+#   payload: protected
+# Approvers and policies see only exposed fields. The fields in the URL must stay exposed.
+`
+	keyFormatComment = `# The service does not accept the ledger's whole key. This section promises nothing about repeated
+# keys. Add such promises here, as shown below, and keep "header" and "format".
+`
 	overwriteComment = `# The node does not retry this request, because a late retry could overwrite a newer write.
 `
 	concurrencySetting = `# This allows about 32 sends a second if each takes 0.5 s. Raise it if the service accepts more.
@@ -63,7 +71,12 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	if isLoosened {
 		w.WriteString(loosenedSchemaComment)
 	}
-	w.writeMembers(0, orderedObject{{"input", d.input}, {"resource", d.resource}, {"exposes", toAnySlice(d.selectExposedFields())}})
+	w.writeMembers(0, orderedObject{{"input", d.input}, {"resource", d.resource}})
+	// Any change to the text of a wrapped tool's file would give the tool a new version.
+	if d.wrapped == nil {
+		w.WriteString(payloadComment)
+	}
+	w.writeMember(0, "exposes", toAnySlice(d.selectExposedFields()))
 	switch {
 	case c.ReadOnly:
 		w.writeMembers(0, orderedObject{{"read_only", true}, {"cost", object{}}})
@@ -87,6 +100,10 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 		w.WriteString("timeout: 30s\n" + concurrencySetting + "adapter:\n")
 	}
 	w.writeMembers(1, d.adapter)
+	if d.idempotency != nil {
+		w.WriteString(keyFormatComment + "idempotency:\n")
+		w.writeMembers(1, d.idempotency)
+	}
 	if len(d.secrets) > 0 {
 		w.writeMember(0, "secrets", toAnySlice(d.secrets))
 	}

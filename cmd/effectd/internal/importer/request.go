@@ -37,9 +37,8 @@ type requestBuilder struct {
 	params   []string // entries of the CEL map for adapter.params
 	inPath   []string
 	indexed  bool // whether form encoding includes list indexes, as in `a[0]=x`
-	// keyHeaders maps each declared idempotency header that lets a proxy repeat a request without a
-	// body to whether the service requires it.
-	keyHeaders map[string]bool
+
+	keyHeaders []keyHeader
 }
 
 var (
@@ -66,7 +65,6 @@ func formatCELMapEntry(name string) string {
 func formatCELMap(entries []string) string { return "{" + strings.Join(entries, ", ") + "}" }
 
 func (r *requestBuilder) build(base string) (*draft, error) {
-	r.keyHeaders = map[string]bool{}
 	parameters, err := r.collectParameters()
 	if err != nil {
 		return nil, err
@@ -122,18 +120,6 @@ func (r *requestBuilder) build(base string) (*draft, error) {
 	return &r.draft, nil
 }
 
-// addKeyHeaders sends the idempotency key in the headers that the endpoint declares. A request
-// without a body gets only the required ones.
-func (r *requestBuilder) addKeyHeaders(hasBody bool) {
-	for _, name := range slices.Sorted(maps.Keys(r.keyHeaders)) {
-		isSentByAdapter := hasBody && strings.EqualFold(name, "Idempotency-Key")
-		isSet := slices.ContainsFunc(r.headers, func(h member) bool { return strings.EqualFold(h.name, name) })
-		if !isSentByAdapter && !isSet && (hasBody || r.keyHeaders[name]) {
-			r.headers = append(r.headers, member{name, "${idempotency_key}"})
-		}
-	}
-}
-
 func (r *requestBuilder) setAdapterFieldIf(condition bool, key string, value any) {
 	if condition {
 		r.adapter = append(r.adapter, member{key, value})
@@ -187,11 +173,10 @@ func (r *requestBuilder) addParameter(p object) error {
 		switch lower := strings.ToLower(name); {
 		case isSet || lower == "accept" || lower == "content-type" || lower == "authorization":
 			return nil // The OpenAPI specification says to ignore these header parameters.
-		case lower == "idempotency-key" || lower == "x-idempotency-key":
-			r.keyHeaders[name] = isRequired
-			return nil
 		case strings.HasSuffix(lower, "idempotency-key"):
-			r.headers = append(r.headers, member{name, "${idempotency_key}"})
+			if !slices.ContainsFunc(r.keyHeaders, func(h keyHeader) bool { return strings.EqualFold(h.name, name) }) {
+				r.keyHeaders = append(r.keyHeaders, keyHeader{name, isRequired, p["schema"]})
+			}
 			return nil
 		}
 	}

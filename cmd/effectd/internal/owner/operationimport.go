@@ -62,6 +62,9 @@ type skippedItem struct {
 	Reason string `json:"reason"`
 }
 
+const loggedPayloadsNotice = "The log keeps every payload permanently. To keep a field out of it, such as the text of a mail, add " +
+	"\"payload: protected\" to the operation's file and remove the field from \"exposes\", before the first request."
+
 var errFileDiffers = errors.New("already exists with different content; import into another directory, and compare the two files")
 
 // Run implements the command. The exit code is 1 if nothing was imported, if an item listed in
@@ -107,6 +110,9 @@ func (c *operationImportCmd) Run(e *cli.Env) error {
 		report.Secrets, report.Origins = appendUnique(report.Secrets, file.Secrets...), appendUnique(report.Origins, file.Origin)
 	}
 	e.Show(report, func(p *cli.Page) { report.show(p, c.Out) })
+	if e.JSON && len(report.Imported) > 0 {
+		e.Note("%s", loggedPayloadsNotice)
+	}
 	if failed || len(report.Imported) == 0 {
 		return cli.ExitRefused
 	}
@@ -230,6 +236,9 @@ func (r ImportReport) show(p *cli.Page, dir string) {
 	}
 	if len(r.Secrets) > 0 {
 		p.Line("The node needs these secrets, either as environment variables or as files in its secrets directory: " + strings.Join(r.Secrets, ", "))
+	}
+	if len(r.Imported) > 0 {
+		p.Line(loggedPayloadsNotice)
 	}
 	if hasHints {
 		p.Line("Operations marked \"suggested\" are read-only according to the service. Once you have verified this for an operation, set " +

@@ -1,0 +1,126 @@
+package importer
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A keyHeader is a header in which an endpoint takes an idempotency key.
+type keyHeader struct {
+	name       string
+	isRequired bool
+	schema     any
+}
+
+// A keyFormat is a value of idempotency.format.
+type keyFormat struct {
+	name  string
+	shape string // "x" is any hexadecimal digit, and "y" the variant of a UUID
+	bits  int
+}
+
+// keyFormats starts with the default, and is ordered by strength.
+var keyFormats = []keyFormat{
+	{"${key}", "ek_" + strings.Repeat("x", 64), 256},
+	{"${hex40}", strings.Repeat("x", 40), 160},
+	{"${hex32}", strings.Repeat("x", 32), 128},
+	{"${uuid4}", "xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx", 122},
+}
+
+const (
+	maxKeyPatternBytes = 1000
+	maxKeySchemas      = 16
+)
+
+// addKeyHeaders sends the idempotency key in the headers that the endpoint declares, in a format that
+// they allow. Proxies repeat a request without a body if it has a conventional header, so such a request
+// gets that header only if it is required.
+func (r *requestBuilder) addKeyHeaders(hasBody bool) {
+	sent := slices.DeleteFunc(r.keyHeaders, func(h keyHeader) bool {
+		isConventional := strings.EqualFold(h.name, "Idempotency-Key") || strings.EqualFold(h.name, "X-Idempotency-Key")
+		return isConventional && !hasBody && !h.isRequired
+	})
+	if format := r.selectKeyFormat(sent); format != keyFormats[0] {
+		r.idempotency = orderedObject{{"header", sent[0].name}, {"format", format.name}}
+		r.note(fmt.Sprintf("the header %.100q does not allow the ledger's key of %d characters, so the service receives %d bits of it, as %s",
+			sent[0].name, len(keyFormats[0].shape), format.bits, format.name))
+		sent = sent[1:]
+	}
+	for _, h := range sent {
+		isSentByAdapter := hasBody && r.idempotency == nil && strings.EqualFold(h.name, "Idempotency-Key")
+		if !isSentByAdapter {
+			r.headers = append(r.headers, member{h.name, "${idempotency_key}"})
+		}
+	}
+}
+
+// selectKeyFormat returns the strongest format that all the headers allow. Without one, it adds a note,
+// and returns the default.
+func (r *requestBuilder) selectKeyFormat(headers []keyHeader) keyFormat {
+	fitting := slices.Clone(keyFormats)
+	for _, h := range headers {
+		for _, schema := range r.keySchemas(h) {
+			pattern := r.compileKeyPattern(h, schema)
+			fitting = slices.DeleteFunc(fitting, func(f keyFormat) bool { return !f.fits(schema, pattern) })
+		}
+		if len(fitting) == 0 {
+			r.note(fmt.Sprintf("no format of idempotency key fits the length, format and pattern of the header %.100q, so the service may "+
+				"refuse or shorten the key; a key needs at least 32 characters, and idempotency.format can add a prefix or suffix", h.name))
+			return keyFormats[0]
+		}
+	}
+	return fitting[0]
+}
+
+// keySchemas returns the schema of a header, and those that it includes.
+func (r *requestBuilder) keySchemas(h keyHeader) (all []object) {
+	for queue := []any{h.schema}; len(queue) > 0 && len(all) < maxKeySchemas; queue = queue[1:] {
+		schema, _ := queue[0].(object)
+		all = append(all, schema)
+		if target, err := resolveRef(r.root, truncate(stringValue(schema["$ref"]), maxPathBytes)); err == nil {
+			queue = append(queue, target)
+		}
+		// A generated description writes an optional string as a choice between a string and null.
+		for _, keyword := range []string{"allOf", "anyOf", "oneOf"} {
+			parts, _ := schema[keyword].([]any)
+			queue = append(queue, parts[:min(len(parts), maxKeySchemas)]...)
+		}
+	}
+	return all
+}
+
+// compileKeyPattern returns nil if the schema has no pattern that can be checked.
+func (r *requestBuilder) compileKeyPattern(h keyHeader, schema object) *regexp.Regexp {
+	source := stringValue(schema["pattern"])
+	if source == "" {
+		return nil
+	}
+	if len(source) <= maxKeyPatternBytes && r.schemas.spendBudget(stepCost+len(source)) {
+		if pattern, err := regexp.Compile(source); err == nil {
+			return pattern
+		}
+	}
+	r.note(fmt.Sprintf("the pattern of the header %.100q is not supported; check that the idempotency key fits it", h.name))
+	return nil
+}
+
+// fits reports whether a schema allows the keys of the format. It tries every digit in every position.
+func (f keyFormat) fits(schema object, pattern *regexp.Regexp) bool {
+	shortest, _ := schema["minLength"].(float64)
+	longest, isLimited := schema["maxLength"].(float64)
+	if length := float64(len(f.shape)); length < shortest || isLimited && length > longest {
+		return false
+	}
+	if strings.HasPrefix(stringValue(schema["format"]), "uuid") && f.name != "${uuid4}" {
+		return false
+	}
+	for i, digit := range "0123456789abcdef" {
+		key := strings.NewReplacer("x", string(digit), "y", string("89ab"[i%4])).Replace(f.shape)
+		if pattern != nil && !pattern.MatchString(key) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,70 @@
+package importer
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+)
+
+func TestImportedKeyFitsItsHeader(t *testing.T) {
+	const body, whole = `requestBody: {content: {application/json: {schema: {type: object}}}, required: true},`, `ek_[0-9a-f]{64}`
+	const uuid = `[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}`
+	for _, c := range []struct{ schema, key, note string }{
+		{`{type: string}`, whole, ""},
+		{`{maxLength: 67, pattern: '^\w+$'}`, whole, ""},
+		{`{maxLength: 64}`, `[0-9a-f]{40}`, "160 bits"},
+		{`{$ref: '#/x/key'}`, `[0-9a-f]{32}`, "128 bits"},
+		{`{anyOf: [{$ref: '#/x/loop'}, {type: 'null'}]}`, `[0-9a-f]{40}`, "160 bits"},
+		{`{pattern: '^[a-zA-Z0-9-]+$'}`, `[0-9a-f]{40}`, "160 bits"},
+		{`{format: uuid}`, uuid, "122 bits"},
+		{`{minLength: 36, maxLength: 36}`, uuid, "122 bits"},
+		{`{pattern: '^` + uuid + `$'}`, uuid, "122 bits"},
+		{`{maxLength: 31}`, whole, "no format"},
+		{`{pattern: '^[0-9]+$'}`, whole, "no format"},
+		{`{maxLength: 64, pattern: '^(?!x)'}`, `[0-9a-f]{40}`, "is not supported"},
+	} {
+		for _, name := range []string{"Idempotency-Key", "X-Idempotency-Key", "Shop-Idempotency-Key"} {
+			for _, body := range []string{body, ""} {
+				all, err := FromOpenAPI(API{}, fmt.Appendf(nil, "openapi: 3.1.0\nservers: [{url: 'https://shop.example'}]\n"+
+					"x: {key: {maxLength: 39}, loop: {maxLength: 50, allOf: [{$ref: '#/x/loop'}]}}\n"+
+					"paths: {/mail: {post: {%s parameters: [{in: header, name: %s, required: true, schema: %s}]}}}", body, name, c.schema), "")
+				if err != nil {
+					t.Fatal(err)
+				}
+				contract := compile(t, all[0])
+				call, err := contract.HTTPSend(operation.Input{Payload: mustParsePayload(t, `{"body":{}}`),
+					IdempotencyKey: events.IdempotencyKey("ek_" + events.DigestOf("step"))})
+				headers := fmt.Sprint(call.Header)
+				if err != nil || len(regexp.MustCompile(`\[`+name+` `+c.key+`\]`).FindAllString(headers, -1)) != 1 {
+					t.Errorf("%s: headers = %s, error = %v; want %s once, with a key like %s", c.schema, headers, err, name, c.key)
+				}
+				if body == "" && strings.Count(headers, "Idempotency-Key") != 1 {
+					t.Errorf("%s: headers without a body = %s, want only %s, because proxies repeat others", c.schema, headers, name)
+				}
+				file, _ := all[0].File()
+				notes := strings.Join(file.Notes, "\n")
+				if !strings.Contains(notes, c.note) || strings.Contains(notes, name) != (c.note != "") {
+					t.Errorf("%s: notes = %q, want %q with the header's name", c.schema, notes, c.note)
+				}
+				if contract.Supports()["key_enforced"] {
+					t.Errorf("%s: the contract has key_enforced, want no promise about repeats", c.schema)
+				}
+			}
+		}
+	}
+}
+
+func TestOptionalKeyHeaderWithoutBodyNeedsNoFormat(t *testing.T) {
+	all, err := FromOpenAPI(API{}, []byte("openapi: 3.0.0\nservers: [{url: 'https://shop.example'}]\n"+
+		"paths: {/close: {post: {parameters: [{in: header, name: Idempotency-Key, schema: {maxLength: 64}}]}}}"), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if c := compile(t, all[0]); c.Idempotency != nil {
+		t.Errorf("idempotency = %+v, want none, because the section would send a header that proxies repeat", c.Idempotency)
+	}
+}
