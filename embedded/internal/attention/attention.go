@@ -96,7 +96,7 @@ func (i Item) Subject() string {
 // DescribeAmounts returns the item's amounts and those of its corrections, or "" if it has neither.
 func (i Item) DescribeAmounts(units words.Units) string {
 	switch {
-	case len(i.Corrected) > 0:
+	case len(i.Corrected) > 0 && !words.IsSameCost(i.Amounts, i.Corrected):
 		return words.SupersededAmounts(units.FormatCost(i.Amounts), units.FormatCost(i.Corrected))
 	case words.IsFree(i.Amounts):
 		return ""

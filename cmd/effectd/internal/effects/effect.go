@@ -93,6 +93,9 @@ func describeAmounts(p *cli.Page, requested, corrected events.Amounts) string {
 	if len(corrected) == 0 {
 		return p.Amounts(requested)
 	}
+	if words.IsSameCost(requested, corrected) {
+		return p.Cost(requested) + ", which the correction does not change"
+	}
 	return words.SupersededAmounts(p.Cost(requested), p.Cost(corrected))
 }
 

@@ -55,9 +55,11 @@ func (c *GetCmd) Run(e *cli.Env) error {
 		isAwaited := c.Wait != wire.WaitNone || x.State == wire.StateUnknown
 		if err == nil && x.ByCaller {
 			showCall(e, l, &x)
+			defer printWayPastGap(e, l, &x)
 			return concludeEffect(e, &x, isAwaited)
 		}
 		err = showEffect(e, &x, err, isAwaited)
+		printWayPastGap(e, l, &x)
 		if slices.ContainsFunc(cli.Remedies(&x), func(r wire.Remedy) bool { return r.Retry }) { // the ledger does not record whether a request came from the queue
 			e.Note("  → with --queue, use --retry-of %s instead of --retry", cli.Sanitize(display.ShellWord(string(x.EffectID))))
 		}

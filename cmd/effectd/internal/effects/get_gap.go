@@ -1,0 +1,47 @@
+package effects
+
+import (
+	"slices"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// printWayPastGap explains how the work of a step can still be done if a gap in the history keeps
+// both its producer and an operator from continuing it.
+func printWayPastGap(e *cli.Env, l *client.Client, x *wire.Effect) {
+	if !isDeadEnd(x) {
+		return
+	}
+	// Without the status, the cause is not known to be a gap.
+	status, err := l.Status(e.Ctx)
+	if err != nil || !slices.ContainsFunc(status.Gaps, func(g wire.Gap) bool { return x.CreatedAt <= g.ConfirmedAt }) {
+		return
+	}
+	word := func(text string) string { return cli.Sanitize(display.ShellWord(text)) }
+	e.Note("  → the step is older than a gap in the ledger's history, and cannot be continued; first check the service's records, " +
+		"and go on only if no step has performed the action:")
+	e.Note("    an operator closes the step: effectd revoke %s", word(string(x.EffectID)))
+	if x.BusinessKey != "" {
+		e.Note("    if its key was listed as already sent, the owner removes it: effectd ledger confirm-place --not-sent %s",
+			word(string(x.Tenant)+"/"+string(x.Operation)+"="+x.BusinessKey))
+	}
+	if x.ByCaller {
+		e.Note("    its producer calls the function with a new key")
+		return
+	}
+	e.Note("    its producer submits the right values under a new step: effectd submit --task %s --operation %s --run-id %s --step NEW_STEP PAYLOAD",
+		word(string(x.TaskID)), word(string(x.Operation)), word(string(x.RunID)))
+}
+
+// isDeadEnd reports whether x has ended without its action, but its step is in doubt and can only be closed.
+func isDeadEnd(x *wire.Effect) bool {
+	if x.Fate != wire.FateUnknown || !x.State.Terminal() || x.LatestAttempt != "" || x.Verdict.Remedy(wire.PermitRevoke, false) == nil {
+		return false
+	}
+	return !slices.ContainsFunc(x.Verdict.Remedies, func(r wire.Remedy) bool {
+		return r.Verb == wire.EffectRetry || r.Verb == wire.EffectSubmit || r.Verb == wire.EffectBegin
+	})
+}
