@@ -60,8 +60,9 @@ func (f *decisionFlags) decide(e *cli.Env, decision string, offered func(wire.Pe
 		}
 		var offers []approvalOffer
 		var errs []error
+		results := &decisionResults{e: e, isTable: len(refs) > maxFullStatements && !e.JSON}
 		for _, ref := range refs {
-			o, err := fetchOffer(e, &ref, l, events.ActorOf(who.Tenant, who.Principal), decision, offered)
+			o, err := fetchOffer(e, &ref, l, results, events.ActorOf(who.Tenant, who.Principal), decision, offered)
 			if o != nil && len(refs) > 1 && decision == policy.DecisionApprove {
 				err = checkBulkApproval(&o.effect)
 			}
@@ -71,6 +72,7 @@ func (f *decisionFlags) decide(e *cli.Env, decision string, offered func(wire.Pe
 				offers = append(offers, *o)
 			}
 		}
+		results.flush() // the earlier decisions
 		if len(offers) > 0 {
 			if err := who.CheckCanSign(); err != nil {
 				return err
@@ -98,7 +100,8 @@ func (f *decisionFlags) decide(e *cli.Env, decision string, offered func(wire.Pe
 			}
 			signed, err := who.Sign(o.statement.Text())
 			if err != nil {
-				return err
+				errs = append(errs, err)
+				break
 			}
 			x, err := send(l, e.Ctx, wire.ApprovalRequest{EffectID: o.effect.EffectID, Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey})
 			if err == nil && x.Guarded && x.State == wire.StatePermitted {
@@ -108,10 +111,11 @@ func (f *decisionFlags) decide(e *cli.Env, decision string, offered func(wire.Pe
 			if x.AdmitError != nil {
 				unadmitted++
 			}
-			if err := showEffect(e, &x, o.explainOutdated(e, l, cli.MarkOutcomeUnknown(err)), false); err != nil {
+			if err := results.show(&x, o.explainOutdated(e, l, cli.MarkOutcomeUnknown(err))); err != nil {
 				errs = append(errs, err)
 			}
 		}
+		results.flush()
 		if unadmitted > 0 && len(offers) > 1 {
 			e.Note("warning: the ledger did not admit %d of these %d effects, for the reasons above; to list them, run: effectd list --state permitted", unadmitted, len(offers))
 		}
@@ -121,7 +125,9 @@ func (f *decisionFlags) decide(e *cli.Env, decision string, offered func(wire.Pe
 
 // fetchOffer fetches the pending effect and the statement that the approver must sign. It returns a
 // nil offer if the same decision has already been recorded.
-func fetchOffer(e *cli.Env, ref *cli.EffectRef, l *client.Client, approver events.Actor, decision string, text func(wire.Pending) string) (*approvalOffer, error) {
+func fetchOffer(e *cli.Env, ref *cli.EffectRef, l *client.Client, results *decisionResults, approver events.Actor, decision string,
+	text func(wire.Pending) string,
+) (*approvalOffer, error) {
 	id, err := ref.ResolveLatest(e.Ctx, l)
 	if err != nil {
 		return nil, err
@@ -131,7 +137,7 @@ func fetchOffer(e *cli.Env, ref *cli.EffectRef, l *client.Client, approver event
 		return nil, err
 	}
 	if len(list.Pending) == 0 || list.Pending[0].EffectID != id {
-		return nil, reportAlreadyDecided(e, l, id, decision)
+		return nil, reportAlreadyDecided(e, l, results, id, decision)
 	}
 	s, err := policy.ParseStatement(text(list.Pending[0]))
 	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver || !matchesShownDuplicate(s.Lifts.OrZero(), &list.Pending[0]) {
@@ -170,8 +176,20 @@ func matchesShownDuplicate(lifts events.Lifts, x *wire.Pending) bool {
 
 // printOffers shows the statements that are about to be signed.
 func printOffers(p *cli.Page, all []approvalOffer, now time.Time) {
+	var routine []approvalOffer
 	for i := range all {
-		if i > 0 {
+		if fitsTable(all, i) {
+			routine = append(routine, all[i])
+		}
+	}
+	if len(routine) > 0 {
+		printOfferTable(p, routine, now)
+	}
+	for i := range all {
+		if fitsTable(all, i) {
+			continue
+		}
+		if i > 0 || len(routine) > 0 {
 			p.Line("")
 		}
 		printDenial(p, all[i].effect.Denied, now)
@@ -282,7 +300,7 @@ func approvalWarnings(p *cli.Page, decision string, x *wire.Pending) (warnings [
 
 // reportAlreadyDecided handles an attempt to approve or deny an effect that is not pending. It
 // succeeds if the same decision has already been recorded, and returns an error otherwise.
-func reportAlreadyDecided(e *cli.Env, l *client.Client, id events.EffectID, decision string) error {
+func reportAlreadyDecided(e *cli.Env, l *client.Client, results *decisionResults, id events.EffectID, decision string) error {
 	x, err := l.Get(e.Ctx, wire.GetRequest{EffectID: id})
 	if err != nil {
 		return err
@@ -291,7 +309,7 @@ func reportAlreadyDecided(e *cli.Env, l *client.Client, id events.EffectID, deci
 	approved := x.State != wire.StateRefused && x.Permit != nil && x.Permit.Kind == events.AuthorizationApproval
 	if decision == policy.DecisionDeny && denied || decision == policy.DecisionApprove && approved {
 		x.Repeat = true
-		return showEffect(e, &x, nil, false)
+		return results.show(&x, nil)
 	}
 	refusal := wire.NewError(wire.IllegalTransition, "the effect is not waiting for approval")
 	if x.State == wire.StateRefused {

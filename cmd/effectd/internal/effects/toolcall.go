@@ -6,9 +6,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -16,9 +20,40 @@ import (
 // summarizeRequest describes a pending effect for a row of a table.
 func summarizeRequest(p *cli.Page, x *wire.Pending) string {
 	if x.Tool == "" {
-		return truncate(display.Request(x, costFields(p, x)))
+		return summarizeFields(p, x)
 	}
 	return x.Tool + " " + cli.TruncateTo(words.NewToolCall(x.Exposed, x.Guarded).Summary(), 120) // room for an absolute path
+}
+
+// summarizeFields shortens each long value, so that one field cannot push the others out of the row.
+func summarizeFields(p *cli.Page, x *wire.Pending) string {
+	const maxRunes = 400
+	shown := *x
+	var fields map[string]jsontext.Value
+	if json.Unmarshal(x.Exposed, &fields) == nil {
+		for name, value := range fields {
+			fields[name] = shortenValue(value)
+		}
+		shown.Exposed = events.CanonicalOf(fields)
+	}
+	text := cli.TruncateTo(display.Request(&shown, costFields(p, x)), maxRunes)
+	if x.BusinessKey != "" && text != display.Request(x, costFields(p, x)) {
+		text += ", business key " + x.BusinessKey
+	}
+	return text
+}
+
+// shortenValue returns a short value as it is, and the start of any other as a string.
+func shortenValue(value jsontext.Value) jsontext.Value {
+	const maxRunes = 60
+	var text string
+	if json.Unmarshal(value, &text) != nil {
+		text = string(value)
+	}
+	if runes := []rune(text); len(runes) > maxRunes {
+		return jsontext.Value(events.CanonicalOf(string(runes[:maxRunes-1]) + "…"))
+	}
+	return value
 }
 
 // printRequest shows the exposed fields of a pending effect in full.
