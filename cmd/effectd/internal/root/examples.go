@@ -41,6 +41,8 @@ var WalkthroughExamples = []HelpExample{
 	{"Request a payment without waiting for it.", `effectd submit -t bills -o pay --run-id march --step rent --wait none '{"invoice":"R-3","amount":140000}'`},
 	{"Check a spreadsheet of invoices. Without --dry-run, the command asks and then pays them.",
 		`effectd submit --from invoices.csv -t bills -o pay --run-id suppliers --step-column invoice --money amount=USD --dry-run`},
+	{"List the rows that a bad file has stopped. Without --dry-run, the command asks and then pays them.",
+		`effectd submit --from invoices.csv -t bills -o pay --run-id suppliers --step-column invoice --money amount=USD --replace --revert --dry-run`},
 	{"Show an effect by its run and step. An effect ID works too.", `effectd get --run-id r1 --step hello`},
 	{"See what happened to an effect, and when.", `effectd history --run-id r1 --step hello`},
 	{"See the events of all steps of a run, in order.", `effectd history --run-id r1`},

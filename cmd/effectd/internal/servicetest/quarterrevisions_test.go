@@ -228,6 +228,9 @@ func (q *quarter) submitWanted(r *revision, flags ...string) {
 	if flags == nil && strings.Contains(output, "if the row is a correction, run the command again with --replace") {
 		output = q.runFor(r, append(args, "--replace")...)
 	}
+	if strings.Contains(output, "--replace --revert") {
+		output = q.runFor(r, append(args, "--replace", "--revert")...)
+	}
 	wayBack := regexp.MustCompile("run: effectd (submit " + strings.Join(r.stepFlags(), " ") + " --replaces .*?}')")
 	if m := wayBack.FindStringSubmatch(output); m != nil {
 		q.runFor(r, strings.Fields(strings.ReplaceAll(m[1], "'", ""))...)

@@ -2035,6 +2035,27 @@ return has no way back:
   new: "case !x.Replaceable:"
   test: cmd/effectd/internal/batch.TestReplacePaysOnlyRowsThatNobodyPaidOrStopped
 
+revert revives a step that was given up:
+  guarantee: "`--revert` continues no step that was withdrawn or dismissed"
+  file: cmd/effectd/internal/batch/revert.go
+  old: "case back.decision != \"\":"
+  new: "case back.decision == \"revoked\":"
+  test: cmd/effectd/internal/batch.TestRevertContinuesOnlyRowsThatNobodyGaveUp
+
+revert trusts a stale list:
+  guarantee: "`--revert` leaves a step that has changed since it was listed"
+  file: cmd/effectd/internal/batch/revert.go
+  old: "x.StepEnded.At == b.stoppedAt"
+  new: "x.StepEnded.At >= b.stoppedAt"
+  test: cmd/effectd/internal/batch.TestRevertSkipsRowsThatChangedAfterTheList
+
+misnamed correction is queued:
+  guarantee: "`--replace` refuses a missing step whose business key an unfinished step has"
+  file: cmd/effectd/internal/batch/holder.go
+  old: "if key == \"\" {"
+  new: "if key != \"\" {"
+  test: cmd/effectd/internal/e2e.TestCorrectionWithAWrongStepNameIsRefused
+
 dry run ignores the key:
   guarantee: "A dry run computes each row's business key"
   file: cmd/effectd/internal/batch/faults.go
