@@ -108,6 +108,15 @@ func newSendSteps(t *testing.T) map[string]func(context.Context) error {
 		"nested_refused": func(ctx context.Context) error {
 			return newGrantingLedger(t).call(ctx, "inner", posting(c, "http://"+closed), WithNotConnected())
 		},
+		"dialing": func(ctx context.Context) error {
+			started := make(chan error)
+			go posting(dialingWith(func(context.Context, string, string) (net.Conn, error) {
+				close(started)
+				<-t.Context().Done()
+				return nil, net.ErrClosed
+			}), silent)(ctx)
+			return <-started
+		},
 		"connecting": func(ctx context.Context) error {
 			started := make(chan error)
 			ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{TLSHandshakeStart: func() { close(started) }})
@@ -132,7 +141,7 @@ func TestOnceSharedSendCases(t *testing.T) {
 	for steps, want := range map[string]events.Outcome{
 		"own_dialer": "no_effect", "nested_repeat refused": "no_effect", "no_host refused": "no_effect", "refused mark": "no_effect",
 		"refused join": "unknown", "refused_socket": "unknown", "socket refused": "unknown", "socket bad_certificate": "unknown",
-		"connecting refused": "unknown", "nested_refused": "unknown", "own_dialer unobserved": "unknown",
+		"connecting refused": "unknown", "dialing refused": "unknown", "nested_refused": "unknown", "own_dialer unobserved": "unknown",
 	} {
 		table.Cases = append(table.Cases, sendCase{steps, "not_connected", strings.Fields(steps), want, nil})
 	}

@@ -739,8 +739,8 @@ once runs an unknown key again:
 once overlooks a send on a kept connection:
   guarantee: Go's `Once` trusts a failure to connect only if
   file: events/client/sendwatch.go
-  old: w.hasConn = true
-  new: w.hasConn = false
+  old: "w.hasConn = true\n\tw.endsWithBody = false"
+  new: "w.hasConn = false\n\tw.endsWithBody = false"
   test: events/client.TestRefusalAfterServiceActsAndDiesProvesNothing
 
 once trusts an unobserved dial:
@@ -753,9 +753,23 @@ once trusts an unobserved dial:
 once overlooks a request that is connecting:
   guarantee: Go's `Once` trusts a failure to connect only if
   file: events/client/sendwatch.go
-  old: w.steps > 0 || len(w.failures) < w.tries
+  old: w.steps > 0 || len(w.failures)+w.givenUp < w.tries
   new: w.steps < 0
   test: events/client.TestOnceSharedSendCases
+
+once overlooks a request that waits for its tunnel:
+  guarantee: Go's `Once` trusts a failure to connect only if
+  file: events/client/sendwatch.go
+  old: currentGoroutine() != w.goroutine
+  new: currentGoroutine() == ""
+  test: events/client.TestOnceFreesKeyForFailureBeforeTheRequest
+
+once overlooks a connection without its context:
+  guarantee: Go's `Once` trusts a failure to connect only if
+  file: events/client/sendwatch_goroutines.go
+  old: strings.Contains(stack, label)
+  new: strings.HasPrefix(stack, label)
+  test: events/client.TestOnceSeesConnectionOpenedWithoutItsContext
 
 once trusts every code:
   guarantee: In Go, no lost response of gRPC or SMTP
