@@ -134,6 +134,10 @@ func TestOnceCommandAcrossProcesses(t *testing.T) {
 	runBinary(t, nested("outer", "inner")...).want(t, 75).wantStderr(t, "a nested call may have acted")
 	runBinary(t, nested("outer", "inner")...).want(t, 3)
 	runBinary(t, nested("self", "self")...).want(t, 3).wantStderr(t, "called itself")
+	hints := runBinary(t, args("parent", binary, "once", "job", "child", "--", "false")...).want(t, 1).err
+	if got := strings.Count(hints, "effectd settle --data "+data); got != 2 {
+		t.Errorf("%d hints have --data, want those of both commands:\n%s", got, hints)
+	}
 
 	sleeper := args("signal", "sh", "-c", "echo started; exec sleep 600")
 	running := startChildProcess(t, exec.Command(binary, sleeper...))

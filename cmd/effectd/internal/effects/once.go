@@ -107,6 +107,9 @@ func (c *OnceCmd) Run(e *cli.Env) (err error) {
 			return err
 		}
 	}
+	if e.Getenv(once.EnclosingVariable) != "" && !c.Resolver().IsRemote() {
+		nameDataInHints(e)
+	}
 	// The call waits for a stopping node, so its last error may be from after the node's exit.
 	wasStopping := !c.Resolver().IsRemote() && background.IsStopping(c.Data)
 	l, err := c.awaitNode(e)
@@ -138,6 +141,16 @@ func (c *OnceCmd) Run(e *cli.Env) (err error) {
 		c.noteRepeat(e, &x)
 	}
 	return err
+}
+
+// nameDataInHints is for a nested command, which gets the enclosing one's --data in a variable that the reader's
+// shell lacks.
+func nameDataInHints(e *cli.Env) {
+	for _, f := range e.Command.Flags {
+		if f.Name == "data" && !slices.Contains(e.ConnectionFlags, f) {
+			e.ConnectionFlags = append(e.ConnectionFlags, f)
+		}
+	}
 }
 
 // explainStop replaces the advice to start a node if the node was stopping.
