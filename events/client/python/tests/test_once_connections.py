@@ -141,11 +141,14 @@ def test_payment_in_a_warm_pool(plain, up, down, pay):
         assert judge(plain, *steps)[0] == "no_effect"
 
 
-def test_payment_that_waits_in_a_pool(plain, up, down):
-    with ThreadPoolExecutor(1) as pool:
+@pytest.mark.parametrize("at", ["greeting", "sender"])
+def test_payment_that_waits_in_a_pool(plain, up, at):
+    with ThreadPoolExecutor(1) as pool, Peer(Smtp).start() as server:
+        server.fault = {"at": at, "reply": 451}
         pool.submit((ended := threading.Event()).wait, PATIENCE)
-        steps = [lambda: bool(pool.submit(post, up.url)), lambda: send_mail(down.port)]
-        outcome, _ = judge(plain, *steps)
+        steps = [lambda: bool(pool.submit(post, up.url)), lambda: send_mail(server.port)]
+        listed = [effectd.NotConnected, smtplib.SMTPException]
+        outcome, _ = judge(plain, *steps, nothing_done=listed)
         ended.set()
     assert outcome == "unknown"
 

@@ -87,7 +87,7 @@ class ErrorRules:
             return self._judge_response(outcome, scope)
         if scope.has_sent:
             return _SENT
-        if scope.may_have_sent or not all(future.done() for future in scope.futures):
+        if scope.may_have_sent or scope.has_unfinished_future:
             return _DELEGATED
         if self.lists_not_connected and causes.are_watched_failures(scope):
             return Verdict("no_effect", is_not_connected=True)
@@ -104,6 +104,8 @@ class ErrorRules:
             return Verdict(outcome)
         if scope.has_open_request:
             return _OPEN
+        if self.lists_not_connected and scope.has_unfinished_future:
+            return _DELEGATED
         # The refusal of a receipt proves nothing about the payment before it.
         return _SEVERAL if self.lists_not_connected and len(scope.peers) > 1 else Verdict(outcome)
 

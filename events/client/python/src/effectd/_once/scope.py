@@ -85,6 +85,10 @@ class Scope:
     def has_unfinished_call(self) -> bool:
         return bool(self._unfinished)
 
+    @property
+    def has_unfinished_future(self) -> bool:
+        return not all(future.done() for future in self.futures)
+
     def mark_begun(self) -> None:
         for outer in _running(self._parent):
             outer._unfinished.add(self)
