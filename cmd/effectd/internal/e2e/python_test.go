@@ -154,6 +154,25 @@ func TestPythonOnceInApplications(t *testing.T) {
 	runPytest(t, "apps", "tests")
 }
 
+// once works with real libraries on the oldest and the newest supported Python. The newest has
+// neither Celery nor grpcio yet.
+func TestPythonOnceOnOldestAndNewest(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	for environment, extra := range map[string][]string{
+		"oldest": {"apps/test_codes.py", "apps/test_celery_recipe.py", "apps/test_celery_refusals.py"},
+		"newest": {"apps/test_threads_and_tasks.py", "."},
+	} {
+		t.Run(environment, func(t *testing.T) {
+			t.Parallel()
+			paths := []string{"apps/test_one_request.py", "apps/test_outage.py", "apps/test_retries.py", "apps/test_libraries.py"}
+			for _, path := range append(paths, extra...) {
+				runPytest(t, environment, filepath.Join("tests", path))
+			}
+		})
+	}
+}
+
 // Python's once of a release and the current one share their keys and results, on a node of either version.
 func TestPythonOnceSharesKeysWithRelease(t *testing.T) {
 	tiertest.Soak(t)

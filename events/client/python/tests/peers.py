@@ -1,5 +1,6 @@
 """An HTTP server and a mail server that record each action, and then fail as a test specifies."""
 
+import select
 import socket
 import socketserver
 import ssl
@@ -81,8 +82,9 @@ class Http(BaseHTTPRequestHandler):
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        self.server.actions.append((self.client_address[1], body))
         fault = self.server.fault
+        if not isinstance(fault, int):
+            self.server.actions.append((self.client_address[1], body))
         if fault == "die":
             self.server.stop()
         if fault in ("lose", "die"):
@@ -103,14 +105,23 @@ class Hangup(socketserver.BaseRequestHandler):
 
 
 class Proxy(Http):
-    """The fault is the status with which it answers CONNECT, or "close". No tunnel follows."""
+    """The fault is "relay", "close", or a status for CONNECT, after which it closes too."""
 
     def do_CONNECT(self):
         self.server.actions.append(self.path)
         self.close_connection = True
-        if self.server.fault != "close":
+        if self.server.fault == "relay":
+            self.relay()
+        elif self.server.fault != "close":
             self.send_response(self.server.fault)
             self.end_headers()
+
+    def relay(self):
+        with socket.create_connection(("127.0.0.1", self.path.partition(":")[2])) as upstream:
+            self.connection.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
+            other = {upstream: self.connection, self.connection: upstream}
+            while data := (source := select.select(other, [], [])[0][0]).recv(65536):
+                other[source].sendall(data)
 
 
 class Smtp(socketserver.StreamRequestHandler):
@@ -125,7 +136,7 @@ class Smtp(socketserver.StreamRequestHandler):
                     self.wfile.write(b"250-test\r\n250 AUTH PLAIN\r\n")
                 case b"DATA":
                     self.reply("", 354)
-                    self.server.actions.append(b".\r\n" in self.rfile)
+                    self.server.actions.append(b"".join(iter(self.rfile.__next__, b".\r\n")))
                     self.reply("data", 250)
                 case b"QUIT":
                     self.reply("quit", 221)

@@ -188,8 +188,17 @@ def test_unknown_call_names_the_option(dev, down):
     function = effectd.once("send", "k")(lambda: post(down.url))
     with pytest.raises(URLError):
         function()
-    with pytest.raises(effectd.OutcomeUnknown, match=r"nothing_done=effectd\.NotConnected"):
+    with pytest.raises(effectd.OutcomeUnknown, match=r"nothing_done=effectd\.NotConnected") as hint:
         function()
+    assert "makes one request. Load data before it, and notify after it." in str(hint.value)
+
+
+def test_long_delay_names_the_remedy(plain, monkeypatch):
+    effect = {"effect_id": "k", "state": "admitted", "advice": "wait", "held_by": "retry_after"}
+    effect |= {"held_until": "2100-01-01T00:00:00Z", "held_detail": "effectd resume --operation a"}
+    monkeypatch.setattr("effectd._once.transport.post", lambda *_: httpx.Response(200, json=effect))
+    with pytest.raises(effectd.InProgress, match=r"same key; effectd resume --operation a$"):
+        plain.once(wait=0)(lambda: None)()
 
 
 def notify(url, n):

@@ -7,19 +7,13 @@ from django.conf import settings
 from django.core.mail import DNS_NAME, send_mail
 
 import effectd
+from celery_recipe import OnceTask
 
 settings.configure(EMAIL_HOST="127.0.0.1", EMAIL_PORT=int(os.environ.get("SMTP_PORT", 0)))
 DNS_NAME._fqdn = "test"  # avoids a name lookup
 
 app = Celery("celery_mail")
-task = app.task(
-    autoretry_for=[effectd.TryLater, effectd.OutcomeUnknown, OSError],
-    max_retries=None,
-    retry_backoff=True,
-    retry_backoff_max=60,
-    acks_late=True,
-    reject_on_worker_lost=True,
-)
+task = app.task(base=OnceTask)
 
 
 @task

@@ -1,13 +1,17 @@
 import os
 import subprocess
 import sys
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 
 import pytest
-from celery.result import AsyncResult
 
-# A result that is collected after its test would keep trying to reach the stopped broker.
-del AsyncResult.__del__
+from peers import Peer, Smtp
+
+with suppress(ImportError):  # the newest Python has no Celery yet
+    from celery.result import AsyncResult
+
+    # A result that is collected after its test would keep trying to reach the stopped broker.
+    del AsyncResult.__del__
 
 
 @pytest.fixture
@@ -42,3 +46,10 @@ def start_worker(start, broker_directory, monkeypatch):
     return lambda app: start(
         sys.executable, f"-m celery -A {app} worker -c 3 --without-mingle --without-gossip"
     )
+
+
+@pytest.fixture
+def smtp(monkeypatch):
+    with Peer(Smtp) as server:
+        monkeypatch.setenv("SMTP_ADDRESS", f"127.0.0.1:{server.port}")
+        yield server

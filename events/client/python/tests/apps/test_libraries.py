@@ -6,6 +6,7 @@ import functools
 import inspect
 import json
 import socket
+import sys
 import urllib.request
 
 import aiohttp
@@ -21,6 +22,9 @@ import urllib3
 import effectd
 from harness import PATIENCE
 from service import RAW, Service
+
+if sys.version_info < (3, 11):
+    from exceptiongroup import ExceptionGroup
 
 
 def with_requests(url, timeout, retries=0):
@@ -128,7 +132,7 @@ def with_context(error):
 
 
 def with_group(error):
-    raise AppError from ExceptionGroup("", [KeyError(), error])  # noqa: F821
+    raise AppError from ExceptionGroup("", [KeyError(), error])
 
 
 @pytest.fixture(autouse=True)
@@ -266,6 +270,11 @@ def test_refusal_counts(plain, service, library, status, as_decline):
     assert call(plain, send, with_cause, declined=AppError)[1]["outcome"] == as_decline
 
 
+def outcome_without_connection(library):
+    is_invisible = library in (with_httpx, with_async_httpx) and sys.version_info < (3, 12)
+    return "unknown" if is_invisible else "no_effect"
+
+
 @pytest.mark.parametrize(
     ("library", "listed"),
     [
@@ -278,7 +287,7 @@ def test_refusal_counts(plain, service, library, status, as_decline):
 )
 def test_refused_connection_counts(plain, service, library, listed):
     _, report = call(plain, bind(library, service.closed_url), nothing_done=listed)
-    assert report["outcome"] == "no_effect"
+    assert report["outcome"] == outcome_without_connection(library)
 
 
 @pytest.mark.parametrize(
@@ -297,4 +306,4 @@ def test_timeout_before_the_connection_counts(plain, library, listed):
         url = f"http://127.0.0.1:{full.getsockname()[1]}"
         with socket.create_connection(full.getsockname()):
             error, report = call(plain, bind(library, url, "timeout"), nothing_done=listed)
-    assert (type(error), report["outcome"]) == (listed, "no_effect")
+    assert (type(error), report["outcome"]) == (listed, outcome_without_connection(library))

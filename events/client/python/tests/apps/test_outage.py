@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import socket
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import aiohttp
@@ -98,6 +99,9 @@ def use_botocore(url, ca, timeout):
 
 CLIENTS = [use_requests, use_httpx, use_async_httpx, use_stripe, use_async_stripe, use_botocore]
 each_client = pytest.mark.parametrize("use", [*CLIENTS, use_urllib3])
+HTTPX_CLIENTS = [use_httpx, use_async_httpx, use_async_stripe]  # observed from Python 3.12 on
+OBSERVED = [use for use in CLIENTS if sys.version_info >= (3, 12) or use not in HTTPX_CLIENTS]
+each_observed_client = pytest.mark.parametrize("use", [*OBSERVED, use_urllib3])
 
 
 @pytest.fixture(params=["http", "https"])
@@ -113,7 +117,7 @@ def judge(ledger, send):
     return report["outcome"], report["error"].partition(": ")[0]
 
 
-@each_client
+@each_observed_client
 def test_service_acts_and_dies_on_a_warm_connection(plain, peer, certificate, use):
     send = use(peer.start().url, certificate, PATIENCE)
     send("warm")
@@ -147,7 +151,7 @@ def test_aiohttp_is_observed_only_to_overrule_a_listing(plain, up):
     assert judge(plain, send) == ("unknown", "ConnectionRefusedError")
 
 
-@each_client
+@each_observed_client
 def test_other_failures_to_connect(plain, certificate, use):
     send = use(f"http://{NO_HOST}", certificate, PATIENCE)
     assert judge(plain, send) == ("no_effect", "gaierror")

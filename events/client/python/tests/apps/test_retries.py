@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import inspect
+import sys
 
 import pytest
 import stripe
@@ -18,6 +19,7 @@ from test_outage import offline, use_async_stripe, use_stripe  # noqa: F401
 pytestmark = pytest.mark.filterwarnings("ignore:.*the outcome is unknown, because:RuntimeWarning")
 
 LOSSES = ["close", "reset", "cut off", "cut chunk", 500]
+IS_MONITORED = sys.version_info >= (3, 12)
 
 
 def judge(ledger, script, send, **options):
@@ -29,7 +31,7 @@ def judge(ledger, script, send, **options):
     return report["outcome"]
 
 
-@pytest.mark.parametrize("first", [*LOSSES, 200, 429])
+@pytest.mark.parametrize("first", [*(LOSSES if IS_MONITORED else []), 200, 429])
 @pytest.mark.parametrize("library", LIBRARIES)
 def test_refusal_of_a_second_request(plain, library, first):
     def send(url):
@@ -46,7 +48,11 @@ def test_refusal_of_a_second_request(plain, library, first):
 
 @pytest.mark.parametrize("first", ["close", 409, 500])
 @pytest.mark.parametrize(
-    ("use", "is_monitored"), [(use_stripe, True), (use_stripe, False), (use_async_stripe, True)]
+    ("use", "is_monitored"),
+    [
+        (use_stripe, False),
+        *([(use_stripe, True), (use_async_stripe, True)] if IS_MONITORED else []),
+    ],
 )
 def test_retry_by_stripe(plain, certificate, monkeypatch, use, is_monitored, first):
     def send(url):

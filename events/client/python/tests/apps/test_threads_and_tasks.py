@@ -1,4 +1,4 @@
-"""Sends of threads and tasks, which are visible from Python 3.12 on."""
+"""Sends of threads and tasks. A task reveals its context from Python 3.12 on."""
 
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
