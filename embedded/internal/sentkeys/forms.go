@@ -14,9 +14,10 @@ import (
 
 // forms recognizes the keys of every version of one operation.
 type forms struct {
-	versions  []*operation.Contract
-	templates []template // of business keys
-	hasCalls  bool       // a version has the kind "caller"
+	versions   []*operation.Contract
+	templates  []template // of business keys
+	hasCalls   bool       // a version has the kind "caller"
+	separators callSeparators
 }
 
 var sampleKey = events.IdempotencyKey("ek_" + events.DigestBytes(nil))
@@ -32,6 +33,9 @@ func formsOf(s *aggregate.State, o events.OperationName) (f forms) {
 		if c.Unique != nil {
 			f.templates = append(f.templates, newTemplate(c.Unique))
 		}
+	}
+	if f.hasCalls {
+		f.separators = findCallSeparators(s, o)
 	}
 	return f
 }
@@ -64,7 +68,7 @@ func (f forms) withReadings(k key) (l listedKey, err error) {
 	if err != nil {
 		return l, err
 	}
-	l.calls, err = callReadings(k.call)
+	l.calls, err = f.separators.readings(k.call)
 	return l, err
 }
 

@@ -38,16 +38,16 @@ func (f forms) businessListing(known aggregate.KnownKeys, only events.Tenant) li
 	}
 }
 
-func (c callIndex) listing() listing {
+func (c callIndex) listing(separators callSeparators) listing {
 	return listing{
-		read: callReadings,
+		read: separators.readings,
 		// A list never records the key of a successful call.
 		isRecorded: func(key string) bool {
 			return len(c.find([]string{key}, aggregate.KeyRecorded, aggregate.KeyTaken)) > 0
 		},
 		nearLines: func(keys []string) (lines []string) {
 			for _, key := range keys {
-				lines = append(lines, callLines(key)...)
+				lines = append(lines, separators.lines(key)...)
 			}
 			return distinct(lines)
 		},

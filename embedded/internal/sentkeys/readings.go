@@ -8,7 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -20,8 +22,8 @@ const (
 	maxFileReadings = 1_000_000 // of all lines, apart from the lines themselves
 )
 
-var errTooManyReadings = fmt.Errorf("has so many separators that it could be more than %d different keys; write each / inside a "+
-	"value as the key has it, such as %%2F, or list the idempotency key instead", maxReadings)
+var errTooManyReadings = fmt.Errorf("has so many separators that it could be more than %d different keys; write each separator inside a "+
+	"value as the key has it, such as %%2F for /, or list the idempotency key instead", maxReadings)
 
 // businessReadings returns the readings of a normalized line in every version, starting with the line.
 func (f forms) businessReadings(text string) ([]string, error) {
@@ -46,45 +48,80 @@ func (f forms) businessReadings(text string) ([]string, error) {
 	return keys, nil
 }
 
-// callReadings returns the readings of the key of a call, starting with the line. The ledger does not
-// have the function's template, so any slash can belong to a value, as long as one separates two values.
-func callReadings(text string) ([]string, error) {
+// callSeparators are the characters that may separate the values in the keys of an operation's calls.
+type callSeparators string
+
+var escapedSymbol = regexp.MustCompile(`%(2[0-46-9A-F]|3[A-F]|40|5[B-F]|60|7[B-E])`)
+
+// findCallSeparators returns the usual separators, and those that a known call has escaped. The ledger
+// does not have the function's template, and a hyphen in every template would give each UUID 15 readings.
+func findCallSeparators(s *aggregate.State, o events.OperationName) callSeparators {
+	separators := "/:"
+	s.EachEffect(func(e *aggregate.Effect) bool {
+		if e.Operation() != o || !e.IsCall() {
+			return true
+		}
+		for _, code := range escapedSymbol.FindAllString(string(e.FirstCausalID()), -1) {
+			if symbol := unescape(code); !strings.Contains(separators, symbol) {
+				separators += symbol
+			}
+		}
+		return true
+	})
+	return callSeparators(separators)
+}
+
+// readings returns the readings of the key of a call, starting with the line. Any separator can
+// belong to a value, as long as one separates two values.
+func (cs callSeparators) readings(text string) ([]string, error) {
 	if text == "" {
 		return nil, nil
 	}
-	parts := strings.Split(strings.ReplaceAll(text, "%", "%25"), "/")
-	slashes := len(parts) - 1
-	if slashes >= bits.Len(maxReadings) {
+	literal := strings.ReplaceAll(text, "%", "%25")
+	var places []int
+	for i := range len(literal) {
+		if strings.IndexByte(string(cs), literal[i]) >= 0 {
+			places = append(places, i)
+		}
+	}
+	if len(places) >= bits.Len(maxReadings) {
 		return nil, errTooManyReadings
 	}
 	keys := []string{text}
-	for escaped := range max(1, 1<<slashes-1) {
-		var key strings.Builder
-		key.WriteString(parts[0])
-		for i, part := range parts[1:] {
-			key.WriteString([]string{"/", "%2F"}[escaped>>i&1] + part)
+	for escaped := range max(1, 1<<len(places)-1) {
+		key := literal
+		for n, i := range slices.Backward(places) {
+			if escaped>>n&1 == 1 {
+				key = fmt.Sprintf("%s%%%02X%s", key[:i], key[i], key[i+1:])
+			}
 		}
-		if key.Len() <= wire.MaxKey {
-			keys = append(keys, key.String())
+		if len(key) <= wire.MaxKey {
+			keys = append(keys, key)
 		}
 	}
 	return distinct(keys), nil
 }
 
-// callLines returns the lines of which the key of a call can be a reading.
-func callLines(key string) []string {
-	return []string{key, strings.NewReplacer("%25", "%", "%2F", "/").Replace(key)}
+// lines returns the lines of which the key of a call can be a reading.
+func (cs callSeparators) lines(key string) []string {
+	pairs := []string{"%25", "%"}
+	for _, symbol := range cs {
+		pairs = append(pairs, fmt.Sprintf("%%%02X", symbol), string(symbol))
+	}
+	return []string{key, strings.NewReplacer(pairs...).Replace(key)}
 }
 
 var escape = regexp.MustCompile(`%(25)*[0-7][0-9a-f]`)
 
 // withoutEscapes returns a text that is equal for all readings of a line of business keys.
 func withoutEscapes(key string) string {
-	key = escape.ReplaceAllStringFunc(key, func(code string) string {
-		c, _ := strconv.ParseUint(code[len(code)-2:], 16, 7) // the pattern has checked the digits
-		return string(rune(c))
-	})
-	return strings.ReplaceAll(key, " ", "")
+	return strings.ReplaceAll(escape.ReplaceAllStringFunc(key, unescape), " ", "")
+}
+
+// unescape returns the character for a match of one of this file's patterns.
+func unescape(code string) string {
+	c, _ := strconv.ParseUint(code[len(code)-2:], 16, 7) // the pattern has checked the digits
+	return string(rune(c))
 }
 
 // distinct removes every repeat from a list, and keeps its order.

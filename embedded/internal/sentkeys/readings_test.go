@@ -125,8 +125,11 @@ func TestLineStopsTheCallOfItsValues(t *testing.T) {
 		"a/b/%2F/7":      {"a%2Fb/%252F/7"},
 		"a%2Fb/7":        {"a%2Fb/7", "a%252Fb/7"},
 		"5%:7":           {"5%25:7"},
+		"12:30:7":        {"12%3A30:7", "12:30%3A7"},
+		"ORD-7-3":        {"ORD%2D7-3"},
 	} {
 		w := newCallWorld(t, "")
+		begin(w, "ORD%2D1-1") // shows that a hyphen separates the values
 		if got := listKeys(t, w, "job", "old", line); got.New != 1 || got.Known != 1 || got.Ambiguous != 1 {
 			t.Errorf("%q: summary = %+v, want 1 new, 1 known and 1 ambiguous key", line, got)
 		}

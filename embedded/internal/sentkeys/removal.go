@@ -26,7 +26,7 @@ func Removal(texts []string, s *aggregate.State, name string, at events.Instant)
 	}
 	known, f := s.KnownKeys(o, at), formsOf(s, o)
 	calls := newCallIndex(s, o, only, known)
-	business, called := f.businessListing(known, only), calls.listing()
+	business, called := f.businessListing(known, only), calls.listing(f.separators)
 	for _, text := range texts {
 		key := operation.NormalizeKey(text)
 		var more []home.SentKeys
