@@ -326,9 +326,11 @@ export class Unreachable extends TryLater {}
 export class NoAnswer extends TryLater {}
 
 /**
- * List this class in `nothingDone` to state that the function does nothing irreversible before its request, and with
- * nodemailer, that it does not retry. {@link once} then frees the key and throws this error if it saw the function fail
- * to connect, and saw no send. `cause` is the function's error.
+ * By listing `NotConnected`, you state that the function makes one request. Load data before it, and notify after it.
+ *
+ * With this class in `nothingDone`, {@link once} frees the key and throws this error if it saw the function fail to
+ * connect, and saw no send. That includes the first TLS handshake, a proxy's CONNECT and the SMTP greeting. `cause` is
+ * the function's error.
  */
 export class NotConnected extends TryLater {}
 

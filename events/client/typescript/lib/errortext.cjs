@@ -29,12 +29,14 @@ function errorText(error) {
  *
  * @param {unknown} error
  * @param {boolean} [hasSent] whether a send was observed
+ * @param {string} [status] such as "HTTP 502", which divides the group
  */
-function reportedText(error, hasSent = false) {
+function reportedText(error, hasSent = false, status = "") {
   const type = rootType(error);
   const text = errorText(error);
   const rest = text.startsWith(`${type}: `) ? text.slice(type.length + 2) : text;
-  return `${type}${hasSent ? "+sent" : ""}: ${rest}`.slice(0, maxLength).toWellFormed();
+  const prefix = status && !`${rest}:`.startsWith(`${status}:`) ? `${status}: ` : "";
+  return `${type}${hasSent ? "+sent" : ""}: ${prefix}${rest}`.slice(0, maxLength).toWellFormed();
 }
 
 /** @param {unknown} error */

@@ -5,11 +5,13 @@ import { once } from "node:events";
 import http from "node:http";
 import https from "node:https";
 import net from "node:net";
+import { createInterface } from "node:readline";
+import tls from "node:tls";
 
 export const host = "127.0.0.1";
 
 /** A key and its self-signed certificate. */
-export const pem = execFileSync("openssl", ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-", "-subj", "/CN=test", "-addext", `subjectAltName=IP:${host}`], { stdio: "pipe" });
+export const pem = execFileSync("openssl", ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "-", "-subj", "/CN=test", "-addext", `subjectAltName=IP:${host},DNS:localhost`], { stdio: "pipe" });
 
 export async function listen(t, server) {
   const sockets = [];
@@ -31,6 +33,42 @@ export async function httpService(t, answer, scheme = "http") {
 }
 
 export const accept = (response) => response.writeHead(200, { "content-type": "application/json" }).end("{}");
+
+/** Returns a service that ends each connection without reading from it, as a load balancer without a backend does. */
+export const closingService = (t, end = "end") => listen(t, net.createServer((socket) => socket.resume()[end]()));
+
+/** Returns an HTTP proxy that answers CONNECT with a status, or hangs up for 0. With 200, it connects to a port of `host`. */
+export async function proxyService(t, status) {
+  const service = await listen(t, http.createServer().on("connect", ({ url }, socket) => {
+    if (status !== 200) return socket.end(status ? `HTTP/1.1 ${status} No\r\ncontent-length: 0\r\n\r\n` : "");
+    const target = net.connect(Number(url.split(":").at(-1)), host, () => {
+      socket.write("HTTP/1.1 200 OK\r\n\r\n");
+      socket.pipe(target).pipe(socket);
+    });
+    target.on("error", () => socket.destroy());
+  }));
+  return { ...service, url: `http://${host}:${service.port}` };
+}
+
+/** `replyTo(stage, line)` returns a code, 0 to hang up, -1 to stay silent, or nothing to accept. */
+export function smtpService(t, replyTo, { isSecure } = {}) {
+  const stages = { AUTH: ["login", 235], MAIL: ["sender", 250], RCPT: ["recipients", 250], DATA: ["start", 354], ".": ["data", 250] };
+  const serve = (socket) => {
+    const answer = ([stage, usual], line) => {
+      const code = replyTo(stage, line) ?? usual;
+      if (code === 0) socket.destroy();
+      if (code > 0) socket.write(`${code} reply\r\n`);
+      if (code === 421) socket.end();
+    };
+    answer(["greeting", 220]);
+    createInterface(socket).on("error", () => {}).on("line", (line) => {
+      const verb = line.slice(0, 4);
+      if (verb === "EHLO") socket.write("250-test\r\n250 AUTH PLAIN\r\n");
+      if (stages[verb]) answer(stages[verb], line);
+    });
+  };
+  return listen(t, isSecure ? tls.createServer({ key: pem, cert: pem }, serve) : net.createServer(serve));
+}
 
 /** Returns a port that refuses connections. An outgoing connection occupies it, so the system assigns it to no other test. */
 export async function closedPort(t) {
@@ -63,5 +101,6 @@ export function fakeResolver(t) {
 /** Returns an undici `Agent` for fetch. Node does not export the class. */
 export function fetchAgent(options) {
   void new Response(); // loads undici
-  return new globalThis[Symbol.for("undici.globalDispatcher.1")].constructor(options);
+  const agent = globalThis[Symbol.for("undici.globalDispatcher.2")] ?? globalThis[Symbol.for("undici.globalDispatcher.1")];
+  return new agent.constructor(options);
 }

@@ -2,15 +2,14 @@ import assert from "node:assert/strict";
 import { execFile, execFileSync } from "node:child_process";
 import http from "node:http";
 import https from "node:https";
-import net from "node:net";
-import { createInterface } from "node:readline";
+import { join } from "node:path";
 import { describe, test } from "node:test";
 import { promisify } from "node:util";
 import { NotConnected } from "@effectd/client";
 import { setUp } from "./fakenode.js";
 import { createProject, skip } from "./project.js";
-import { testSends } from "./sendcases.js";
-import { closedPort, host, httpService, listen, silentPort } from "./services.js";
+import { testProxies, testSends } from "./sendcases.js";
+import { accept, closedPort, closingService, host, httpService, pem, proxyService, silentPort, smtpService } from "./services.js";
 import { listing, readTable } from "./tables.js";
 
 class Listed extends Error {}
@@ -30,24 +29,6 @@ async function checker(t) {
   };
 }
 
-/** `replyTo(stage, line)` returns a code, 0 to hang up, -1 to stay silent, or nothing to accept. */
-function smtpService(t, replyTo) {
-  const stages = { AUTH: ["login", 235], MAIL: ["sender", 250], RCPT: ["recipients", 250], DATA: ["start", 354], ".": ["data", 250] };
-  return listen(t, net.createServer((socket) => {
-    const answer = ([stage, usual], line) => {
-      const code = replyTo(stage, line) ?? usual;
-      if (code === 0) socket.destroy();
-      if (code > 0) socket.write(`${code} reply\r\n`);
-    };
-    answer(["greeting", 220]);
-    createInterface(socket).on("error", () => {}).on("line", (line) => {
-      const verb = line.slice(0, 4);
-      if (verb === "EHLO") socket.write("250-test\r\n250 AUTH PLAIN\r\n");
-      if (stages[verb]) answer(stages[verb], line);
-    });
-  }));
-}
-
 function withAgents(post) {
   return ({ ca, timeout }) => {
     const [httpAgent, httpsAgent] = [http, https].map(({ Agent }) => new Agent({ ca, timeout, keepAlive: true }));
@@ -56,7 +37,7 @@ function withAgents(post) {
 }
 
 describe("real transports", { skip }, () => {
-  const { require } = skip || createProject();
+  const { dir, require } = skip || createProject();
 
   const axios = withAgents((url, options) => require("axios").post(url, {}, { ...options, proxy: false }));
   const stripe = withAgents((url, { httpAgent, httpsAgent, timeout }) => {
@@ -70,14 +51,96 @@ describe("real transports", { skip }, () => {
     test(`stripe over ${scheme}`, (t) => testSends(t, scheme, stripe, (c) => c.name === "a listed refusal"));
   }
 
+  test("axios through a proxy", (t) => testProxies(t, (proxy, url) => {
+    return require("axios").post(url, {}, { proxy: { protocol: "http", host, port: new URL(proxy).port }, httpsAgent: new https.Agent({ ca: pem }) });
+  }, [403, 502]));
+
+  test("stripe through a proxy", (t) => testProxies(t, (proxy, url) => {
+    const httpAgent = require("https-proxy-agent")(proxy);
+    const { callback } = httpAgent;
+    httpAgent.callback = (request, options) => callback.call(httpAgent, request, { ...options, ca: pem });
+    return require("stripe")("sk_test_123", { host: new URL(url).hostname, port: new URL(url).port, httpAgent, maxNetworkRetries: 0, telemetry: false }).refunds.create({ charge: "ch_123" });
+  }, [403, 502]));
+
+  const mailerAt = (t, port, { to = "a@example.com", ...options } = {}) => {
+    const transport = require("nodemailer").createTransport({ host, port, auth: { user: "u", pass: "p" }, tls: { ca: pem }, ...options });
+    t.after(() => transport.close());
+    return () => transport.sendMail({ from: "shop@example.com", to, text: "hello" });
+  };
+  const failingAt = (t, at, reply, isSecure) => smtpService(t, (stage) => (stage === at ? reply : undefined), { isSecure });
+
+  test("nodemailer before its first command", async (t) => {
+    const check = await checker(t);
+    const { url: tunnel } = await proxyService(t, 200);
+    for (const [route, options] of Object.entries({ plain: {}, TLS: { secure: true }, tunnel: { proxy: tunnel }, "TLS in a tunnel": { secure: true, proxy: tunnel } })) {
+      const at = async (service, more) => mailerAt(t, (await service).port, { ...options, ...more });
+      const lose = await at(failingAt(t, "data", 0, options.secure));
+      const failures = {
+        421: await at(failingAt(t, "greeting", 421, options.secure)),
+        554: await at(failingAt(t, "greeting", 554, options.secure)),
+        "no greeting": await at(failingAt(t, "greeting", 0, options.secure)),
+        "a silent server": await at(failingAt(t, "greeting", -1, options.secure), { greetingTimeout: 100 }),
+        "a close": await at(closingService(t)),
+        "a reset": await at(closingService(t, "resetAndDestroy")),
+      };
+      await check(`${route}, a lost reply`, lose, everything, "unknown");
+      for (const [name, fail] of Object.entries(failures)) {
+        await check(`${route}, ${name}`, fail, notConnected, "no_effect");
+        await check(`${route}, ${name} after a loss`, () => lose().catch(fail), everything, "unknown");
+        await check(`${route}, ${name} after a loss, with a wrapper`, () => lose().catch(fail), { nothingDone: [Listed] }, "unknown");
+      }
+    }
+    const { port } = await failingAt(t, "greeting", 421);
+    assert.match(await check("421 for a pool", mailerAt(t, port, { pool: true }), notConnected, "no_effect"), /^EPROTOCOL: SMTP 421: /);
+    for (const status of [0, 403, 502]) await check(`a proxy's ${status}`, mailerAt(t, port, { proxy: (await proxyService(t, status)).url }), notConnected, "no_effect");
+    for (const stage of ["login", "sender", "recipients", "start", "data"]) {
+      const send = mailerAt(t, (await failingAt(t, stage, 421)).port);
+      await check(`421 at ${stage}`, send, everything, "no_effect");
+      await check(`421 at ${stage}, unlisted`, send, notConnected, "unknown");
+    }
+  });
+
+  test("a function pays once, although its mail then fails", async (t) => {
+    const check = await checker(t);
+    const { libraries } = await import(join(dir, "sdks.mjs"));
+    const grpc = require("@grpc/grpc-js");
+    let payments = 0;
+    const mails = { "a closed port": await closedPort(t), 421: (await failingAt(t, "greeting", 421)).port, 451: (await failingAt(t, "data", 451)).port };
+    const bank = async () => (await httpService(t, (response) => accept(response, payments++))).url;
+    const mailBank = async (options) => mailerAt(t, (await smtpService(t, (stage) => void (stage === "data" && payments++), { isSecure: options.secure })).port, options);
+    const payers = {
+      ...Object.fromEntries(Object.entries(libraries).map(([name, { send }]) => [name, () => bank().then((url) => () => send(url))])),
+      nodemailer: () => mailBank({}),
+      "a pool": () => mailBank({ pool: true, maxConnections: 1 }),
+      "a pool with TLS": () => mailBank({ pool: true, maxConnections: 1, secure: true }),
+      curl: () => bank().then((url) => () => promisify(execFile)("curl", ["-q", "--silent", "--noproxy", "*", "--data", "{}", url])),
+      async "grpc-js"() {
+        const server = new grpc.Server();
+        server.register("/Bank/Pay", (_, reply) => reply(null, String(payments++)), Buffer.from, String, "unary");
+        const port = await promisify(server.bindAsync.bind(server))(`${host}:0`, grpc.ServerCredentials.createInsecure());
+        const client = new grpc.Client(`ipv4:${host}:${port}`, grpc.credentials.createInsecure(), { "grpc.enable_http_proxy": 0 });
+        t.after(() => [client.close(), server.forceShutdown()]);
+        return () => promisify(client.makeUnaryRequest.bind(client))("/Bank/Pay", Buffer.from, String, "pay");
+      },
+    };
+    for (const [name, create] of Object.entries(payers)) {
+      await t.test(name, async () => {
+        for (const [failure, port] of Object.entries(mails)) {
+          const pay = await create();
+          for (const connection of ["cold", "warm"]) {
+            const before = payments;
+            await check(`${name}, ${connection}, ${failure}`, () => pay().then(mailerAt(t, port)), everything, "unknown");
+            assert.equal(payments, before + 1);
+          }
+        }
+      });
+    }
+  });
+
   test("nodemailer", async (t) => {
     const check = await checker(t);
-    const mailer = (port, options) => {
-      const transport = require("nodemailer").createTransport({ host, port, auth: { user: "u", pass: "p" }, ...options });
-      t.after(() => transport.close());
-      return () => transport.sendMail({ from: "shop@example.com", to: "a@example.com, b@example.com", text: "hello" });
-    };
-    const failing = async ({ at, reply }, options) => mailer((await smtpService(t, (stage) => (stage === at ? reply : undefined))).port, options);
+    const mailer = (port, options) => mailerAt(t, port, { to: "a@example.com, b@example.com", ...options });
+    const failing = async ({ at, reply }, options) => mailer((await failingAt(t, at, reply)).port, options);
     // nodemailer does not wait for the reply to QUIT, and accepts 251.
     for (const c of codeCases.filter(({ smtp }) => smtp && smtp.at !== "quit" && smtp.reply !== 251)) {
       await check(c.name, await failing(c.smtp), listing(c, Listed), c.outcome);

@@ -1,15 +1,22 @@
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { hasSubscribers } from "node:diagnostics_channel";
 import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
 import http from "node:http";
 import http2 from "node:http2";
 import https from "node:https";
+import net from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import tls from "node:tls";
+import { promisify } from "node:util";
+import { Worker } from "node:worker_threads";
 import { InvalidRequest, NotConnected } from "@effectd/client";
 import { setUp } from "./fakenode.js";
-import { testSends } from "./sendcases.js";
+import { testProxies, testSends } from "./sendcases.js";
 import { accept, closedPort, fetchAgent, host, httpService, listen, pem } from "./services.js";
 
 const listed = { nothingDone: [NotConnected] };
@@ -54,6 +61,21 @@ for (const [name, create] of Object.entries(clients)) {
     assert.equal(node.reports.k.outcome, "unknown");
   });
 
+  test(`${name}: with NotConnected, a rejection frees no key after another request`, async (t) => {
+    const node = await setUp(t);
+    const { url } = await httpService(t, (response, request) => response.writeHead(Number(request.url.slice(1))).end(), "https");
+    const post = create({ ca: pem });
+    for (const [statuses, want] of [[[429], "no_effect"], [[429, 429], "no_effect"], [[200, 429], "unknown"]]) {
+      const fn = async () => {
+        for (const status of statuses) await post(url + status);
+        throw new RangeError("slow down");
+      };
+      await assert.rejects(node.call(`${statuses}`, fn, { nothingDone: [NotConnected, RangeError] }), RangeError);
+      assert.equal(node.reports[statuses].outcome, want, `${statuses}`);
+      assert.match(node.reports[statuses].error, /^RangeError\+sent: HTTP 429: slow down/);
+    }
+  });
+
   test(`${name}: a rejected retry frees the key only if the first try was rejected too`, async (t) => {
     const node = await setUp(t);
     const { url } = await httpService(t, (response, request) => (request.url === "/lost" ? response.destroy() : response.writeHead(Number(request.url.slice(1))).end()));
@@ -94,6 +116,115 @@ test("a TLS connection without HTTP is observed", async (t) => {
   await assert.rejects(node.call("untrusted", () => connect(open.port), listed), NotConnected);
 });
 
+test("any other connection leaves the call unknown, unless it was seen to fail", async (t) => {
+  const node = await setUp(t);
+  const closed = await closedPort(t);
+  const { port } = await listen(t, net.createServer((socket) => socket.resume().end("paid")));
+  const secure = await listen(t, tls.createServer({ key: pem, cert: pem }, (socket) => socket.resume().end("paid")));
+  const dir = mkdtempSync(join(tmpdir(), "socket-"));
+  const path = join(dir, "s");
+  const local = net.createServer((socket) => socket.resume().end("paid")).listen(path);
+  t.after(() => local.close(() => rmSync(dir, { recursive: true })));
+  const throttling = await httpService(t, (response) => response.writeHead(429).end());
+  const early = new net.Socket();
+  const payments = {
+    "net.connect": () => text(net.connect(port, host).end("pay")),
+    "new Socket": () => text(new net.Socket().connect(port, host).end("pay")),
+    "an older Socket": () => text(early.connect(port, host).end("pay")),
+    "no write": () => text(new net.Socket().connect(port, host)),
+    "a Unix socket": () => text(new net.Socket().connect(path).end("pay")),
+    "tls.connect": () => text(tls.connect({ host, port: secure.port, ca: pem }).end("pay")),
+    "TLS over a socket": () => text(tls.connect({ socket: new net.Socket().connect(secure.port, host), host, ca: pem }).end("pay")),
+    "a request behind CONNECT": () => text(net.connect(port, host).end("CONNECT a:1 HTTP/1.1\r\n\r\npay")),
+    async "a second try of one socket"() {
+      const socket = new net.Socket().connect(closed, host).on("error", () => {});
+      await new Promise((resolve) => socket.once("close", resolve));
+      await once(socket.connect(port, host).end("pay").resume(), "close");
+    },
+    "a process": () => promisify(execFile)("true"),
+    "a thread": () => once(new Worker("", { eval: true }), "exit"),
+  };
+  const failures = {
+    refused: () => fetch(`http://${host}:${closed}`),
+    throttled: () => fetch(throttling.url).then((response) => Promise.reject(Object.assign(new RangeError(), { response }))),
+  };
+  for (const [failure, fail] of Object.entries(failures)) {
+    for (const [payment, pay] of Object.entries(payments)) {
+      const key = `${payment}, ${failure}`;
+      await assert.rejects(node.call(key, () => pay().then(fail), { nothingDone: [NotConnected, RangeError] }), failure === "refused" ? /fetch failed/ : RangeError, key);
+      assert.equal(node.reports[key].outcome, "unknown", key);
+    }
+  }
+  await assert.rejects(node.call("failed", () => text(new net.Socket().connect(closed, host)), listed), NotConnected);
+  const late = (error) => {
+    new net.Socket().connect(port, host).end("pay").resume();
+    throw error;
+  };
+  await assert.rejects(node.call("late", () => failures.refused().catch(late), listed), TypeError);
+});
+
+test("a failed handshake proves nothing after the connection has carried data", async (t) => {
+  const node = await setUp(t);
+  const { port } = await listen(t, net.createServer((socket) => socket.once("data", () => socket.write("ok", () => socket.once("data", () => socket.end())))));
+  const connect = async () => {
+    const socket = net.connect(port, host);
+    socket.write("pay");
+    await once(socket, "data");
+    return socket;
+  };
+  const warm = await connect();
+  for (const [key, open] of Object.entries({ cold: connect, warm: async () => warm })) {
+    await assert.rejects(node.call(key, () => open().then((socket) => once(tls.connect({ socket }), "secureConnect")), listed), { code: "ECONNRESET" });
+    assert.equal(node.reports[key].outcome, "unknown", key);
+  }
+});
+
+const proxyClients = {
+  async CONNECT(proxy, url) {
+    const request = http.request(proxy, { method: "CONNECT", path: new URL(url).host, agent: false }).end();
+    const [{ statusCode }, socket] = await once(request, "connect");
+    if (statusCode !== 200) await once(socket.destroy(new Error("refused")), "connect");
+    await once(https.request(url, { createConnection: () => tls.connect({ socket, host, ca: pem }) }).end(), "response");
+  },
+  // Node 20 has no proxy support of its own.
+  ...(http.setGlobalProxyFromEnv && {
+    "node:https": (proxy, url) => once(https.request(url, { agent: new https.Agent({ ca: pem, proxyEnv: { HTTPS_PROXY: proxy } }) }).end(), "response"),
+    async fetch(proxy, url) {
+      const authorities = tls.getCACertificates();
+      const restore = http.setGlobalProxyFromEnv({ HTTPS_PROXY: proxy });
+      tls.setDefaultCACertificates([String(pem)]);
+      try {
+        await fetch(url, { method: "POST" });
+      } finally {
+        restore();
+        tls.setDefaultCACertificates(authorities);
+      }
+    },
+  }),
+};
+for (const [name, post] of Object.entries(proxyClients)) test(`${name} through a proxy`, (t) => testProxies(t, post, name === "CONNECT" ? [403, 502] : [0, 403, 502]));
+
+test("a reported error has the status that it carries", async (t) => {
+  const node = await setUp(t);
+  const errors = {
+    "Error: HTTP 502: failed": Object.assign(new Error("failed"), { response: { status: 502 } }),
+    "RangeError: HTTP 429: Error: outer: RangeError": new Error("outer", { cause: Object.assign(new RangeError(), { statusCode: 429 }) }),
+    "Error: HTTP 503: down": Object.assign(new Error("HTTP 503: down"), { status: 503 }),
+    "EMESSAGE: SMTP 451: Error: later": Object.assign(new Error("later"), { code: "EMESSAGE", command: "DATA", responseCode: 451 }),
+    "Error: exit": Object.assign(new Error("exit"), { status: 7 }),
+  };
+  for (const [want, error] of Object.entries(errors)) {
+    await assert.rejects(node.call(want, () => Promise.reject(error)));
+    assert.equal(node.reports[want].error, want);
+  }
+});
+
+test("the error for a delayed key ends with the node's remedy", async (t) => {
+  const reply = { effect_id: "e", state: "admitted", advice: "wait", held_by: "retry_after", held_until: "2030-01-01T00:00:00Z", held_detail: "effectd resume --operation pay" };
+  const node = await setUp(t, () => ({ reply }));
+  await assert.rejects(node.call("k", assert.fail, { wait: 0 }), { name: "InProgress", message: /delayed until 2030.*; effectd resume --operation pay$/ });
+});
+
 test("a write to a warm TLS socket is a send", async (t) => {
   const node = await setUp(t);
   const closed = `http://${host}:${await closedPort(t)}`;
@@ -122,7 +253,7 @@ test("an error alone proves nothing, and the call reports why", async (t) => {
     assert.equal(node.reports[key].outcome, "unknown");
   }
   for (const message of [node.reports[0].error, node.warnings[0]]) assert.match(message, /did not observe/);
-  await assert.rejects(node.call(0, assert.fail), /nothingDone: \[NotConnected\]/);
+  await assert.rejects(node.call(0, assert.fail), /nothingDone: \[NotConnected\].* By listing `NotConnected`, you state that the function makes one request\. Load data before it, and notify after it\./);
   await assert.rejects(node.call(0, assert.fail, listed), ({ message }) => !message.includes("NotConnected"));
   await assert.rejects(node.call(2, assert.fail, { declined: [NotConnected] }), InvalidRequest);
 });

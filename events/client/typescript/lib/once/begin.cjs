@@ -180,7 +180,7 @@ class Begin {
 
   /** @param {Effect} effect */
   #checkCanWait(effect) {
-    const { effect_id, state, admit_error, approval_url, held_until, deadline } = effect;
+    const { effect_id, state, admit_error, approval_url, held_until, held_detail, deadline } = effect;
     if (state === "permitted" && admit_error) throw this.#refusal({ ...admit_error, effect });
     this.#waiting = state === "dispatched" ? undefined : effect_id;
     if (now() < this.#end) return;
@@ -189,7 +189,8 @@ class Begin {
     const why = held_until ? `is delayed until ${held_until}` : "is in progress elsewhere";
     const limit = state === "dispatched" && deadline ? `; without a result, the outcome is unknown after ${deadline}` : "";
     const running = effect.may_be_running ? `. ${describeRunning(effect)}` : "";
-    throw new InProgress(`${label} ${why} (effect ${effect_id})${limit}; call again later with the same key${running}`, effect);
+    const remedy = held_detail ? `; ${held_detail}` : ""; // comes last, so that its command can be copied
+    throw new InProgress(`${label} ${why} (effect ${effect_id})${limit}; call again later with the same key${running}${remedy}`, effect);
   }
 }
 

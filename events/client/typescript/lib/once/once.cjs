@@ -18,7 +18,8 @@
 //      `NotFound`, and has granted a new attempt.
 //  O8  Without a call in progress, nothing keeps the process alive.
 //  O9  A listed failure to connect frees no key after an observed send. `NotConnected` also requires
-//      that the failed try was observed.
+//      that the failed try was observed. With that listing, no other listed error frees a key after
+//      a second request that the service may have accepted.
 
 const { AlreadyDone, asTryLater, InProgress, NotConnected, Refusal } = require("../errors.cjs");
 const { errorText, reportedText } = require("../errortext.cjs");
@@ -26,7 +27,7 @@ const { readArguments } = require("./arguments.cjs");
 const { Begin, isDone } = require("./begin.cjs");
 const { report, resultMember } = require("./finish.cjs");
 const { openLink } = require("./link.cjs");
-const { proofOf } = require("./outcome.cjs");
+const { describeStatus, proofOf } = require("./outcome.cjs");
 const { Scope } = require("./scope.cjs");
 const { sendSigns } = require("./signs.cjs");
 const { resolveUnknown, unknownError } = require("./unknown.cjs");
@@ -112,7 +113,7 @@ async function perform(call, effect, elapsed) {
     const { outcome, isNotConnected, doubt } = proofOf(error, call);
     call.scope.isPerformed = outcome === "unknown";
     call.scope.isAbandoned = call.scope.isPerformed && wasInterrupted(call);
-    if (doubt) warn(`${call.label} failed to connect, but its outcome is unknown, because ${doubt}`);
+    if (doubt) warn(`${call.label} failed with a listed error, but its outcome is unknown, because ${doubt}`);
     await reportError(call, effect, { outcome, doubt }, error);
     if (isNotConnected) throw new NotConnected(`${call.label} could not connect, so nothing was done; call again later with the same key (${errorText(error)})`, { cause: error });
     throw error;
@@ -152,7 +153,7 @@ function wasInterrupted({ options, scope }) {
 function reportError(call, grant, { outcome, doubt }, error) {
   const needsEnding = outcome === "unknown" && grant.alive_after_ms; // an older node rejects the member
   const ending = call.scope.isAbandoned ? "abandoned" : "complete";
-  const text = reportedText(error, call.watch.hasSent) + (doubt ? `; the outcome is unknown, because ${doubt}` : "");
+  const text = reportedText(error, call.watch.hasSent, describeStatus(error, call.watch)) + (doubt ? `; the outcome is unknown, because ${doubt}` : "");
   return report(call, grant, outcome, { error: text, ...(needsEnding && { ending }) });
 }
 

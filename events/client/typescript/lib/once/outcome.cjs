@@ -5,7 +5,7 @@
 
 const { causesOf, chainOf, isConnectFailure } = require("../causes.cjs");
 const { Declined, InvalidRequest, NotConnected, NothingDone } = require("../errors.cjs");
-const { verdictOf } = require("./protocols.cjs");
+const { isGreeting, smtpReplyOf, verdictOf } = require("./protocols.cjs");
 
 /** @typedef {import("./once.cjs").Call} Call */
 
@@ -13,7 +13,7 @@ const { verdictOf } = require("./protocols.cjs");
  * @typedef {object} Proof
  * @property {"no_effect" | "failed" | "unknown"} outcome
  * @property {boolean} [isNotConnected] whether the call throws `NotConnected`
- * @property {string} [doubt] why a listed failure to connect leaves the outcome unknown
+ * @property {string} [doubt] why a listed error leaves the outcome unknown
  */
 
 /** The classes with which Node and fetch report a lost connection, a timeout or a truncated response. */
@@ -34,6 +34,8 @@ const inconclusive = [
 
 /** Matches the messages of the few such errors that have no code: node-fetch's, fetch's and stripe-node's. */
 const inconclusiveMessage = /^(Premature close|socket hang up|terminated$|Invalid JSON received from)/;
+
+const otherSend = "the function lists NotConnected, but made more than one request";
 
 /**
  * @param {string} option
@@ -66,7 +68,8 @@ function proofOf(error, call) {
     if (outcome === "unknown" && !listsNotConnected) return { outcome };
     if (listsNotConnected && canProve && hasNeverConnected(chain, call.watch)) return { outcome: "no_effect", isNotConnected: true };
     if (!chain.some(isNotConnected) && !call.watch.hasFailedAfterSend) {
-      return { outcome: call.watch.hasOpenRequest ? "unknown" : outcome };
+      if (outcome === "unknown" || call.watch.hasOpenRequest) return { outcome: "unknown" };
+      return listsNotConnected && hasOtherSend(chain, call.watch) ? { outcome: "unknown", doubt: otherSend } : { outcome };
     }
     const doubt = canProve ? describeSends(call.watch) : "the function made a nested call, or left work running";
     if (!doubt && outcome !== "unknown") return { outcome };
@@ -94,13 +97,54 @@ function listedOutcome(chain, { nothingDone = [], declined = [] }) {
 function hasNeverConnected(chain, watch) {
   const roots = chain.filter((link) => causesOf(link).length === 0);
   if (roots.length === 0 || describeSends(watch)) return false;
-  return roots.every((root) => watch.explains(root) && (isConnectFailure(root) || matches(root.code, /^(ETIMEDOUT|ECONNABORTED)$/)));
+  return roots.every((root) => watch.explains(root)) || (watch.proxyStatus !== undefined && chain.some((link) => isResponseOf(link, watch.proxyStatus)));
+}
+
+/**
+ * @param {any} link
+ * @param {number | undefined} status
+ */
+function isResponseOf(link, status) {
+  return statusesOf(link).some((own) => own === status) || matches(link.message, /^Invalid JSON received from/); // stripe-node drops the status
+}
+
+/**
+ * Reports whether the function sent anything besides the request that its error describes, and rejected tries.
+ *
+ * @param {any[]} chain
+ * @param {Call["watch"]} watch
+ */
+function hasOtherSend(chain, { connectionCount, hasDelegated, hasRejection, requestCount, streamCount }) {
+  if (hasDelegated) return true;
+  if (chain.some(smtpReplyOf)) return requestCount + streamCount > 0 || connectionCount > 1;
+  const others = Math.max(connectionCount, streamCount); // a stream may be on one of those connections
+  if (chain.some(verdictOf)) return requestCount > 0 || others > 1;
+  return requestCount + others > (hasRejection ? 0 : 1);
 }
 
 /** @param {Call["watch"]} watch */
-function describeSends({ hasSent, hasOpenRequest, mayStillSend }) {
+function describeSends({ hasDelegated, hasSent, hasOpenRequest, mayStillSend }) {
   if (hasSent || hasOpenRequest) return "the function also reached a host, and may have sent a request";
+  if (hasDelegated) return "the function started a process or a thread, which may have sent a request";
   return mayStillSend ? "another request of the function may have been sent, or may still be" : undefined;
+}
+
+/**
+ * Returns the reply that an error or the function's last request got, such as "HTTP 502". It never throws.
+ *
+ * @param {unknown} error
+ * @param {Call["watch"]} watch
+ */
+function describeStatus(error, { lastStatus }) {
+  try {
+    for (const link of chainOf(error)) {
+      if (smtpReplyOf(link)) return `SMTP ${smtpReplyOf(link)}`;
+      if (verdictOf(link)) return undefined;
+      const status = statusesOf(link).find((status) => status >= 100 && status < 600);
+      if (status) return `HTTP ${status}`;
+    }
+  } catch {} // the causes cannot be read
+  return lastStatus ? `HTTP ${lastStatus}` : undefined;
 }
 
 /** @param {any} link */
@@ -133,7 +177,7 @@ function isUnjudged(link) {
 
 /** @param {any} link */
 function isNotConnected(link) {
-  return isConnectFailure(link) || link.code === "ERR_INVALID_URL";
+  return isConnectFailure(link) || isGreeting(link) || link.code === "ERR_INVALID_URL";
 }
 
 /**
@@ -203,4 +247,4 @@ function isContradicted(error, watch, harmless) {
   return causes.some(isNotConnected) && Boolean(describeSends(watch));
 }
 
-module.exports = { checkListed, isContradicted, proofOf };
+module.exports = { checkListed, describeStatus, isContradicted, proofOf };

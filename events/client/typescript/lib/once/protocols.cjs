@@ -59,12 +59,26 @@ function isSmtp({ code, command, responseCode }) {
  * @param {any} link
  * @returns {Verdict}
  */
-function smtpVerdict({ command, message, recipient, responseCode }) {
+function smtpVerdict(link) {
+  const { command, recipient, responseCode } = link;
   const isRefusal = responseCode >= 400 && responseCode < 600;
   if (!isRefusal || recipient) return "open"; // the other recipients may have the mail
-  if (/^(EHLO|HELO|LHLO|AUTH)\b/.test(command) || String(message).startsWith("Invalid greeting")) return "unjudged";
+  if (/^(EHLO|HELO|LHLO|AUTH)\b/.test(command) || isGreeting(link)) return "unjudged";
   if (!["MAIL FROM", "RCPT TO", "DATA"].includes(command)) return "open";
   return responseCode < 500 || responseCode === 530 ? "unjudged" : "refused"; // 530 asks for a login
 }
 
-module.exports = { verdictOf };
+/** Reports whether the server refused the connection in its greeting. @param {any} link */
+function isGreeting(link) {
+  return isSmtp(link) && String(link.message).startsWith("Invalid greeting");
+}
+
+/**
+ * @param {any} link
+ * @returns {number | undefined}
+ */
+function smtpReplyOf(link) {
+  return isSmtp(link) && /^[2-5]\d\d$/.test(link.responseCode) ? link.responseCode : undefined;
+}
+
+module.exports = { isGreeting, smtpReplyOf, verdictOf };

@@ -12,7 +12,8 @@ const { isLazy } = require("./values.cjs");
 /** @typedef {import("../../wire.js").Effect} Effect */
 /** @typedef {import("./once.cjs").Call} Call */
 
-const notConnectedHint = "If the function could not connect, nothingDone: [NotConnected] can free the keys of future calls";
+const notConnectedHint = "If the function could not connect, nothingDone: [NotConnected] can free the keys of future calls. " +
+  "By listing `NotConnected`, you state that the function makes one request. Load data before it, and notify after it";
 
 /**
  * Returns the value that `check` has found, or nothing if the node has accepted `NotFound` and the call should begin
