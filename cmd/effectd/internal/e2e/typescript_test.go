@@ -27,7 +27,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const typeScriptClientDir = repoDir + "/events/client/typescript"
+const (
+	typeScriptClientDir = repoDir + "/events/client/typescript"
+	nodeJSLink          = "selected-node"
+)
 
 // setUpNodeJSProject copies the TypeScript client to a temporary directory, and links it to the npm
 // dependencies that `.ci/run` has installed. It returns the path of the copy.
@@ -45,6 +48,23 @@ func setUpNodeJSProject(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return client
+}
+
+// onEachNodeJS runs a test with the oldest and the newest supported Node.js, each in its own copy of
+// the client. The project has a link to that version, which [runNodeJS] prefers to the PATH.
+func onEachNodeJS(t *testing.T, test func(t *testing.T, client string)) {
+	t.Helper()
+	for _, version := range []string{"node20", "node26"} {
+		program := installedInBin(t, version+"/bin/node")
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			client := setUpNodeJSProject(t)
+			if err := os.Symlink(program, filepath.Join(client, nodeJSLink)); err != nil {
+				t.Fatal(err)
+			}
+			test(t, client)
+		})
+	}
 }
 
 // copyTypeScriptClient copies the TypeScript client's source files.
@@ -73,7 +93,11 @@ func runNodeJS(t *testing.T, dir string, env []string, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "node", args...)
+	program := "node"
+	if link := filepath.Join(dir, nodeJSLink); exists(link) {
+		program = link
+	}
+	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -137,7 +161,10 @@ func TestTypeScriptClientPassesTypeCheck(t *testing.T) {
 func TestTypeScriptClientPassesSharedCases(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	client := setUpNodeJSProject(t)
+	onEachNodeJS(t, runTypeScriptSharedCases)
+}
+
+func runTypeScriptSharedCases(t *testing.T, client string) {
 	srv := testkit.StartNATS(t, &server.Options{})
 	cases, err := filepath.Abs(repoDir + "/events/client/testdata/cases/cases.json")
 	if err != nil {
@@ -166,13 +193,13 @@ outcomes:
 func TestTypeScriptClientEndToEnd(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	runTypeScriptNodeTests(t, setUpNodeJSProject(t))
+	onEachNodeJS(t, runTypeScriptNodeTests)
 }
 
 func TestTypeScriptOnceAgainstDev(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	runTypeScriptOnceTests(t, setUpNodeJSProject(t))
+	onEachNodeJS(t, runTypeScriptOnceTests)
 }
 
 // runTypeScriptOnceTests starts `effectd dev`, and runs a client's tests of `once` against it.

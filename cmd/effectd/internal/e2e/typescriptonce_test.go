@@ -31,33 +31,59 @@ func installedInBin(t *testing.T, name string) string {
 	return path
 }
 
+// runOnEachNodeJS runs test files that start their own servers with each supported Node.js.
+func runOnEachNodeJS(t *testing.T, env []string, files ...string) {
+	t.Helper()
+	onEachNodeJS(t, func(t *testing.T, client string) { runNodeJSTests(t, client, env, files...) })
+}
+
 // No error of a real HTTP library lets a function run again after the service may have acted, and
 // the package works in CommonJS and ESM bundles.
 func TestTypeScriptOnceWithRealLibraries(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
 	env := typeScriptTestEnv(t, testkit.Effectd(t), "EFFECTD_TEST_MODULES="+installedInBin(t, "sdks/node_modules"))
-	runNodeJSTests(t, setUpNodeJSProject(t), env, "test/sdks.test.js", "test/bundles.test.js")
+	runOnEachNodeJS(t, env, "test/sdks.test.js", "test/bundles.test.js")
 }
 
-// Real libraries get through an outage without an operator, and free no key after a send.
+// Real libraries free a key after a failure to connect, but not after a send or a payment.
+func TestTypeScriptOnceObservesRealTransports(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	runOnEachNodeJS(t, typeScriptRecipeEnv(t), "test/transports.test.js")
+}
+
+// Real libraries get through an outage without an operator.
 func TestTypeScriptOnceInOutages(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
+	env := typeScriptRecipeEnv(t, "EFFECTD_TEST_MAILPIT="+installedInBin(t, "services/conda/bin/mailpit"))
+	runOnEachNodeJS(t, env, "test/outage.test.js")
+}
+
+// The manual's recipe for BullMQ delivers each mail once behind HAProxy and through temporary
+// refusals, and fails a job only if its key cannot run.
+func TestTypeScriptRecipeLosesNoJob(t *testing.T) {
+	tiertest.Soak(t)
+	t.Parallel()
+	const haproxy = "/usr/sbin/haproxy"
+	skipUnless(t, exists(haproxy), "haproxy")
+	runOnEachNodeJS(t, typeScriptRecipeEnv(t, "EFFECTD_TEST_HAPROXY="+haproxy), "test/recipe.test.js")
+}
+
+// typeScriptRecipeEnv returns the environment for tests with real libraries, Redis and the manual.
+func typeScriptRecipeEnv(t *testing.T, more ...string) []string {
+	t.Helper()
 	_, err := exec.LookPath("redis-server")
 	skipUnless(t, err == nil, "redis-server")
 	repo, err := filepath.Abs(repoDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	env := typeScriptTestEnv(t, testkit.Effectd(t),
+	return typeScriptTestEnv(t, testkit.Effectd(t), append(more,
 		"EFFECTD_TEST_MODULES="+installedInBin(t, "sdks/node_modules"),
-		"EFFECTD_TEST_MAILPIT="+installedInBin(t, "services/conda/bin/mailpit"),
 		"EFFECTD_TEST_ONCE_CASES="+filepath.Join(repo, "events/client/testdata/cases/once.json"),
-		"EFFECTD_TEST_MANUAL="+filepath.Join(repo, "docs/reference/once.md"))
-	client := setUpNodeJSProject(t)
-	runNodeJSTests(t, client, env, "test/transports.test.js")
-	runNodeJSTests(t, client, env, "test/outage.test.js")
+		"EFFECTD_TEST_MANUAL="+filepath.Join(repo, "docs/reference/once.md"))...)
 }
 
 // A check finishes the calls that timed out, and a function that outlives its timeout keeps its key.
@@ -65,7 +91,7 @@ func TestTypeScriptOnceAfterTimeouts(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	env := typeScriptTestEnv(t, testkit.Effectd(t), "EFFECTD_TEST_CALLS="+tiertest.Pick("20", "20", "200"))
-	runNodeJSTests(t, setUpNodeJSProject(t), env, "test/production.test.js")
+	runOnEachNodeJS(t, env, "test/production.test.js")
 }
 
 // A user's tests run under Jest and Vitest, with fake timers, and beside nock and msw.
@@ -74,7 +100,7 @@ func TestTypeScriptOnceUnderTestRunners(t *testing.T) {
 	t.Parallel()
 	env := typeScriptTestEnv(t, testkit.Effectd(t),
 		"EFFECTD_TEST_MODULES="+installedInBin(t, "runners/node_modules"), "EFFECTD_TEST_NODE22="+installedInBin(t, "node22/bin/node"))
-	runNodeJSTests(t, setUpNodeJSProject(t), env, "test/runners.test.js")
+	runOnEachNodeJS(t, env, "test/runners.test.js")
 }
 
 // This client and that of a release find each other's keys, on a node of either version.

@@ -1,9 +1,6 @@
 import assert from "node:assert/strict";
-import { execFile, spawn } from "node:child_process";
+import { execFile } from "node:child_process";
 import { setMaxListeners } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
-import { connect } from "node:net";
-import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
@@ -11,10 +8,9 @@ import { NotConnected, once, TryLater } from "@effectd/client";
 import { node } from "@effectd/client/testing";
 import { createProject, skip } from "./project.js";
 import { closedPort, host } from "./services.js";
+import { range, recipe, startServer, startShop, until } from "./shop.js";
 
 const mailpit = process.env.EFFECTD_TEST_MAILPIT;
-const manual = readFileSync(process.env.EFFECTD_TEST_MANUAL ?? new URL("../../../../docs/reference/once.md", import.meta.url), "utf8");
-const [recipe] = manual.match(/\/\/ mail\.mjs\n.*?(?=```)/s);
 const outage = 60_000;
 
 /** An HTTP service that lists the keys of its POSTs. In this busy process, it would accept connections too slowly. */
@@ -25,36 +21,15 @@ const recorder = `
     response.end(JSON.stringify(method === "POST" ? {} : keys));
   }).listen(process.argv[1], "${host}")`;
 
-const range = (length) => Array.from({ length }, (_, i) => i);
-
-async function until(t, condition) {
-  while (!(await condition())) await sleep(200, undefined, { signal: t.signal });
-}
-
-async function startServer(t, port, command, args) {
-  const child = spawn(command, args, { stdio: "ignore" });
-  child.unref();
-  process.on("exit", () => child.kill());
-  await until(t, () => new Promise((resolve) => connect(port, host, () => resolve(true)).on("error", () => resolve(false)).end()));
-}
-
-/** Runs a program like the manual's with its own Redis, and queues the jobs while the mail server is down. */
-async function startShop(t, { dir }, program, orders) {
-  const [redis, smtp, api] = await Promise.all(range(3).map(() => closedPort(t)));
-  await startServer(t, redis, "redis-server", ["--bind", host, "--port", redis, "--save", "", "--dir", dir]);
-  const file = join(dir, `mail${redis}.mjs`);
-  writeFileSync(file, program.replace("process.env.REDIS_URL", `"redis://${host}:${redis}"`).replace("process.env.SMTP_URL", `"smtp://${host}:${smtp}"`));
-  const { queue, worker } = await import(file);
-  t.after(() => Promise.all([queue.close(), worker.close()]));
-  const errors = new Map();
-  worker.on("failed", (job, error) => errors.set(job.data.order, error));
-  await queue.addBulk(orders.map((order) => ({ name: "receipt", data: { order, to: "anna@example.com" } })));
+/** Queues the jobs while the mail server is down. */
+async function startOutage(t, project, program, orders) {
+  const [smtp, api] = await Promise.all(range(2).map(() => closedPort(t)));
+  const { errors, finish } = await startShop(t, project, program, smtp, orders);
   return {
     errors,
     startMail: () => startServer(t, api, mailpit, ["--smtp", `${host}:${smtp}`, "--listen", `${host}:${api}`, "--disable-version-check", "--smtp-disable-rdns"]),
     async checkDelivered(want) {
-      await until(t, async () => (await queue.getJobCountByTypes("completed", "failed")) === orders.length);
-      assert.deepEqual((await queue.getFailed()).map((job) => job.failedReason), []);
+      assert.deepEqual(await finish(), {});
       const { messages } = await (await fetch(`http://${host}:${api}/api/v1/messages?limit=1000`)).json();
       assert.deepEqual(messages.map((message) => message.Subject).sort(), want.map((order) => `Receipt ${order}`).sort());
     },
@@ -63,7 +38,7 @@ async function startShop(t, { dir }, program, orders) {
 
 async function deliversAfterOutage(t, project) {
   const orders = range(100);
-  const shop = await startShop(t, project, recipe, orders);
+  const shop = await startOutage(t, project, recipe, orders);
   await Promise.all([sleep(outage), until(t, () => shop.errors.size === orders.length)]);
   await shop.startMail();
   await shop.checkDelivered(orders);
@@ -71,7 +46,7 @@ async function deliversAfterOutage(t, project) {
 
 async function finishesAfterSettlement(t, project, data) {
   const orders = range(57).map((i) => `unlisted-${i}`);
-  const shop = await startShop(t, project, recipe.replace("nothingDone: [NotConnected], ", ""), orders);
+  const shop = await startOutage(t, project, recipe.replace("[NotConnected, Throttled]", "[]"), orders);
   await until(t, () => orders.every((order) => shop.errors.get(order)?.name === "OutcomeUnknown"));
   await shop.startMail();
   const effectd = (...args) => promisify(execFile)("effectd", [...args, "--data", data], { env: { PATH: process.env.PATH } });

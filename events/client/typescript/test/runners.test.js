@@ -5,6 +5,9 @@ import { describe, test } from "node:test";
 import { node } from "@effectd/client/testing";
 import { createProject, skip } from "./project.js";
 
+// nock 15 needs Node 22.
+const recentNode = Number.parseInt(process.versions.node) < 22 ? process.env.EFFECTD_TEST_NODE22 : undefined;
+
 // These tests need effectd in the PATH.
 describe("a user's tests", { skip }, () => {
   const project = skip || createProject();
@@ -25,7 +28,7 @@ describe("a user's tests", { skip }, () => {
     t.after((await node()).stop);
     for (const name of ["nock", "nock13", "msw"]) {
       for (const when of ["before", "after"]) {
-        const { stdout, stderr } = await project.run(["mocked.cjs", name, when], process.env.EFFECTD_TEST_NODE22); // nock 15 needs it
+        const { stdout, stderr } = await project.run(["mocked.cjs", name, when], recentNode);
         assert.equal(stdout, "true\n", `${name}, ${when}`);
         assert.doesNotMatch(stderr, /EffectdWarning/);
       }

@@ -64,6 +64,7 @@ export function smtpService(t, replyTo, { isSecure } = {}) {
     createInterface(socket).on("error", () => {}).on("line", (line) => {
       const verb = line.slice(0, 4);
       if (verb === "EHLO") socket.write("250-test\r\n250 AUTH PLAIN\r\n");
+      if (verb === "Subj") replyTo("subject", line);
       if (stages[verb]) answer(stages[verb], line);
     });
   };

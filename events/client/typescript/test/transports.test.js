@@ -161,6 +161,8 @@ describe("real transports", { skip }, () => {
     const coldPool = async (options) => mailer(await closedPort(t), { pool: true, ...options });
     await check("a closed port for a pool", await coldPool(), notConnected, "no_effect");
     await check("a closed port for a pool with TLS", await coldPool({ secure: true }), notConnected, "no_effect");
+    const greeting = await failing({ at: "greeting", reply: 421 }, { pool: true });
+    await check("a fallback after a pool's failure, which may have been another mail's", () => greeting().catch(refuse), notConnected, "unknown");
     await check("a refusal in a cold pool", await failing({ at: "data", reply: 550 }, { pool: true }), everything, "failed");
     const warmPool = async (...replies) => {
       replies.unshift(250);

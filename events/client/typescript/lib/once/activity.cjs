@@ -55,6 +55,8 @@ class Activity {
   }
 
   get mayStillSend() {
+    // A pool may have opened its socket for another call's mail, so only that socket's own error proves anything.
+    if (this.#hasPool && [...this.#traces.keys()].filter(({ isWrapped }) => !isWrapped).length > 1) return true;
     return this.#pooledMail.size > 0 || this.#tries.size > 0 || this.#hasTrace(({ state }) => state === "opening");
   }
 
