@@ -4,7 +4,7 @@ import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
-import { Found, InProgress, NotFound, once, OutcomeUnknown, TryLater } from "@effectd/client";
+import { Found, InProgress, NotFound, NothingDone, once, OutcomeUnknown, TryLater } from "@effectd/client";
 import { node } from "@effectd/client/testing";
 
 const skip = !process.env.EFFECTD_TEST_IN_PATH && "needs effectd in the PATH: EFFECTD_TEST_IN_PATH";
@@ -55,6 +55,18 @@ describe("a temporary node", { skip, timeout: 100_000 }, () => {
     };
     await Promise.all(Array.from({ length: count }, (_, key) => finish(key)));
     assert.deepEqual([refunds.length, new Set(refunds).size], [count, count]);
+  });
+
+  test("a long delay names the command that ends it", async () => {
+    const call = (fn) => once("delayed", "k", {}, fn, { wait: 0 }).catch((error) => error);
+    const fail = () => Promise.reject(new NothingDone("down"));
+    for (let attempts = 0; attempts < 11; ) {
+      if ((await call(fail)) instanceof NothingDone) attempts++;
+      else await effectd("resume", "--operation", "delayed");
+    }
+    const [, command] = (await call(never)).message.match(/effectd (resume --operation delayed)$/);
+    await effectd(...command.split(" "));
+    assert.equal(await call(() => "sent"), "sent");
   });
 
   test("NotFound does not count after an abort, or without the owner's consent", async () => {
