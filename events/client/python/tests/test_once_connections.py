@@ -155,7 +155,9 @@ def test_payment_that_waits_in_a_pool(plain, up, at):
 
 def test_payment_in_a_new_thread(plain, up, down):
     def start():
-        (thread := threading.Thread(target=post, args=[up.url])).start()
+        urls = queue.SimpleQueue()
+        (thread := threading.Thread(target=lambda: post(urls.get()))).start()
+        urls.put(up.url)  # only now, because `start` waits for a thread
         wait_until(lambda: not thread.is_alive())
 
     assert judge(plain, start, lambda: send_mail(down.port))[0] == "unknown"

@@ -1,4 +1,4 @@
-"""Watches a function connect and send, through the interpreter's own hooks (invariant O10).
+"""Watches a function connect and send, mostly through the interpreter's hooks (invariant O10).
 
 The hooks are permanent, run inside foreign code, and see secrets. So they never read what is sent,
 and keep nothing beyond the end of the call.
@@ -27,7 +27,7 @@ _LOOKUP_DEPTH = 4  # frames, from a future's constructor up to the lookup of asy
 @functools.cache
 def install() -> None:
     sys.addaudithook(_audit)
-    _observe_futures()
+    _observe_delegation()
     if sys.version_info >= (3, 12):
         monitoring = sys.monitoring
         hooks: dict[str, Callable[[FrameType], None]] = {
@@ -42,7 +42,6 @@ def install() -> None:
             "AsyncHTTP2Connection.handle_async_request": _mark_sent,
             "TCPConnector._create_connection": connections.on_transport,  # aiohttp
             "ClientRequest.send": _mark_sent,
-            "Thread.start": lambda frame: _adopt_thread(frame.f_locals.get("self")),
         }
         # The callbacks also run while the interpreter exits, when the module's globals are gone.
         readers, status_readers = responses.READERS, responses.STATUS_READERS
@@ -74,9 +73,14 @@ def install() -> None:
                 break
 
 
-def _observe_futures() -> None:
-    """Work reaches a warm pool without the context, and without an audit event."""
-    initialize = Future.__init__
+def _observe_delegation() -> None:
+    """Work reaches a thread without the context, and before Python 3.12 without any event."""
+    start, initialize = threading.Thread.start, Future.__init__
+
+    @functools.wraps(start)
+    def adopt_and_start(thread: threading.Thread, *args: Any, **kwargs: Any) -> None:
+        adopt(thread, find_callers())
+        start(thread, *args, **kwargs)
 
     @functools.wraps(initialize)
     def initialize_and_adopt(future: Future[Any], *args: Any, **kwargs: Any) -> None:
@@ -84,6 +88,7 @@ def _observe_futures() -> None:
         if (callers := find_callers()) and not _is_lookup(sys._getframe(1)):
             adopt(future, callers)
 
+    threading.Thread.start = adopt_and_start  # type: ignore[method-assign, assignment]
     Future.__init__ = initialize_and_adopt  # type: ignore[method-assign, assignment]
 
 
@@ -108,17 +113,10 @@ def _audit(event: str, args: tuple[Any, ...]) -> None:
         if event == "socket.connect":
             connections.on_socket(caller, *args)
         responses.inspect_stripe_retry()
-    elif event == "_thread.start_new_thread":
-        _adopt_thread(getattr(args[0], "__self__", None))
     elif event in {"subprocess.Popen", "os.system", "os.posix_spawn", "os.fork"}:
         # SDKs run programs such as uname before a request. A later one may be a fallback.
         for scope in find_callers():
             scope.may_have_sent |= scope.has_tried
-
-
-def _adopt_thread(thread: object) -> None:
-    if isinstance(thread, threading.Thread):
-        adopt(thread, find_callers())
 
 
 def _mark_sent(sender: FrameType) -> None:

@@ -152,8 +152,8 @@ def _find_waiting() -> list[Scope]:
 def adopt(work: threading.Thread | Future[Any], callers: list[Scope]) -> None:
     if callers:
         vars(work)[_STARTED_BY] = callers
-    if isinstance(work, Future):
-        for scope in callers:
+    if isinstance(work, Future):  # those of a thread that serves others need not be the call's
+        for scope in _running(_current.get()):
             scope.futures.add(work)
 
 
