@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -102,6 +103,30 @@ func TestInterruptedRunContinuesInAnyOrderAndTask(t *testing.T) {
 	f.must(p.WriteCSV(&out))
 	if want := `202,"'=1+1","done"`; !strings.Contains(out.String(), want) {
 		t.Errorf("got %s, want the row %s", &out, want)
+	}
+}
+
+func TestMovedRowIsNotReportedAsRefused(t *testing.T) {
+	t.Parallel()
+	f := start(t, "", "concurrency: 32", "concurrency: 32\nrate: 1/h\nexpires: 10h")
+	f.openTask("aside", 1000, time.Hour)
+	f.submit(head+"A;1\n", "done:1")
+	submit := func(text string) *Plan {
+		p, err := f.check(head + text)
+		f.must(err)
+		f.must(p.Submit(t.Context(), noProgress))
+		return p
+	}
+	submit("B;2\n")
+	waiting, err := f.producer.Get(t.Context(), wire.GetRequest{RunID: "suppliers", CausalID: "B"})
+	f.must(err)
+	_, err = client.Call[wire.RetryRequest, wire.Effect](t.Context(), f.operator, wire.EffectRetry,
+		wire.RetryRequest{EffectID: waiting.EffectID, Replace: true, TaskID: "aside"})
+	f.must(err)
+	for row, want := range map[string]string{"B;2\n": "map[wait:1]", "B;3\n": "map[refused:1]"} {
+		if got := fmt.Sprint(submit(row).Tally().Counts); got != want {
+			t.Errorf("counts for %q = %s, want %s", row, got, want)
+		}
 	}
 }
 

@@ -85,6 +85,11 @@ func (p *Plan) request(ctx context.Context, r *row) (wire.Effect, error) {
 		if a.advice == wire.AdviceRepeat { // a repeat would spend a budget that nobody has reviewed
 			return p.getAttempt(ctx, wire.GetRequest{EffectID: a.id})
 		}
+		if a.number > 0 { // an operator may have moved the step, whose request still names its first task
+			if same, err := p.ledger.Prepare(ctx, request.PrepareRequest); err == nil {
+				return same, nil
+			}
+		}
 		request.TaskID = a.task
 	}
 	if !a.isCollected() && a.advice != wire.AdviceDone {
