@@ -33,8 +33,8 @@ func (c *DiffCmd) Validate() error {
 	case c.Projection && hasPoint:
 		return clierr.Usage("specify either a starting point in the log or --projection, but not both", "")
 	case !c.Projection && !hasPoint && !hasChoice:
-		return clierr.Usage("specify a starting point in the log, an effect, a run or --projection",
-			"for example, add 1h for the last hour, 7 12 for two positions, or 0 for the whole log")
+		return clierr.Usage("specify a starting point in the log, an effect, a run or --projection; "+
+			"for example, add 1h for the last hour, 7 12 for two positions, or 0 for the whole log", "")
 	}
 	return nil
 }

@@ -124,12 +124,13 @@ func TestMissingEffectMayHaveHappenedAfterARollback(t *testing.T) {
 		id := string(x.EffectID)
 		for _, args := range [][]string{{"get", id}, {"get", "--run-id", "r", "--step", "s"}, {"get", "--run-id", "r", "--step", "s", "--as", "producer"},
 			{"get", string(x.IdempotencyKey)}, {"history", id}, {"response", id}, {"receipt", id}, {"admit", id}, {"run", "get", "r"},
-			{"history", "--run-id", "r"}, {"history", "--run-id", "r", "--as", "operator"}, {"history", "--run-id", "r", "--as", "producer"}} {
+			{"history", "--run-id", "r", "--as", "operator"}, {"history", "--run-id", "r", "--as", "producer"}} {
 			do(args...).want(t, 1).wantStderr(t, "unknown_", warning, "check the service's records")
 		}
 	}
 	node = serve(t, dir)
 	wantWarnings()
+	do("history", "--run-id", "r").want(t, 4).wantStderr(t, "may lack effects") // an auditor reads the log itself
 	stopNode(t, node)
 	do("recover", "--accept-loss").want(t, 0)
 	do("ledger", "confirm-place").want(t, 0)

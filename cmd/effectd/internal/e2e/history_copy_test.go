@@ -335,7 +335,7 @@ func TestLogCommandsExplainEmptyAnswersAndMistakes(t *testing.T) {
 		p.offline(p.export, command, "--effect", p.b, "--run-id", "r").want(t, 2).wantStderr(t, "→ effectd "+command+" --help")
 		p.do(command, p.export).want(t, 2).wantStderr(t, "--export "+p.export)
 	}
-	p.offline(p.export, "history", "--type", "prepared", "--csv").want(t, 0).wantStdout(t, ",r,b,"+p.b)
+	p.offline(p.export, "history", "--type", "prepared", "--csv").want(t, 0).wantStdout(t, `,"r","b","`+p.b)
 	p.offline(p.export, "diff").want(t, 2).wantStderr(t, "0 for the whole log")
 
 	key := strings.TrimSpace(p.do("keys", "--ledger").want(t, 0).out)

@@ -137,7 +137,7 @@ func TestPrintedContextsGetFirstReply(t *testing.T) {
 			for _, command := range [][]string{{"add", "--role", "producer"}, {"rotate"}} {
 				lines := owner.run(t, slices.Concat([]string{"user"}, command, []string{"--tenant", "eu", "shop"})...).want(t, 0).err
 				u.sh(contextCommands(lines))
-				u.wantOutput(firstCommands(t, lines, 1)[0], `"operations"`)
+				u.wantOutput(firstCommands(t, lines, 1)[0], `"name":"note"`)
 			}
 
 			u.sh("nats --context effectd-producer sub --count 1 --wait 100ms _INBOX.default || true")
