@@ -61,8 +61,9 @@ func (c culprit) describe(w waitingWork) []string {
 	return []string{"the latest failed sends are all in " + work, "the service has answered nothing since, so it may also be down"}
 }
 
-// adviseOnSettingAside offers the narrowest pause that covers the failing work. For a task that is not
-// held alone, it does so only if that lets other work go first.
+// adviseOnSettingAside offers the narrowest step that covers the failing work. The log has no pause of
+// a run, so a run needs a task of its own. A task that is not held alone is worth pausing only if that
+// lets other work go first.
 func adviseOnSettingAside(c culprit, w waitingWork, holds *HoldPage, keepsTrying bool) (all []choice) {
 	pausesTask := "aside, which keeps its waiting effects and refuses its new direct requests"
 	if !keepsTrying {
@@ -75,8 +76,9 @@ func adviseOnSettingAside(c culprit, w waitingWork, holds *HoldPage, keepsTrying
 		return nil
 	}
 	if w.inRun && w.besideRun {
-		all = append(all, choice{Text: "set the run aside, which moves its waiting effects to a paused task",
-			Command: "effectd pause --run-id " + words.ShellWord(string(c.run)) + " --reason TEXT"})
+		all = append(all, choice{Text: "set the run aside: open a task for it, and move the effects that have been held for a minute there " +
+			"(they take the newest version, and need any approvals again)",
+			Command: "effectd retry --replace --to-task TASK --run-id " + words.ShellWord(string(c.run)) + " --cause " + string(causeFailing)})
 	}
 	isWorthPausing := c.isHeldAlone || w.inOtherTasks && len(all) == 0
 	if w.inTask && isWorthPausing && !w.inSubtasks {

@@ -107,9 +107,9 @@ func wantItem(t *testing.T, item Item, firstCommand string, phrases ...string) {
 }
 
 const (
-	pauseCampaign = "effectd pause --run-id campaign --reason TEXT"
-	pauseTaskA    = "effectd pause --task a --reason TEXT"
-	listHeld      = "effectd attention --held"
+	moveCampaign = "effectd retry --replace --to-task TASK --run-id campaign --cause failing"
+	pauseTaskA   = "effectd pause --task a --reason TEXT"
+	listHeld     = "effectd attention --held"
 )
 
 func TestFailingWorkIsNamedAndSetAside(t *testing.T) {
@@ -127,7 +127,7 @@ func TestFailingWorkIsNamedAndSetAside(t *testing.T) {
 			w.send(200, w.queue("a", "orders", 2)...)
 			w.send(500, w.queue("a", "campaign", 9)[:3]...)
 			w.queue("a", "orders", 5)
-		}, pauseCampaign, []string{`all in run "campaign" of task "a"`, "may also be down", "!unpaused", "!pause --task", "!the resources"}},
+		}, moveCampaign, []string{`all in run "campaign" of task "a"`, "may also be down", "!unpaused", "!pause --task", "!the resources"}},
 		"task beside others": {func(w *shop) {
 			w.send(500, w.queue("a", "campaign", 9)[:3]...)
 			w.queue("b", "orders", 5)
@@ -135,7 +135,7 @@ func TestFailingWorkIsNamedAndSetAside(t *testing.T) {
 		"task with healthy subtasks": {func(w *shop) {
 			w.send(500, w.queue("t", "campaign", 9)[:3]...)
 			w.queue("b", "orders", 5)
-		}, pauseCampaign, []string{"!pause --task"}},
+		}, moveCampaign, []string{"!pause --task"}},
 		"two runs of a task": {func(w *shop) {
 			w.send(500, append(w.queue("a", "campaign", 9)[:2], w.queue("a", "other", 1)...)...)
 			w.queue("b", "orders", 5)
@@ -164,7 +164,7 @@ func TestFailingWorkIsNamedAndSetAside(t *testing.T) {
 			w.send(500, w.queue("a", "campaign", 9)[:2]...)
 			w.queue("a", "orders", 1)
 			holdTasks(w, "a")
-		}, pauseCampaign, []string{pauseTaskA}},
+		}, moveCampaign, []string{pauseTaskA}},
 		"many held tasks": {func(w *shop) {
 			w.queue("a", "campaign", 1)
 			holdTasks(w, "a", "b", "c", "d", "e", "f", "g")
@@ -187,7 +187,7 @@ func TestUnknownEffectsNameTheirRunAtOnce(t *testing.T) {
 	w.queue("a", "orders", 5)
 	w.Tick(2 * time.Minute)
 	w.heldSince = w.At
-	wantItem(t, w.find(wire.AttentionUnknown, &rehearsal.Operator), pauseCampaign, `the task is "a", and the run is "campaign"`)
+	wantItem(t, w.find(wire.AttentionUnknown, &rehearsal.Operator), moveCampaign, `the task is "a", and the run is "campaign"`)
 }
 
 func TestThrottlingOfMostResourcesSuggestsRate(t *testing.T) {

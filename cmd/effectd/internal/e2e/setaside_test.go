@@ -9,10 +9,12 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events/testkit"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 func TestFailingRunIsSetAsideAsPrinted(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
 	const campaign, orders = 20, 3 // more than the probes of any run that does not time out
 	service := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
@@ -32,15 +34,12 @@ func TestFailingRunIsSetAsideAsPrinted(t *testing.T) {
 	count := func(run string) map[wire.State]int64 {
 		return decodeJSON[wire.Run](t, b.do("run", "get", run, "--json", "--as", "operator").want(t, 0)).Effects
 	}
-	printed := func(text, command string) []string {
-		return strings.Fields(regexp.MustCompile(`effectd (` + command + ` .*)`).FindStringSubmatch(text + "\neffectd " + command + " -h")[1])
-	}
 	submit("campaign", campaign)
 	submit("orders", orders)
-	var hint []string
+	var hint string
 	eventually(t, "attention offers to set the run aside", func() bool {
-		hint = printed(b.do("attention").out, "pause")
-		return len(hint) > 2
+		hint = regexp.MustCompile(`effectd retry --replace .*`).FindString(b.do("attention").out)
+		return hint != ""
 	})
 	b.do("attention").wantStdout(t, `all in run "campaign" of task "shop"`)
 	b.do("attention", "--held").want(t, 0).wantStdout(t, "pay v1", "version")
@@ -48,11 +47,18 @@ func TestFailingRunIsSetAsideAsPrinted(t *testing.T) {
 		t.Errorf("hold = %+v, want that of pay, with the effects of both runs", h)
 	}
 
-	b.do("pause", "-o", "pay", "--reason", "no probe may take an effect during the move").want(t, 0)
+	b.do("task", "open", "aside", "--parent", "shop", "-b", "USD=23", "--holder", "producer").want(t, 0)
+	b.do("pause", "--task", "aside", "--reason", "its messages fail").want(t, 0)
+	eventually(t, "the hold has lasted a minute", func() bool {
+		return b.do("list", "--attention", "--cause", "failing", "--json", "--as", "operator").out != ""
+	})
+	// The command skips an effect that a probe takes meanwhile, and then exits with 1.
+	effectd(t, strings.Fields(strings.Replace(hint, "TASK", "aside", 1))[1:]...).wantStdout(t, "retried")
 	eventually(t, "no probe is in flight", func() bool { return count("campaign")[wire.StateDispatched] == 0 })
 	before := count("campaign")
-	moved := effectd(t, hint...).want(t, 0).wantStdout(t, fmt.Sprintf("%d steps", before[wire.StateAdmitted]))
-	effectd(t, hint...).want(t, 0).wantStdout(t, "0 steps")
+	if before[wire.StateAdmitted] == 0 || before[wire.StateAdmitted]+before[wire.StateUnknown] != campaign {
+		t.Fatalf("the campaign has the effects %v, want %d that wait or are unknown", before, campaign)
+	}
 	b.do("resume", "-o", "pay").want(t, 0)
 	for i := range orders {
 		b.do("get", "--run-id", "orders", "--step", fmt.Sprint(i), "--wait", "terminal").want(t, 0)
@@ -61,8 +67,7 @@ func TestFailingRunIsSetAsideAsPrinted(t *testing.T) {
 	if after[wire.StateAdmitted] != before[wire.StateAdmitted] || after[wire.StateUnknown] != before[wire.StateUnknown] {
 		t.Errorf("the campaign has the effects %v, want as many waiting and unknown ones as before: %v", after, before)
 	}
-	b.do("pause", "--run-id", "orders", "--reason", "none waits").want(t, 1).wantStderr(t, "nothing was paused")
 
-	effectd(t, printed(moved.err, "resume")...).want(t, 0).wantStdout(t, "resumed")
+	b.do("resume", "--task", "aside").want(t, 0).wantStdout(t, "resumed")
 	eventually(t, "the campaign is sent again", func() bool { return count("campaign")[wire.StateUnknown] > before[wire.StateUnknown] })
 }

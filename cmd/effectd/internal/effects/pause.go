@@ -76,16 +76,11 @@ func (sel *pauseSelector) sendPauseRequest(e *cli.Env, t *cli.Target, send pause
 type PauseCmd struct {
 	cli.Target
 	pauseSelector
-	RunID  *string `name:"run-id" xor:"scope" placeholder:"ID" help:"Move this run's waiting effects to a paused child task, so that the rest of their task goes on."`
-	Reason string  `required:"" placeholder:"TEXT" help:"Reason for the pause, recorded in the log and shown to producers."`
-	cli.YesFlag
+	Reason string `required:"" placeholder:"TEXT" help:"Reason for the pause, recorded in the log and shown to producers."`
 }
 
 // Run implements the command.
 func (c *PauseCmd) Run(e *cli.Env) error {
-	if c.RunID != nil {
-		return c.pauseRun(e, events.RunID(*c.RunID))
-	}
 	err := c.sendPauseRequest(e, &c.Target, (*client.Client).Pause, c.Reason, "paused", "already paused")
 	if err == nil && !e.JSON {
 		queued := cli.QueuedRequestHint

@@ -43,23 +43,18 @@ func (c *RetryCmd) Run(e *cli.Env) error {
 		if err := b.confirm(e, c.Yes, "Retry them?", func(p *cli.Page) { c.printConsequences(p, b.open()) }); err != nil {
 			return err
 		}
-		return b.retryAll(e, "retried", func(s *backlogStep) error { return c.retry(ctx, l, s) })
-	})
-}
-
-// retryAll calls retry for the open steps, and reports the result under the given label.
-func (b backlog) retryAll(e *cli.Env, label string, retry func(*backlogStep) error) error {
-	width := 1
-	if len(b.open()) > maxOrderedRetries {
-		width = backlogConcurrency
-	}
-	err := b.report(e, label, b.apply(e, width, retry))
-	b.done().eachGroup(func(s *backlogStep) string { return s.remark }, func(remark string, group backlog) {
-		if remark != "" {
-			e.Note("note: %s: %s", words.Count(len(group), "step", "steps"), cli.Sanitize(remark))
+		width := 1
+		if len(b.open()) > maxOrderedRetries {
+			width = backlogConcurrency
 		}
+		err = b.report(e, "retried", b.apply(e, width, func(s *backlogStep) error { return c.retry(ctx, l, s) }))
+		b.done().eachGroup(func(s *backlogStep) string { return s.remark }, func(remark string, group backlog) {
+			if remark != "" {
+				e.Note("note: %s: %s", words.Count(len(group), "step", "steps"), cli.Sanitize(remark))
+			}
+		})
+		return err
 	})
-	return err
 }
 
 // selectSteps returns the selected steps, and skips those that the ledger would refuse.

@@ -51,8 +51,11 @@ func (c *RetryCmd) listCautions(s *backlogStep) (all []caution) {
 	if r.Version != 0 {
 		all = append(all, caution{"version", fmt.Sprintf("the new attempt takes version %d of %s, if that accepts its payload", r.Version, s.operation)})
 	}
-	if c.ToTask != "" { // these two concern the old task
-		r.After = slices.DeleteFunc(slices.Clone(r.After), func(p wire.Prerequisite) bool { return p == wire.AfterTask || p == wire.AfterRoom })
+	if c.ToTask != "" { // these concern the old task
+		r.After = slices.DeleteFunc(slices.Clone(r.After), func(p wire.Prerequisite) bool {
+			isTaskPause := p == wire.AfterResume && r.Pause != nil && r.Pause.TaskID != "" && c.ToTask != string(s.task)
+			return p == wire.AfterTask || p == wire.AfterRoom || isTaskPause
+		})
 	}
 	if first := words.Prerequisites(r); first != "" {
 		all = append(all, caution{"warning", "the retry can succeed only " + first})

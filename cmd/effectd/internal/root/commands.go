@@ -61,7 +61,7 @@ type Commands struct {
 	Deny        effects.DenyCmd        `cmd:"" group:"people" help:"Deny a pending effect permanently, with your signature. Have a wrong amount corrected instead."`
 	Task        tasks.Cmd              `cmd:"" group:"people" help:"Open, show and close tasks, which hold the budgets for effects."`
 	Report      tasks.ReportCmd        `cmd:"" group:"people" users:"operator, auditor" help:"Show the total amounts spent and reserved, by day, month, task, operation or principal."`
-	Pause       effects.PauseCmd       `cmd:"" group:"people" help:"Pause new requests and sends for the whole tenant, or for one operation, task or producer. With --run-id, set a run's waiting effects aside."`
+	Pause       effects.PauseCmd       `cmd:"" group:"people" help:"Pause new requests and sends for the whole tenant, or for one operation, task or producer."`
 	Resume      effects.ResumeCmd      `cmd:"" group:"people" help:"Lift a pause, so that waiting effects are sent. Pass the same flags that you used to pause. With --operation or --task, also end a hold (hold_after)."`
 	Revoke      effects.RevokeCmd      `cmd:"" group:"people" help:"Close any user's step permanently, and cancel its effect if that is not sent yet."`
 	Reconcile   effects.ReconcileCmd   `cmd:"" group:"people" help:"Query the service for the outcome of one unknown effect, or of all of them."`
