@@ -99,6 +99,7 @@ func (c *HistoryCmd) printEventsOfLedger(e *cli.Env, q *cli.EventQuery, entries 
 	case err != nil:
 		return err
 	case l.out.count == 0 && q.Choice.IsRun() && !q.HasPeriod() && !c.FiltersByContent():
+		entries.Close() // a stopped node's log has one reader at a time
 		return c.explainMissingRun(e, l)
 	default:
 		l.explain(words.Count(int64(last+1-min(first, last+1)), "entry", "entries") + " of this period")

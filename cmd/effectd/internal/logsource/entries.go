@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
@@ -38,8 +39,10 @@ type Entries struct {
 	checkSeen func(context.Context) error
 }
 
-// FromLog returns an [Entries] that reads from an open log. [Entries.Close] calls closeLog.
-func FromLog(log eventlog.Log, closeLog func()) *Entries { return &Entries{Log: log, close: closeLog} }
+// FromLog returns an [Entries] that reads from an open log. [Entries.Close] calls closeLog, once.
+func FromLog(log eventlog.Log, closeLog func()) *Entries {
+	return &Entries{Log: log, close: sync.OnceFunc(closeLog)}
+}
 
 // FromFile returns the entries of an open file. The entries can be iterated only once.
 func FromFile(file *archive.Reader) *Entries { return &Entries{File: file, close: file.Close} }
