@@ -112,18 +112,18 @@ func TestMovedRowIsNotReportedAsRefused(t *testing.T) {
 	f.openTask("aside", 1000, time.Hour)
 	f.submit(head+"A;1\n", "done:1")
 	submit := func(text string) *Plan {
-		p, err := f.check(head + text)
+		p, err := f.check("invoice;amount;memo\n" + text)
 		f.must(err)
 		f.must(p.Submit(t.Context(), noProgress))
 		return p
 	}
-	submit("B;2\n")
+	submit("B;2;rent\n")
 	waiting, err := f.producer.Get(t.Context(), wire.GetRequest{RunID: "suppliers", CausalID: "B"})
 	f.must(err)
 	_, err = client.Call[wire.RetryRequest, wire.Effect](t.Context(), f.operator, wire.EffectRetry,
 		wire.RetryRequest{EffectID: waiting.EffectID, Replace: true, TaskID: "aside"})
 	f.must(err)
-	for row, want := range map[string]string{"B;2\n": "map[wait:1]", "B;3\n": "map[refused:1]"} {
+	for row, want := range map[string]string{"B;2;rent\n": "map[wait:1]", "B;2;other\n": "map[refused:1]"} {
 		if got := fmt.Sprint(submit(row).Tally().Counts); got != want {
 			t.Errorf("counts for %q = %s, want %s", row, got, want)
 		}

@@ -38,7 +38,7 @@ func TestFailingRunIsSetAsideAsPrinted(t *testing.T) {
 	submit("orders", orders)
 	var hint string
 	eventually(t, "attention offers to set the run aside", func() bool {
-		hint = regexp.MustCompile(`effectd retry --replace .*`).FindString(b.do("attention").out)
+		hint = regexp.MustCompile(`effectd retry .*--to-task .*`).FindString(b.do("attention").out)
 		return hint != ""
 	})
 	b.do("attention").wantStdout(t, `all in run "campaign" of task "shop"`)
