@@ -9,21 +9,20 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// printWayPastGap explains how the work of a step can still be done if a gap in the history keeps
-// both its producer and an operator from continuing it.
+// printWayPastGap explains how the work of a step can still be done if a gap in the history, or a key
+// that was listed as sent during one, keeps both its producer and an operator from continuing it.
 func printWayPastGap(e *cli.Env, l *client.Client, x *wire.Effect) {
-	if !isDeadEnd(x) {
-		return
-	}
-	// Without the status, the cause is not known to be a gap.
-	status, err := l.Status(e.Ctx)
-	if err != nil || !slices.ContainsFunc(status.Gaps, func(g wire.Gap) bool { return x.CreatedAt <= g.ConfirmedAt }) {
-		return
-	}
 	word := func(text string) string { return cli.Sanitize(display.ShellWord(text)) }
-	e.Note("  → the step is older than a gap in the ledger's history, and cannot be continued; first check the service's records, " +
-		"and go on only if no step has performed the action:")
-	e.Note("    an operator closes the step: effectd revoke %s", word(string(x.EffectID)))
+	const condition = "first check the service's records, and go on only if no step has performed the action:"
+	switch {
+	case isDeadEnd(x) && isOlderThanGap(e, l, x):
+		e.Note("  → the step is older than a gap in the ledger's history, and cannot be continued; " + condition)
+		e.Note("    an operator closes the step: effectd revoke %s", word(string(x.EffectID)))
+	case x.AlreadySent && x.Fate == wire.FateStopped && x.LatestAttempt == "":
+		e.Note("  → if the key was listed by mistake, such as that of a declined request, " + condition)
+	default:
+		return
+	}
 	if x.BusinessKey != "" {
 		e.Note("    if its key was listed as already sent, the owner removes it: effectd ledger confirm-place --not-sent %s",
 			word(string(x.Tenant)+"/"+string(x.Operation)+"="+x.BusinessKey))
@@ -34,6 +33,12 @@ func printWayPastGap(e *cli.Env, l *client.Client, x *wire.Effect) {
 	}
 	e.Note("    its producer submits the right values under a new step: effectd submit --task %s --operation %s --run-id %s --step NEW_STEP PAYLOAD",
 		word(string(x.TaskID)), word(string(x.Operation)), word(string(x.RunID)))
+}
+
+// isOlderThanGap returns false without the status, because the cause is then not known to be a gap.
+func isOlderThanGap(e *cli.Env, l *client.Client, x *wire.Effect) bool {
+	status, err := l.Status(e.Ctx)
+	return err == nil && slices.ContainsFunc(status.Gaps, func(g wire.Gap) bool { return x.CreatedAt <= g.ConfirmedAt })
 }
 
 // isDeadEnd reports whether x has ended without its action, but its step is in doubt and can only be closed.
