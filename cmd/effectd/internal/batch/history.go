@@ -35,7 +35,7 @@ type attempt struct {
 
 	isReplaceable, isWithdrawn bool
 	isDismissed, isSuperseded  bool
-	hasLaterAttempt            bool
+	isRevoked, hasLaterAttempt bool
 	isReissuable               bool // an operator can request it again
 	isDuplicate                bool // refused because of its business key, and never sent
 	isAlreadySent              bool // refused, because the owner has listed its key
@@ -60,6 +60,7 @@ func (t *terms) newAttempt(x *wire.Effect) *attempt {
 		obstacle: x.NotReplaceable, isReplaceable: x.Replaceable, isWithdrawn: x.Reason == events.ReasonWithdrawn || x.StepEnded != nil}
 	a.isDuplicate = x.Reason == events.ReasonDuplicate && a.advice == wire.AdviceStop && !x.AlreadySent
 	a.isAlreadySent = x.AlreadySent
+	a.isRevoked = x.Reason == events.ReasonRevoked || x.StepEnded != nil && x.StepEnded.Reason == events.ReasonRevoked
 	a.fate, a.key, a.next, a.hasLaterAttempt = x.Fate, x.BusinessKey, nextStep(x), x.LatestAttempt != ""
 	isCorrectedTooLate := x.Verdict != nil && x.Verdict.Attention == wire.AttentionCause(events.ReasonSuperseded)
 	a.isSuperseded, a.isReissuable = x.Fate == wire.FateSuperseded || isCorrectedTooLate, x.Verdict.Remedy(wire.EffectRetry, true) != nil

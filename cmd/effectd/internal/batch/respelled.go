@@ -110,9 +110,10 @@ func (s *respellings) add(a *attempt) {
 	}
 }
 
-// isOrMayBePaid includes a step that a retry or a correction can continue.
+// isOrMayBePaid includes a step that a retry or a correction can continue, and one that an operator has given
+// up, as after a payment by hand.
 func (a *attempt) isOrMayBePaid() bool {
-	return a.mayHappen() || a.isAlreadySent || a.advice != wire.AdviceNewStep && a.fate != wire.FateStopped
+	return a.mayHappen() || a.isAlreadySent || a.isRevoked || a.isDismissed || a.advice != wire.AdviceNewStep && a.fate != wire.FateStopped
 }
 
 // findTwins compares the rows that may be sent with each other. [respellings.add] has seen the steps of the others.

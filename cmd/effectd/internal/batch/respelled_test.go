@@ -92,6 +92,8 @@ func TestRespellingOfAnotherStepCounts(t *testing.T) {
 		"unknown":         {attempt{operation: "pay", cost: cost{5}, advice: wire.AdviceAskOperator}, true},
 		"collected":       {attempt{advice: wire.AdviceDone}, true},
 		"already sent":    {attempt{operation: "pay", cost: cost{5}, advice: wire.AdviceStop, fate: wire.FateStopped, isAlreadySent: true}, true},
+		"revoked":         {attempt{operation: "pay", cost: cost{5}, advice: wire.AdviceStop, fate: wire.FateStopped, isRevoked: true}, true},
+		"dismissed":       {attempt{operation: "pay", cost: cost{5}, advice: wire.AdviceNewStep, fate: wire.FateNotDone, isDismissed: true}, true},
 		"denied":          {attempt{operation: "pay", cost: cost{5}, advice: wire.AdviceStop, fate: wire.FateStopped}, false},
 		"declined":        {attempt{operation: "pay", cost: cost{5}, advice: wire.AdviceNewStep, fate: wire.FateNotDone}, false},
 		"other operation": {attempt{operation: "bill", cost: cost{5}, advice: wire.AdviceDone}, false},

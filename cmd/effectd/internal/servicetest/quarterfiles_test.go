@@ -79,6 +79,7 @@ func TestQuarterFromFiles(t *testing.T) {
 		"bad file: stopped a throttled row", "bad file: came too late for a row", "printed: --replace --revert",
 		"questioned: apostrophe", "questioned: accent", "questioned: legal form", "questioned: punctuation", "questioned: a namesake",
 		"questioned: a bill that is awaiting approval", "questioned: a bill that is listed twice", "questioned: a bill that is paid in the gap",
+		"questioned: a bill that is revoked after the bad file", "questioned: a bill that is dismissed after the bad file",
 		"wrong step: refused with the right name", "wrong step: refused with the right name --queue",
 		"gap: paid in the gap", "gap: approved in the gap", "gap: declined before the gap, and corrected in it", "gap: stopped before the gap, and paid in it",
 		"restore: listed a name with /", "restore: listed a name with %", "restore: listed a name with ü",
@@ -275,7 +276,8 @@ func (q *fileQuarter) payRespelledSuppliers() {
 	twins := q.addBills("listed twice", q.perStory, 0)
 	ordinary := q.fillMonth()
 	repeated := slices.DeleteFunc(slices.Clone(january), func(b *bill) bool { return b.story != "ordinary" })
-	repeated = repeated[:min(len(repeated), 9*ordinarySuppliers)]
+	paidByHand := slices.DeleteFunc(slices.Clone(january), func(b *bill) bool { return !b.isCancelled || b.story == "withdrawn" })
+	repeated = slices.Concat(repeated[:min(len(repeated), 9*ordinarySuppliers)], paidByHand)
 	q.submitRespelled(slices.Concat(export(lookalikes), export(ordinary), export(twins), respell(twins), respell(waiting), respell(declined),
 		respell(repeated)))
 	q.closeBooks()
