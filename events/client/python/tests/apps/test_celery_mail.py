@@ -51,5 +51,6 @@ def test_outage_of_a_minute(project, ports, start, start_worker, monkeypatch, tm
     project.cli("settle", "--from", tmp_path / "group.csv", "--outcome=no_effect", *evidence)
 
     for job in jobs:
+        wait_until(job.ready)  # `get` alone takes a second for each job
         job.get(PATIENCE)
     assert read_subjects(api) == sorted(receipts + reminders)

@@ -66,6 +66,7 @@ def wait_for_retries(jobs, error):
 
 def finish(jobs):
     for job in jobs:
+        wait_until(job.ready)  # `get` alone takes a second for each job
         job.get(PATIENCE)
 
 
