@@ -189,7 +189,7 @@ func TestExampleContractsCanBeChecked(t *testing.T) {
 func TestCollectedStepIsRecognized(t *testing.T) {
 	tiertest.Soak(t) // collection takes a minute
 	t.Parallel()
-	f, text := start(t, "limits: {profile: service, effect_records: 40}\n"), head+strings.Join(invoices("INV", 35), "")
+	f, text := start(t, "limits: {profile: service, effect_records: 40}\n"), head+strings.Join(invoices("Acme AG/INV", 35), "")
 	f.openTask("brief", 1e6, 10*time.Second)
 	first := f.submit(text, "done:35", inTask("brief"))
 	var collected *row
@@ -205,6 +205,7 @@ func TestCollectedStepIsRecognized(t *testing.T) {
 	}
 	f.wantRefusal(head+collected.step+";1\n", "collected", inRun("other"))
 	f.wantRefusal(head+strings.ToLower(collected.step)+";1\n", "collected")
+	f.wantHolder("suppliers", events.CausalID(strings.Replace(collected.step, " AG", "", 1)), "Acme", "INV", collected.step+", attempt 0, is done")
 	f.submit(text, "done:35")
 	f.wantPaidOnce(35)
 }

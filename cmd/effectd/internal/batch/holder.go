@@ -3,6 +3,7 @@ package batch
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -13,20 +14,21 @@ import (
 
 // This file finds the step that a correction with a wrong step name was meant for.
 
-// A Holder is an unfinished step that has the business key of a request.
+// A Holder is a step that has the business key of a request, or another spelling of that key or of its name.
 type Holder struct {
 	Latest *wire.Effect // the step's latest attempt
 	Step   string
 	Fate   string // follows "the step"
+	// Respelling describes the resemblance, and precedes "the step". It is empty if the keys are equal.
+	Respelling string
 	// CanBeWithdrawn is set if the request has not been sent yet.
 	CanBeWithdrawn bool
 	// AllowsDuplicate is set if an approver can let another step share the key.
 	AllowsDuplicate bool
 }
 
-// FindHolder returns the producer's oldest other step that is unfinished, and holds the business key of r or
-// takes it on admission. It returns nil if there is none, or the key cannot be computed.
-func FindHolder(ctx context.Context, l *client.Client, r wire.PrepareRequest) (holder *Holder, err error) {
+// FindHolder returns the producer's other step that the correction r may be meant for, or nil.
+func FindHolder(ctx context.Context, l *client.Client, r wire.PrepareRequest) (*Holder, error) {
 	t, err := fetchTerms(ctx, l, r)
 	if hasCode(err, wire.UnknownOperation) { // the ledger refuses the request
 		return nil, nil
@@ -34,26 +36,42 @@ func FindHolder(ctx context.Context, l *client.Client, r wire.PrepareRequest) (h
 	if err != nil {
 		return nil, err
 	}
-	key := t.keyOf(r.Payload)
-	if key == "" {
+	own := &row{step: string(*r.CausalID), key: t.keyOf(r.Payload)}
+	p := &Plan{options: Options{Request: r, Replace: true}, ledger: l, terms: t, rows: []*row{own}}
+	if holder, err := p.findKeyHolder(ctx, own); holder != nil || err != nil {
+		return holder, err
+	}
+	return p.findRespelledStep(ctx, own)
+}
+
+func (t *terms) newHolder(x *wire.Effect) *Holder {
+	a := t.newAttempt(x)
+	return &Holder{Latest: x, Step: a.step, Fate: predicateOf(a.fate, a.advice), CanBeWithdrawn: a.isUnderway() && a.isReplaceable,
+		AllowsDuplicate: t.Unique != nil && t.Unique.Duplicate != "refuse"}
+}
+
+// findKeyHolder returns the oldest other step that is unfinished, and holds the business key of r or takes it on
+// admission.
+func (p *Plan) findKeyHolder(ctx context.Context, r *row) (holder *Holder, _ error) {
+	if r.key == "" {
 		return nil, nil
 	}
-	query := wire.ListRequest{Operation: t.Name, Limit: pageSize}
-	if wire.CheckID("search", key) == nil { // a key can be longer than a search
-		query.Search = key
+	query := wire.ListRequest{Operation: p.terms.Name, Limit: pageSize}
+	if wire.CheckID("search", r.key) == nil { // a key can be longer than a search
+		query.Search = r.key
 	}
 	for {
-		page, err := l.List(ctx, query)
+		page, err := p.ledger.List(ctx, query)
 		if err != nil {
 			return nil, err
 		}
 		for i := range page.Items {
 			x := &page.Items[i]
-			if x.BusinessKey != key || x.LatestAttempt != "" || !isUnfinishedHolder(x) {
+			if x.BusinessKey != r.key || x.LatestAttempt != "" || !isUnfinishedHolder(x) {
 				continue
 			}
-			if a := t.newAttempt(x); a.run != *r.RunID || events.CausalID(a.step) != *r.CausalID {
-				holder = &Holder{x, a.step, predicateOf(a.fate, a.advice), a.isUnderway() && a.isReplaceable, t.Unique.Duplicate != "refuse"}
+			if h := p.terms.newHolder(x); x.RunID != *p.options.Request.RunID || h.Step != r.step {
+				holder = h
 			}
 		}
 		if page.Cursor == "" {
@@ -61,6 +79,30 @@ func FindHolder(ctx context.Context, l *client.Client, r wire.PrepareRequest) (h
 		}
 		query.Cursor = page.Cursor
 	}
+}
+
+// findRespelledStep returns a step that is or may be paid, at any cost, and whose name or business key r respells.
+func (p *Plan) findRespelledStep(ctx context.Context, r *row) (holder *Holder, _ error) {
+	s := newRespellings(p)
+	if len(s.anyCost.open) == 0 { // neither the name nor the key has several parts
+		return nil, nil
+	}
+	err := p.scanOwn(ctx, func(x *wire.Effect) {
+		a := p.terms.newAttempt(x)
+		s.add(a)
+		found := s.anyCost.found[r]
+		if found.attempt != a {
+			return
+		}
+		holder = p.terms.newHolder(x)
+		switch {
+		case found.isKey:
+			holder.Respelling = fmt.Sprintf("the business key %q may be another spelling of %q, which belongs to another step:", r.key, a.key)
+		case r.key == "" || r.key != a.key:
+			holder.Respelling = fmt.Sprintf("the name %q may be another spelling of an existing step:", r.step)
+		}
+	})
+	return holder, err
 }
 
 func isUnfinishedHolder(x *wire.Effect) bool {

@@ -27,21 +27,30 @@ type respelling struct {
 	isKey   bool
 }
 
+// A search finds a step of the ledger for each row.
+type search struct {
+	open  map[likeness][]*row // the rows for which no step that may be paid has been found
+	found map[*row]respelling
+}
+
+func newSearch() search { return search{map[likeness][]*row{}, map[*row]respelling{}} }
+
 // respellings matches the rows with the ledger's steps, and with each other.
 type respellings struct {
 	plan     *Plan
 	template spelling.Template
 	seed     maphash.Seed
-	// open has the rows for which no step that may be paid has been found. Each is listed with its cost,
-	// and also without one, because a collected step has none.
-	open  map[likeness][]*row
-	found map[*row]respelling
-	ofRow [][]likeness      // at the row's cost, in the order of the rows
-	costs map[likeness]bool // of the rows; it saves folding the names of most of the history
+	// search lists each row with its cost, and also without one, because a collected step has none.
+	search
+	// With Replace, anyCost compares new rows with the steps that the file lacks, because a correction can
+	// change the cost together with the spelling.
+	anyCost search
+	ofRow   [][]likeness      // at the row's cost, in the order of the rows
+	costs   map[likeness]bool // of the rows; it saves folding the names of most of the history
 }
 
 func newRespellings(p *Plan) *respellings {
-	s := &respellings{plan: p, seed: maphash.MakeSeed(), open: map[likeness][]*row{}, found: map[*row]respelling{},
+	s := &respellings{plan: p, seed: maphash.MakeSeed(), search: newSearch(), anyCost: newSearch(),
 		ofRow: make([][]likeness, len(p.rows)), costs: map[likeness]bool{}}
 	if p.terms.Unique != nil {
 		s.template = spelling.ParseTemplate(p.terms.Unique.Key)
@@ -53,6 +62,9 @@ func newRespellings(p *Plan) *respellings {
 			s.costs[s.at(likeness{}, r.cost)] = true
 			if len(r.cost) > 0 && !l.isKey { // a collected step has no key either
 				s.open[l] = append(s.open[l], r)
+			}
+			if p.options.Replace {
+				s.anyCost.open[l] = append(s.anyCost.open[l], r)
 			}
 		}
 	}
@@ -89,24 +101,37 @@ func (s *respellings) add(a *attempt) {
 	if len(s.open) == 0 || !a.isOrMayBePaid() || !a.isCollected() && a.operation != s.plan.terms.Name {
 		return
 	}
-	if a.cost != nil && !s.costs[s.at(likeness{}, a.cost)] {
+	isInRun := a.run == *s.plan.options.Request.RunID
+	isLacking := s.plan.options.Replace && !a.hasLaterAttempt && (!isInRun || s.plan.byStep[a.step] == nil)
+	if !isLacking && a.cost != nil && !s.costs[s.at(likeness{}, a.cost)] {
 		return
 	}
 	for _, l := range s.likenesses(spelling.SplitName(a.step, len(s.plan.stepColumns)), a.key) {
-		l = s.at(l, a.cost)
-		rows, isWanted := s.open[l]
-		if !isWanted {
-			continue
+		s.match(s.at(l, a.cost), a, isInRun)
+		if isLacking {
+			s.anyCost.match(l, a, isInRun)
 		}
-		s.open[l] = slices.DeleteFunc(rows, func(r *row) bool {
-			if r.step == a.step || l.isKey && r.key == a.key {
-				return false
-			}
-			if known := s.found[r].attempt; known == nil || !known.mayHappen() && !known.isAlreadySent {
-				s.found[r] = respelling{attempt: a, isKey: l.isKey}
-			}
-			return a.mayHappen()
-		})
+	}
+}
+
+func (s search) match(l likeness, a *attempt, isInRun bool) {
+	rows, isWanted := s.open[l]
+	if !isWanted {
+		return
+	}
+	s.open[l] = slices.DeleteFunc(rows, func(r *row) bool {
+		if r.step == a.step && (isInRun || !l.isKey) || l.isKey && r.key == a.key {
+			return false
+		}
+		s.note(r, respelling{attempt: a, isKey: l.isKey})
+		return a.mayHappen()
+	})
+}
+
+// note keeps the step that is most likely to be paid.
+func (s search) note(r *row, x respelling) {
+	if known := s.found[r].attempt; known == nil || !known.mayHappen() && !known.isAlreadySent {
+		s.found[r] = x
 	}
 }
 
@@ -120,6 +145,9 @@ func (a *attempt) isOrMayBePaid() bool {
 func (s *respellings) findTwins() {
 	first := map[likeness]*row{}
 	for i, r := range s.plan.rows {
+		if x, isFound := s.anyCost.found[r]; isFound && r.found == nil {
+			s.note(r, x)
+		}
 		if x := s.found[r]; r.replaces && x.attempt != nil && !x.attempt.rulesOutReplacement(r) {
 			delete(s.found, r)
 		}
@@ -156,8 +184,12 @@ func (s *respellings) describe(r *row) (doubt string, other *attempt) {
 	} else {
 		doubt, key, other = fmt.Sprintf("the existing step %q in %s", x.attempt.step, x.attempt.describePlace()), x.attempt.key, x.attempt
 	}
-	if len(r.cost) > 0 && (x.twin != nil || other.cost != nil) {
+	switch {
+	case len(r.cost) == 0, x.twin == nil && other.cost == nil:
+	case x.twin != nil, slices.Equal(other.cost, r.cost):
 		doubt += ", which has the same cost"
+	default:
+		doubt += ", which has " + s.plan.formatCost(other.cost) + " and is not in the file"
 	}
 	if x.isKey {
 		doubt = fmt.Sprintf("has the business key %q, which may be another spelling of %q, the key of %s", r.key, key, doubt)

@@ -38,6 +38,7 @@ func compareSpellings(n int) time.Duration {
 	history, _ := supplierRows(n, "01")
 	unique := &wire.Unique{Key: "${payload.memo}/${payload.invoice}"}
 	p := &Plan{terms: &terms{Operation: wire.Operation{Name: "pay", Unique: unique}}, rows: rows, stepColumns: []int{0, 1}}
+	inRun("suppliers")(&p.options)
 	return cpuTimeOf(func() {
 		s := newRespellings(p)
 		for _, r := range history {

@@ -41,6 +41,35 @@ func TestRespelledSupplierIsNotPaidAgain(t *testing.T) {
 	f.wantPaidOnce(len(pairs) + 3)
 }
 
+func TestRespelledCorrectionIsQuestionedAtAnyCost(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	f.submit(supplierHead+"Acme GmbH;INV-1;5\nWeber;W-7;5\n", "done:2", bySupplier)
+	f.setBusy(true)
+	f.submit(supplierHead+"Müller;INV-1;5\n", "retry:1", bySupplier)
+	f.wantRefusal(supplierHead+"Mueller;INV-1;4\n", `"Müller/INV-1"`, bySupplier, replace)
+	const corrected = supplierHead + "Acme;INV-1;4\n"
+	for _, want := range []string{`"Acme GmbH/INV-1"`, "which has EUR 5.00 and is not in the file", "a file of their own"} {
+		f.wantRefusal(corrected, want, bySupplier, replace)
+		f.wantRefusal(corrected, want, bySupplier, replace, inRun("other"))
+	}
+
+	// A file that has both spellings means both, and the second stays correctable without the first.
+	f.submit(supplierHead+"Weber;W-7;5\nWeber GmbH;W-7;6\n", "done:1 retry:1", bySupplier, replace)
+	f.setBusy(false)
+	f.submit(supplierHead+"Weber GmbH;W-7;7\n", "done:1", bySupplier, replace)
+	f.submit(supplierHead+"Weber;W-7;5\nWeber GmbH;W-7;7\n", "done:2", bySupplier, replace)
+	for month := 2; month <= 13; month++ {
+		f.submit(supplierHead+fmt.Sprintf("Acme GmbH;INV-%d;5\nApex GmbH;INV-%d;6\n", month, month-1), "done:2", bySupplier, replace)
+	}
+
+	if p := f.submit(corrected, "done:1", bySupplier, replace, again); len(p.Summary.Repeated) != 1 {
+		t.Errorf("repeated = %v, want the row", p.Summary.Repeated)
+	}
+	f.submit(corrected, "done:1", bySupplier, replace)
+	f.wantPaidOnce(3 + 24 + 1)
+}
+
 func TestRecurringInvoicesRaiseNoSuspicion(t *testing.T) {
 	t.Parallel()
 	f, text := start(t, ""), supplierHead
@@ -99,7 +128,9 @@ func TestRespellingOfAnotherStepCounts(t *testing.T) {
 		"other operation": {attempt{operation: "bill", cost: cost{5}, advice: wire.AdviceDone}, false},
 	} {
 		r := &row{step: "Acme/INV-1", cost: cost{5}}
-		s := newRespellings(&Plan{terms: &terms{Operation: wire.Operation{Name: "pay"}}, rows: []*row{r}})
+		p := &Plan{terms: &terms{Operation: wire.Operation{Name: "pay"}}, rows: []*row{r}}
+		inRun("suppliers")(&p.options)
+		s := newRespellings(p)
 		c.step = name
 		s.add(&c.attempt)
 		if doubt, _ := s.describe(r); (doubt != "") != c.want {

@@ -83,7 +83,7 @@ func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.C
 }
 
 // checkStepName refuses a correction that has no request of its own to correct, if another step has its
-// business key. The ledger would refuse it as a duplicate, and send that step with its old values.
+// business key or is spelled similarly. That step would keep its old values, and a respelling would be sent too.
 func (c *SubmitCmd) checkStepName(ctx context.Context, e *cli.Env, l *client.Client, r wire.PrepareRequest) error {
 	holder, err := batch.FindHolder(ctx, l, r)
 	if holder == nil {
@@ -91,8 +91,8 @@ func (c *SubmitCmd) checkStepName(ctx context.Context, e *cli.Env, l *client.Cli
 	}
 	c.isMisnamed = true
 	x := holder.Latest
-	message := fmt.Sprintf("nothing was corrected or stopped, because the business key %q belongs to another step: the step %q in the run %q",
-		x.BusinessKey, holder.Step, x.RunID)
+	reason := cmp.Or(holder.Respelling, fmt.Sprintf("the business key %q belongs to another step:", x.BusinessKey))
+	message := fmt.Sprintf("nothing was corrected or stopped, because %s the step %q in the run %q", reason, holder.Step, x.RunID)
 	if len(x.MaxCost) > 0 {
 		message += ", for " + e.Units().FormatCost(x.MaxCost) + ","
 	}
@@ -101,7 +101,10 @@ func (c *SubmitCmd) checkStepName(ctx context.Context, e *cli.Env, l *client.Cli
 	if holder.CanBeWithdrawn {
 		hints = append(hints, "that step can still be sent with its old values, unless you correct it or run: effectd withdraw "+string(x.EffectID))
 	}
-	if holder.AllowsDuplicate {
+	switch {
+	case holder.Respelling != "":
+		hints = append(hints, "if this is separate work, submit it as a new step, without --replace")
+	case holder.AllowsDuplicate:
 		hints = append(hints, "if this is separate work, leave out --replace, so that an approver can decide")
 	}
 	return clierr.Hint(wire.NewError(wire.DuplicateEffect, message+" "+holder.Fate), "%s", strings.Join(hints, "\n  → "))

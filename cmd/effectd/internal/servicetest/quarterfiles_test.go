@@ -262,10 +262,14 @@ func (q *fileQuarter) payRespelledSuppliers() {
 	waiting := q.addBills("awaiting approval", q.perStory, largeAmount)
 	misnamed := slices.Concat(q.addBills("corrected under a wrong step while it is throttled", 2*q.perStory, 0),
 		q.addBills("corrected under a wrong step while it awaits approval", 2*q.perStory, largeAmount))
+	renamed := q.addBills("corrected with a respelled supplier", 2*q.perStory, largeAmount)
 	q.bank.throttleAfter(0)
-	q.submitUnquestioned(slices.Concat(waiting, misnamed))
+	q.submitUnquestioned(slices.Concat(waiting, misnamed, renamed))
 	for i, b := range misnamed {
 		q.correctUnderWrongStep(b, []string{b.Invoice, b.Supplier + " " + b.Invoice}[i/2%2], []string{" --queue", ""}[i%2])
+	}
+	for i, r := range respell(renamed) {
+		q.correctRespelled(r, []string{" --queue", ""}[i%2])
 	}
 	q.bank.stopThrottling()
 
@@ -328,6 +332,18 @@ func (q *fileQuarter) correctUnderWrongStep(b *bill, step, queue string) {
 		return !q.shell("effectd get --as producer --run-id suppliers --step %s --wait admitted --timeout 1ms", words.ShellWord(b.step)).has("still in the queue")
 	})
 	q.seen.add("wrong step: refused with the right name" + queue)
+}
+
+// correctRespelled lowers an amount under another name of the supplier, first with a file and then alone.
+func (q *fileQuarter) correctRespelled(r row, queue string) {
+	b, name := r.bill, r.bill.Supplier
+	r.Amount -= 700
+	if out := q.submitRows([]row{r}, "--replace"); !out.has("nothing was submitted") || !out.has(b.step) {
+		q.t.Errorf("the correction of %s as %q is accepted, want a question about its step:\n%s", b, r.Supplier, out.text)
+	}
+	b.Supplier = r.Supplier
+	q.correctUnderWrongStep(b, r.Supplier+"/"+r.Invoice, queue)
+	b.Supplier = name
 }
 
 // payAcrossRestore is March. The machine is lost, and its backup lacks the last payments.
