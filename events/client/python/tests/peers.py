@@ -45,6 +45,7 @@ class Peer(socketserver.ThreadingTCPServer):
     """Listens only between `start` and `stop`, always on the same port."""
 
     daemon_threads = True
+    starttls_certificate = None
 
     def __init__(self, handler, certificate=None):
         self.reserved, self.certificate = reserve_port(), certificate
@@ -130,10 +131,12 @@ class Smtp(socketserver.StreamRequestHandler):
     def handle(self):
         stages = {b"AUTH": ("login", 235), b"MAIL": ("sender", 250), b"RCPT": ("recipients", 250)}
         self.reply("greeting", 220)
-        for line in self.rfile:
+        while line := self.rfile.readline():
             match line[:4].upper():
                 case b"EHLO":
-                    self.wfile.write(b"250-test\r\n250 AUTH PLAIN\r\n")
+                    self.wfile.write(b"250-test\r\n250-STARTTLS\r\n250 AUTH PLAIN\r\n")
+                case b"STAR":
+                    self.start_tls()
                 case b"DATA":
                     self.reply("", 354)
                     self.server.actions.append(b"".join(iter(self.rfile.__next__, b".\r\n")))
@@ -142,6 +145,13 @@ class Smtp(socketserver.StreamRequestHandler):
                     self.reply("quit", 221)
                 case command:
                     self.reply(*stages.get(command, ("", 250)))
+
+    def start_tls(self):
+        self.reply("", 220)
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(self.server.starttls_certificate)
+        self.request = tls.wrap_socket(self.request, server_side=True)
+        self.setup()
 
     def reply(self, stage, code):
         if self.server.fault and self.server.fault["at"] == stage:

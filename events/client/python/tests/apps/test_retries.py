@@ -43,7 +43,12 @@ def test_refusal_of_a_second_request(plain, library, first):
             send(url)
         send(url)
 
-    assert judge(plain, [first, 429], send_twice) == ("unknown" if first in LOSSES else "no_effect")
+    want = "no_effect" if first == 429 and IS_MONITORED else "unknown"
+    assert judge(plain, [first, 429], send_twice) == want
+    # Without NotConnected, a success may be a read.
+    want = "unknown" if first in LOSSES else "no_effect"
+    listed = [stripe.RateLimitError, AppError]
+    assert judge(plain, [first, 429], send_twice, nothing_done=listed) == want
 
 
 @pytest.mark.parametrize("first", ["close", 409, 500])

@@ -8,11 +8,9 @@ import opcode
 import socket
 import sys
 import traceback
-from contextlib import suppress
 from contextvars import ContextVar
 from itertools import islice
 from types import FrameType
-from typing import Any
 
 from .evidence import package_of
 from .scope import Attempt, Scope, current_scope, find_callers
@@ -37,6 +35,7 @@ OPENER_NAMES = frozenset(
 )
 _RETURNS = {opcode.opmap.get(name) for name in ("RETURN_VALUE", "RETURN_CONST")}
 _TUNNEL_DEPTH = 10  # frames, from the exchange with the proxy up to the method that starts it
+_WRITE_DEPTH = 8  # frames, from a write up to the method that starts the request
 
 # An async transport connects its sockets in tasks, whose stacks do not show it.
 _transport: ContextVar[Attempt | None] = ContextVar("effectd_transport", default=None)
@@ -63,6 +62,7 @@ def is_tunneling(frame: FrameType) -> bool:
     return any(
         _is_httpcore_tunnel(f)
         or (f.f_code.co_name == "_tunnel" and package_of(f) in ("http", "urllib3"))
+        or (package_of(f), f.f_code.co_name) == ("aiohttp", "_create_proxy_connection")
         for f, _ in islice(traceback.walk_stack(frame), _TUNNEL_DEPTH)
     )
 
@@ -74,21 +74,18 @@ def _is_httpcore_tunnel(frame: FrameType) -> bool:
     return type(tunnel).__name__ in _TUNNELS and not getattr(tunnel, "_connected", True)
 
 
-def describe_peer(sender: Any) -> str | None:
-    with suppress(AttributeError):  # httpcore
-        return f"{sender._origin.host.decode('latin-1')}:{sender._origin.port}"
-    with suppress(AttributeError):  # http.client
-        return f"{sender._tunnel_host or sender.host}:{sender._tunnel_port or sender.port}"
-    with suppress(AttributeError):  # aiohttp
-        return f"{sender.url.host}:{sender.url.port}"
-    with suppress(AttributeError, OSError):  # smtplib
-        return str(sender.sock.getpeername())
-    return None
+def begins_request(sender: FrameType, data: object) -> bool:
+    """Report whether an audited write is the head of an HTTP request, or the start of a mail."""
+    return any(
+        (package_of(f), f.f_code.co_name) == ("smtplib", "mail")
+        or (f.f_code.co_name == "_send_output" and f.f_locals.get("msg") is data)
+        for f, _ in islice(traceback.walk_stack(sender), _WRITE_DEPTH)
+    )
 
 
 def on_transport(frame: FrameType) -> None:
     """A monitored transport begins to connect in `frame`."""
-    attempt = Attempt(is_delegated=not current_scope())
+    attempt = Attempt(is_delegated=not current_scope(), is_monitored=True)
     scopes = [scope for scope in find_callers() if not _is_in_transport(scope)]
     for scope in scopes:
         scope.attempts[frame] = attempt
@@ -96,7 +93,7 @@ def on_transport(frame: FrameType) -> None:
         _transport.set(attempt)
 
 
-def on_socket(caller: FrameType, sock: socket.socket, address: object) -> None:
+def on_socket(caller: FrameType, sock: socket.socket) -> None:
     """`caller` connects a socket."""
     if sock.type == socket.SOCK_DGRAM:
         return
@@ -106,10 +103,10 @@ def on_socket(caller: FrameType, sock: socket.socket, address: object) -> None:
     stack = [frame for frame, _ in traceback.walk_stack(caller)]
     transports = [f for f in stack if connection_of(f, AUDITED) is not None]
     openers = [f for f in stack if (package_of(f), f.f_code.co_name) in _SOCKET_OPENERS]
-    peer = describe_peer(connection_of(transports[-1])) if transports else None
-    attempt = Attempt(not current_scope(), peer or str(address))
+    attempt = Attempt(is_delegated=not current_scope())
     for scope in scopes:
         if transports:
+            attempt.connection_id = id(connection_of(transports[-1]))
             scope.attempts[transports[-1]] = attempt
         elif openers:
             attempt.socket = sock
@@ -152,8 +149,13 @@ def _is_in_transport(scope: Scope) -> bool:
 
 
 def _count(scope: Scope, attempt: Attempt | None) -> None:
-    if attempt:
-        scope.mark_sent(attempt.peer, attempt.is_delegated)
+    if not attempt:
+        return
+    scope.mark_sent(attempt.is_delegated)
+    if not attempt.is_monitored:
+        scope.requests += 1
+    if attempt.connection_id:
+        scope.unused.add(attempt.connection_id)
 
 
 def _has_returned(frame: FrameType) -> bool:

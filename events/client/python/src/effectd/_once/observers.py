@@ -100,7 +100,8 @@ def _is_lookup(frame: FrameType) -> bool:
 
 def _audit(event: str, args: tuple[Any, ...]) -> None:
     if event in {"http.client.send", "smtplib.send"}:
-        _mark_sent(sys._getframe(1))
+        sender = sys._getframe(1)
+        _mark_sent(sender, bool(active) and connections.begins_request(sender, args[1]))
         responses.inspect_stripe_retry()
     elif event in {
         "http.client.connect",
@@ -111,7 +112,7 @@ def _audit(event: str, args: tuple[Any, ...]) -> None:
         caller = sys._getframe().f_back or sys._getframe()  # a thread can begin in C
         _watch(caller, connections.AUDITED)
         if event == "socket.connect":
-            connections.on_socket(caller, *args)
+            connections.on_socket(caller, args[0])
         responses.inspect_stripe_retry()
     elif event in {"subprocess.Popen", "os.system", "os.posix_spawn", "os.fork"}:
         # SDKs run programs such as uname before a request. A later one may be a fallback.
@@ -119,13 +120,14 @@ def _audit(event: str, args: tuple[Any, ...]) -> None:
             scope.may_have_sent |= scope.has_tried
 
 
-def _mark_sent(sender: FrameType) -> None:
+def _mark_sent(sender: FrameType, begins_request: bool = True) -> None:
     callers = find_callers()
     if callers and not connections.is_tunneling(sender):
-        peer = connections.describe_peer(sender.f_locals.get("self"))
         for scope in callers:
             connections.count_established(scope)
-            scope.mark_sent(peer, is_delegated=not current_scope())
+            scope.mark_sent(is_delegated=not current_scope())
+            if begins_request:
+                scope.count_request(sender.f_locals.get("self"))
 
 
 def _watch_httpcore(frame: FrameType) -> None:

@@ -38,7 +38,7 @@ class Verdict(NamedTuple):
 
 
 _SENT = Verdict("unknown", doubt="the function had already sent something, or opened a connection")
-_SEVERAL = Verdict("unknown", doubt="the function had also connected to another service")
+_SEVERAL = Verdict("unknown", doubt="the function had also made another request or connection")
 _OPEN = Verdict("unknown", doubt="an earlier request got no response, or an inconclusive one")
 _DELEGATED = Verdict(
     "unknown", doubt="another thread or process may have sent something for the function"
@@ -84,7 +84,7 @@ class ErrorRules:
         else:
             depends_on_sends = causes.has_connection_error or may_wrap_connection_error(evidence)
         if not depends_on_sends:
-            return self._judge_response(outcome, scope)
+            return self._judge_response(outcome, evidence, scope)
         if scope.has_sent:
             return _SENT
         if scope.may_have_sent or scope.has_unfinished_future:
@@ -99,7 +99,7 @@ class ErrorRules:
             return _UNWATCHED
         return Verdict(outcome)
 
-    def _judge_response(self, outcome: str, scope: Scope) -> Verdict:
+    def _judge_response(self, outcome: str, evidence: Evidence, scope: Scope) -> Verdict:
         if outcome == "unknown":
             return Verdict(outcome)
         if scope.has_open_request:
@@ -107,7 +107,9 @@ class ErrorRules:
         if self.lists_not_connected and scope.has_unfinished_future:
             return _DELEGATED
         # The refusal of a receipt proves nothing about the payment before it.
-        return _SEVERAL if self.lists_not_connected and len(scope.peers) > 1 else Verdict(outcome)
+        if self.lists_not_connected and responses.has_other_request(evidence, scope):
+            return _SEVERAL
+        return Verdict(outcome)
 
     def _judge_class(self, error: Exception, evidence: Evidence) -> str:
         # A listed class may also cover, or wrap, a timeout or a server's error.

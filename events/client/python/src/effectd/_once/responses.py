@@ -1,15 +1,17 @@
 """Notices a request that may have acted, although a retry then hides its failure (invariant O2).
 
-These hooks run inside foreign code. They keep one flag, and never read a response's content.
+These hooks run inside foreign code. They keep a flag and a count, and read only the status.
 """
 
 import sys
 import traceback
+from contextlib import suppress
 from types import CodeType, FrameType
+from typing import Any
 
-from .connections import is_tunneling
+from . import connections
 from .evidence import NOT_CONNECTED, Evidence, frames_of, is_refusal, package_of
-from .scope import find_callers
+from .scope import Scope, current_scope, find_callers
 
 _PACKAGES = ("http", "urllib3", "httpcore", "aiohttp", "smtplib")
 
@@ -43,9 +45,35 @@ def comes_from_transport(evidence: Evidence) -> bool:
     return any(package_of(f) in _PACKAGES for link in evidence.links for f in frames_of(link))
 
 
+def has_other_request(evidence: Evidence, scope: Scope) -> bool:
+    """Report whether there were several requests, of which one was not seen to be refused.
+
+    Requests can overlap, so their order does not show which of them the error describes.
+    """
+    if scope.requests > 1:
+        return scope.requests > scope.refusals
+    if connections.is_monitored or not scope.requests:
+        return False
+    return any(map(_has_reused_connection, evidence.links))
+
+
+def _has_reused_connection(error: Any) -> bool:
+    """Without `sys.monitoring`, only its response shows that httpx has used a connection before."""
+    with suppress(Exception):  # a property of a foreign class can raise
+        stream = error.response.stream._stream._httpcore_stream._stream
+        return bool(stream._connection._request_count > 1)
+    return False
+
+
 def on_return(_code: CodeType, _offset: int, value: object) -> None:
-    if _reads_response(sys._getframe(1)) and _is_inconclusive(value):
+    if not _reads_response(sys._getframe(1)):
+        return
+    if _is_inconclusive(value):
         _mark_open_request()
+    # Without the context, the response may belong to a request that was not counted.
+    elif is_refusal(_read_status(value)) and current_scope():
+        for scope in find_callers():
+            scope.refusals += 1
 
 
 def on_failure(reader: FrameType, error: BaseException) -> None:
@@ -54,7 +82,7 @@ def on_failure(reader: FrameType, error: BaseException) -> None:
 
 
 def _reads_response(reader: FrameType) -> bool:
-    return package_of(reader) in _PACKAGES and not is_tunneling(reader)
+    return package_of(reader) in _PACKAGES and not connections.is_tunneling(reader)
 
 
 def inspect_stripe_retry() -> None:
@@ -79,9 +107,14 @@ def _is_loss(error: object) -> bool:
 
 
 def _is_inconclusive(response: object) -> bool:
+    status = _read_status(response)
+    return status >= 400 and not is_refusal(status)
+
+
+def _read_status(response: object) -> int:
     """In the tuples of http.client and Stripe, the status is the second item."""
     status = response[1] if isinstance(response, tuple) else getattr(response, "status", None)
-    return isinstance(status, int) and status >= 400 and not is_refusal(status)
+    return status if isinstance(status, int) else 0
 
 
 def _mark_open_request() -> None:

@@ -28,10 +28,11 @@ _STARTED_BY = "_effectd_started_by"  # on a thread or a future, the calls that h
 
 @dataclass(eq=False)
 class Attempt:
-    """A try to connect. That of a monitored transport has no `peer`, because its sends have."""
+    """A try to connect. It counts as a request, unless its transport is monitored."""
 
     is_delegated: bool  # to a thread without the context
-    peer: str | None = None
+    is_monitored: bool = False
+    connection_id: int | None = None  # of an audited transport
     socket: Socket | None = None
 
 
@@ -50,7 +51,9 @@ class Scope:
         self.has_open_request = False  # one whose response was lost or inconclusive
         self.has_tried = False  # to connect
         self.may_have_sent = False  # from a process, or a thread without the context
-        self.peers: set[str] = set()  # to which it may have sent
+        self.requests = 0  # a new connection stands for its first request
+        self.refusals = 0  # the requests that were seen to be refused
+        self.unused: set[int] = set()  # the `id` of each counted connection without a request
         # The tries that are undecided, by the frame that opens the connection, or else by the
         # instruction that connects the socket.
         self.attempts: dict[FrameType | tuple[CodeType, int], Attempt] = {}
@@ -105,17 +108,22 @@ class Scope:
         for outer in _running(self._parent):
             outer._performed.discard(self)
 
-    def mark_sent(self, peer: str | None, is_delegated: bool) -> None:
+    def mark_sent(self, is_delegated: bool) -> None:
         if is_delegated:  # the thread may also be working for someone else
             self.may_have_sent = True
         else:
             self.has_sent = True
-        if peer:
-            self.peers.add(peer)
+
+    def count_request(self, connection: object) -> None:
+        if id(connection) in self.unused:
+            self.unused.discard(id(connection))
+        else:
+            self.requests += 1
 
     def forget_sends(self) -> None:
         self.has_sent = self.has_tried = self.may_have_sent = self.has_open_request = False
-        self.peers.clear()
+        self.requests = self.refusals = 0
+        self.unused.clear()
         self.attempts.clear()
 
     def can_trust(self, error: BaseException) -> bool:
