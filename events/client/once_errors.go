@@ -75,8 +75,9 @@ func (o *onceCall) newError(err error) error {
 		return nil
 	}
 	if errors.Is(err, ErrOutcomeUnknown) && o.effect.State == wire.StateUnknown && !o.acceptsNotConnected {
+		//nolint:staticcheck // it ends with the manual's own sentence
 		err = fmt.Errorf("%w; if the function failed to connect, WithNotConnected can free the keys of future calls. "+
-			"By listing `NotConnected`, you state that the function makes one request. Load data before it, and notify after it.", err) //nolint:staticcheck // the manual's own sentence
+			"By listing `NotConnected`, you state that the function makes one request. Load data before it, and notify after it.", err)
 	}
 	return &OnceError{Name: string(o.request.Operation), Key: o.request.Key, Effect: o.effect, Err: err}
 }

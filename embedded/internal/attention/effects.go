@@ -58,7 +58,7 @@ func (b *builder) describeEffects(g projector.ConcernGroup) Item {
 		Remedy:  cmp.Or(runnable, list.Command),
 		Summary: words.Count(int(g.Count), "effect", "effects") + " " + words.Cause(g.Cause),
 		Details: slices.Concat([]string{b.nameOrigin(g), item.resources}, b.describeDetails(advice), []string{describeGap(advice), b.describeExpiry(g)}),
-		Choices: slices.Concat(adviseOnCorrections(g, samples), b.adviseOnPace(g), advice.room, advice.continuations(), advice.closings(), []choice{list})}
+		Choices: slices.Concat(adviseOnCorrections(g, samples), b.adviseOnPace(g), b.adviseOnDelays(g, samples), advice.room, advice.continuations(), advice.closings(), []choice{list})}
 	if g.Uncosted == 0 {
 		item.Corrected = g.Corrected
 	}
@@ -126,6 +126,15 @@ func (b *builder) adviseOnPace(g projector.ConcernGroup) []choice {
 		return nil
 	}
 	return b.Concurrency(b.state, g.Operation, b.findFile(g.Operation), b.Now)
+}
+
+// adviseOnDelays offers to end the delays of calls, unless that would also end a hold.
+func (b *builder) adviseOnDelays(g projector.ConcernGroup, samples []sample) []choice {
+	if g.Cause != wire.AttentionRetrying || !slices.ContainsFunc(samples, sample.isCall) || b.state.HoldOf(g.Operation).InForce() {
+		return nil
+	}
+	return []choice{{Text: "once the service works, end the delays, so that the next calls run",
+		Command: "effectd resume --operation " + words.ShellWord(string(g.Operation))}}
 }
 
 // findFile returns the node's file with an operation's newest version, or "". A file can have any name.

@@ -235,3 +235,34 @@ func TestFileOfOperationIsFoundByItsText(t *testing.T) {
 		t.Errorf("file = %q, want %q", got, want)
 	}
 }
+
+func TestDelayedCallsNameTheResume(t *testing.T) {
+	w := newLedger(t)
+	w.do(aggregate.RegisterOperation{Contract: rehearsal.Contract("name: job\nversion: 1\nadapter: {kind: caller}\n")})
+	w.do(aggregate.ChangePolicy{Text: `@id("all") permit(principal, action, resource);`})
+	var latest events.EffectID
+	begin := func(secret string) *aggregate.Effect {
+		c := rehearsal.Submit(rehearsal.Producer, "job", `{}`, wire.CallerRun("job"), "k")
+		c.NonceSHA256, c.Replaces = aggregate.DigestNonce(secret), latest
+		latest = w.do(c)
+		return w.State.Effect(latest)
+	}
+	for n := range 9 {
+		secret := fmt.Sprint(n)
+		e := begin(secret)
+		if retry := e.Prepared.Binding.Retry; retry != nil {
+			w.Tick(time.Duration(retry.DelayMS) * time.Millisecond)
+		}
+		claim := w.Claim(e.ID)
+		claim.NonceSHA256, claim.CredentialSHA256, claim.DeadlineMS = aggregate.DigestNonce(secret), "", time.Minute.Milliseconds()
+		w.do(claim)
+		w.do(aggregate.FinishCall{Caller: rehearsal.Producer, EffectID: e.ID, Nonce: secret, Result: aggregate.Result{Outcome: events.OutcomeNoEffect}})
+	}
+	begin("last")
+	w.Tick(time.Second)
+	items := w.report(Sources{}, &rehearsal.Operator).Items
+	if len(items) != 1 || items[0].Cause != wire.AttentionRetrying {
+		t.Fatalf("items = %+v, want one with the cause retrying", items)
+	}
+	wantItem(t, items[0], "effectd resume --operation job")
+}

@@ -45,7 +45,7 @@ func (c *AttentionCmd) Run(e *cli.Env) error {
 		if len(refusals) > 0 {
 			e.Note("  → a refusal takes a minute to become an item; to list the effects, run: effectd list --state permitted")
 		} else if len(a.Items) == 0 && !e.JSON {
-			e.Note("note: work that is held, retried or queried can take a minute to appear")
+			e.Note("note: work that is held, retried or queried can take a minute to appear, and a retried call of once a few minutes")
 		}
 		if a.Restricted {
 			e.Note("warning: work that the policy does not let you observe needs attention")

@@ -62,7 +62,7 @@ type Commands struct {
 	Task        tasks.Cmd              `cmd:"" group:"people" help:"Open, show and close tasks, which hold the budgets for effects."`
 	Report      tasks.ReportCmd        `cmd:"" group:"people" users:"operator, auditor" help:"Show the total amounts spent and reserved, by day, month, task, operation or principal."`
 	Pause       effects.PauseCmd       `cmd:"" group:"people" help:"Pause new requests and sends for the whole tenant, or for one operation, task or producer."`
-	Resume      effects.ResumeCmd      `cmd:"" group:"people" help:"Lift a pause, so that waiting effects are sent. Pass the same flags that you used to pause. With --operation or --task, also end a hold (hold_after)."`
+	Resume      effects.ResumeCmd      `cmd:"" group:"people" help:"Lift a pause, so that waiting effects are sent. Pass the same flags that you used to pause. With --operation or --task, also end a hold (hold_after). With --operation, also end the delays of once."`
 	Revoke      effects.RevokeCmd      `cmd:"" group:"people" help:"Close any user's step permanently, and cancel its effect if that is not sent yet."`
 	Reconcile   effects.ReconcileCmd   `cmd:"" group:"people" help:"Query the service for the outcome of one unknown effect, or of all of them."`
 	Match       effects.MatchCmd       `cmd:"" group:"people" users:"without --settle: auditor" help:"Compare an operation's effects with the service's statement, and settle the unknown ones that it proves."`
