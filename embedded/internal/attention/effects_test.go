@@ -259,7 +259,7 @@ func TestDelayedCallsNameTheResume(t *testing.T) {
 		w.do(aggregate.FinishCall{Caller: rehearsal.Producer, EffectID: e.ID, Nonce: secret, Result: aggregate.Result{Outcome: events.OutcomeNoEffect}})
 	}
 	begin("last")
-	w.Tick(time.Second)
+	w.Tick(aggregate.AttentionGrace + time.Second)
 	items := w.report(Sources{}, &rehearsal.Operator).Items
 	if len(items) != 1 || items[0].Cause != wire.AttentionRetrying {
 		t.Fatalf("items = %+v, want one with the cause retrying", items)
