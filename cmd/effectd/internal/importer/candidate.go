@@ -137,6 +137,9 @@ func findCandidates(all []*Candidate, flag string, names []string) (map[*Candida
 		})
 		switch len(matches) {
 		case 0:
+			if similar := findIgnoringCase(all, name); similar != "" {
+				return nil, fmt.Errorf("%s: there is no tool or endpoint named %q; did you mean %q?", flag, name, similar)
+			}
 			return nil, fmt.Errorf("%s: there is no tool or endpoint named %q", flag, name)
 		case 1:
 			found[matches[0]] = true
@@ -145,6 +148,18 @@ func findCandidates(all []*Candidate, flag string, names []string) (map[*Candida
 		}
 	}
 	return found, nil
+}
+
+// findIgnoringCase returns a candidate's name that differs from the given one only in case, or "".
+func findIgnoringCase(all []*Candidate, name string) string {
+	for _, c := range all {
+		for _, known := range []string{c.id, c.Source, c.Name} {
+			if strings.EqualFold(known, name) {
+				return known
+			}
+		}
+	}
+	return ""
 }
 
 var (

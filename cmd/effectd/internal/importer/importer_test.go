@@ -118,6 +118,9 @@ func TestNamesDoNotDependOnSelection(t *testing.T) {
 	if _, err := Select(all, nil, []string{"misspelled"}); err == nil {
 		t.Error("an unknown name was accepted")
 	}
+	if _, err := Select(all, []string{"GetUser"}, nil); err == nil || !strings.Contains(err.Error(), `did you mean "getUser"`) {
+		t.Errorf("error = %v, want one that suggests getUser", err)
+	}
 }
 
 const shopOpenAPIDocument = `
