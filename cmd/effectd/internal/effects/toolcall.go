@@ -43,7 +43,7 @@ func summarizeFields(p *cli.Page, x *wire.Pending) string {
 	return text
 }
 
-// shortenValue returns a short value as it is, and the start of any other as a string.
+// shortenValue returns a short value as it is, and both ends of any other as a string.
 func shortenValue(value jsontext.Value) jsontext.Value {
 	const maxRunes = 60
 	var text string
@@ -51,7 +51,7 @@ func shortenValue(value jsontext.Value) jsontext.Value {
 		text = string(value)
 	}
 	if runes := []rune(text); len(runes) > maxRunes {
-		return jsontext.Value(events.CanonicalOf(string(runes[:maxRunes-1]) + "…"))
+		return events.CanonicalOf(string(runes[:maxRunes/2]) + "…" + string(runes[len(runes)-maxRunes/2+1:]))
 	}
 	return value
 }
