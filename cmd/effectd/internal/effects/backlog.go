@@ -61,7 +61,7 @@ type backlogStep struct {
 	concern   wire.Concern
 	cost      events.Amounts
 	reviewed  events.Position
-	hasKey    bool
+	key       string // the business key
 	isDone    bool
 	// isRequested is set if the operator named the step, or agreed to it.
 	isRequested bool
@@ -71,12 +71,18 @@ type backlogStep struct {
 	verdict         *wire.StepVerdict // nil if the step is routine, or the node is older than 0.7.0
 	hasFate, isCall bool
 	remark          string // about the result
+
+	tenant     events.Tenant
+	producer   events.Principal
+	hasEnded   bool
+	respelling string // why it may repeat another step
 }
 
 func newBacklogStep(x *wire.Effect, read events.Position) *backlogStep {
 	return &backlogStep{EffectID: x.EffectID, RunID: x.RunID, Step: cli.OriginalCausalID(x), operation: x.Operation, concern: concernOf(x),
-		cost: x.MaxCost, reviewed: cmp.Or(x.Position, read), dismissal: x.Dismissed, hasKey: x.BusinessKey != "",
-		task: x.TaskID, verdict: x.Verdict, hasFate: x.Fate != "", isCall: x.ByCaller}
+		cost: x.MaxCost, reviewed: cmp.Or(x.Position, read), dismissal: x.Dismissed, key: x.BusinessKey,
+		task: x.TaskID, verdict: x.Verdict, hasFate: x.Fate != "", isCall: x.ByCaller,
+		tenant: x.Tenant, producer: x.Principal, hasEnded: x.State.Terminal()}
 }
 
 // namesEarlierAttempt reports whether the operator has named an attempt that has a later one.

@@ -57,13 +57,14 @@ func (c *RetryCmd) Run(e *cli.Env) error {
 	})
 }
 
-// selectSteps returns the selected steps, and skips those that the ledger would refuse.
+// selectSteps returns the selected steps, and skips those that the ledger would refuse or that may repeat another.
 func (c *RetryCmd) selectSteps(e *cli.Env, l *client.Client) (backlog, error) {
 	if err := c.checkSupport(e.Ctx, l); err != nil {
 		return nil, err
 	}
 	r := c.buildRequest()
 	r.ForRetry, r.ForReplace = !c.Replace, c.Replace
+	isNamedByID := len(c.Effects) > 0 // before load resolves --step
 	b, err := c.load(e, l, r)
 	if err != nil {
 		return nil, err
@@ -82,7 +83,7 @@ func (c *RetryCmd) selectSteps(e *cli.Env, l *client.Client) (backlog, error) {
 		*s = *newBacklogStep(&latest, latest.Position)
 		s.EffectID, s.isRequested = id, true
 	}
-	return b, nil
+	return b, c.checkSpellings(e.Ctx, l, b, isNamedByID)
 }
 
 func (c *RetryCmd) checkSupport(ctx context.Context, l *client.Client) error {

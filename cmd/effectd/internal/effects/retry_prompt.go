@@ -45,6 +45,9 @@ func (c *RetryCmd) printConsequences(p *cli.Page, open backlog) {
 
 func (c *RetryCmd) listCautions(s *backlogStep) (all []caution) {
 	r := c.remedyFor(s)
+	if s.respelling != "" {
+		all = append(all, caution{"warning", s.respelling})
+	}
 	if s.isCall && r.Replace {
 		all = append(all, caution{"note", "nothing is sent for a call; the command will only " + words.FreesKey})
 	}
@@ -60,7 +63,7 @@ func (c *RetryCmd) listCautions(s *backlogStep) (all []caution) {
 	if first := words.Prerequisites(r); first != "" {
 		all = append(all, caution{"warning", "the retry can succeed only " + first})
 	}
-	if r.Verb == "" && !s.hasKey {
+	if r.Verb == "" && s.key == "" {
 		r.Risks = []wire.Risk{wire.RiskNoBusinessKey}
 	}
 	for _, risk := range r.Risks {

@@ -1,0 +1,46 @@
+package e2e
+
+import (
+	"net/http"
+	"testing"
+)
+
+func (b *books) wantPayments(want int64) {
+	b.t.Helper()
+	if got := b.paid.Load(); got != want {
+		b.t.Fatalf("payments = %d, want %d", got, want)
+	}
+}
+
+func TestRetrySkipsStepThatIsPaidUnderAnotherSpelling(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, uniqueInvoice, "")
+	byName := b.pay("O'Brien/INV-1", "a", http.StatusPaymentRequired)
+	byKey := b.pay("row-1", "Acme GmbH/INV-1", http.StatusTooManyRequests)
+	paidName, paidKey := b.pay("O’Brien/INV-1", "b", http.StatusCreated), b.pay("row-2", "Acme/INV-1", http.StatusCreated)
+
+	b.do("retry", "--operation", "pay", "--yes").want(t, 1).wantStdout(t, paidKey, "effectd retry "+byKey+";")
+	b.do("retry", "--replace", "--run-id", "r", "--step", "O'Brien/INV-1", "--yes").want(t, 1)
+	b.do("retry", "--replace", "--operation", "pay", "--yes").want(t, 1).
+		wantStdout(t, paidName, "effectd retry "+byName+" --replace;", "effectd revoke "+byName)
+
+	b.do("revoke", byKey).want(t, 0)
+	b.do("retry", byName, "--replace", "--yes").want(t, 0).wantStderr(t, "another spelling", paidName)
+	b.pay("O'Brien/INV-1", "a", http.StatusCreated)
+	b.wantPayments(3)
+}
+
+func TestRetrySkipsSelectedStepsThatRespellEachOther(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "")
+	first, second := b.pay("Müller/7", "a", http.StatusTooManyRequests), b.pay("Mueller/7", "b", http.StatusTooManyRequests)
+	b.pay("Müller/8", "c", http.StatusTooManyRequests)
+	b.do("submit", "-t", "shop", "-o", "pay", "--run-id", "r", "--step", "Muller/8", `{"invoice":"d","amount":1}`, "--wait", "terminal").want(t, 0)
+
+	b.do("retry", "--operation", "pay", "--yes").want(t, 0).wantStdout(t, "retried  1 step", "effectd retry "+first, "effectd retry "+second)
+	b.pay("Müller/8", "c", http.StatusCreated)
+	b.do("retry", first, "--yes").want(t, 0)
+	b.do("retry", "--operation", "pay", "--yes").want(t, 1)
+	b.pay("Müller/7", "a", http.StatusCreated)
+	b.wantPayments(3)
+}
