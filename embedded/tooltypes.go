@@ -166,6 +166,8 @@ type ConfirmedPlace struct {
 	Until map[events.OperationName]events.Instant `json:"until,omitempty"`
 	// AlreadySent describes the file [PlaceOptions.AlreadySent] for each allowed operation.
 	AlreadySent []sentkeys.Summary `json:"already_sent,omitzero"`
+	// AlsoRemoved lists the other readings that [PlaceOptions.NotSent] removes, each as OPERATION=KEY.
+	AlsoRemoved []string `json:"also_removed,omitzero"`
 	// HeadKey is the ledger's new public key for signed heads. The key is replaced because the
 	// previous one may have signed entries that are missing from this log.
 	HeadKey string `json:"head_key,omitzero"`
@@ -188,7 +190,7 @@ func newConfirmedPlace(r offline.ConfirmedPlace) ConfirmedPlace {
 	}
 	return ConfirmedPlace{Place: r.Place, Reason: r.Reason, HistoryMissing: r.HistoryMissing, Since: r.Since,
 		SinceIsUncertain: r.SinceIsUncertain, Unknown: r.Unknown, RestoredRequests: r.RestoredRequests, Refused: r.Refused,
-		Until: r.Until, AlreadySent: r.AlreadySent, HeadKey: r.HeadKey, BackupWithheld: r.BackupWithheld,
+		Until: r.Until, AlreadySent: r.AlreadySent, AlsoRemoved: r.AlsoRemoved, HeadKey: r.HeadKey, BackupWithheld: r.BackupWithheld,
 		BackupTaken: r.BackupTaken, OwnBackup: r.OwnBackup, SharedBackup: r.SharedBackup, Differences: differences}
 }
 

@@ -50,6 +50,8 @@ type ConfirmedPlace struct {
 	Until map[events.OperationName]events.Instant `json:"until,omitempty"`
 	// AlreadySent describes the file [PlaceOptions.AlreadySent] for each allowed operation.
 	AlreadySent []sentkeys.Summary `json:"already_sent,omitzero"`
+	// AlsoRemoved lists the other readings that [PlaceOptions.NotSent] removes, each as OPERATION=KEY.
+	AlsoRemoved []string `json:"also_removed,omitzero"`
 	// HeadKey is the ledger's new public key for signed heads. The key is replaced because the
 	// previous one may have signed entries that are missing from this log.
 	HeadKey string `json:"head_key,omitzero"`
@@ -147,7 +149,7 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 	if current.Confirmed != nil && mismatch == "" {
 		confirmation = *current.Confirmed
 	}
-	changes, summaries, err := planSentKeys(o, end, confirmation.AlreadySent, ledgerTime(head))
+	changes, summaries, alsoRemoved, err := planSentKeys(o, end, confirmation.AlreadySent, ledgerTime(head))
 	if err != nil {
 		return r, fmt.Errorf("nothing was confirmed or allowed: %w", err)
 	}
@@ -168,7 +170,7 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 		renew = false
 	}
 	r = describeConfirmation(current, mismatch, confirmation, end)
-	r.AlreadySent = summaries
+	r.AlreadySent, r.AlsoRemoved = summaries, alsoRemoved
 	var copied *home.Restoration
 	if confirmation.HistoryMissing && !o.External {
 		if copied, err = trust.PlanCopy(h, c); err != nil {

@@ -18,11 +18,11 @@ func (o PlaceOptions) changesKeys() bool { return o.AlreadySent != "" || len(o.N
 // planSentKeys returns the changes that the options make to the keys that were already sent.
 // They follow the pending changes, which no node has logged yet.
 func planSentKeys(o PlaceOptions, end *aggregate.State, pending []home.SentKeys, at events.Instant) (
-	changes []home.SentKeys, summaries []sentkeys.Summary, err error,
+	changes []home.SentKeys, summaries []sentkeys.Summary, alsoRemoved []string, err error,
 ) {
 	// A node that does not share its log upgrades it when it starts.
 	if o.changesKeys() && o.External && end.Format() < 5 {
-		return nil, nil, errors.New("recording keys requires log format 5; confirm the location without --allow and --already-sent, " +
+		return nil, nil, nil, errors.New("recording keys requires log format 5; confirm the location without --allow and --already-sent, " +
 			"run effectd ledger upgrade, and then repeat this command")
 	}
 	assume := func(lists []home.SentKeys) {
@@ -33,19 +33,22 @@ func planSentKeys(o PlaceOptions, end *aggregate.State, pending []home.SentKeys,
 	assume(pending)
 	if o.AlreadySent != "" {
 		if changes, summaries, err = readSentKeys(o, end, at); err != nil {
-			return nil, nil, err
+			return nil, nil, nil, err
 		}
 		assume(changes)
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.NotSent)) {
-		removals, err := sentkeys.Removal(o.NotSent[name], end, string(name), at)
+		removals, others, err := sentkeys.Removal(o.NotSent[name], end, string(name), at)
 		if err != nil {
-			return nil, nil, err
+			return nil, nil, nil, err
 		}
 		changes = append(changes, removals...)
 		assume(removals)
+		for _, key := range others {
+			alsoRemoved = append(alsoRemoved, string(name)+"="+key)
+		}
 	}
-	return changes, summaries, nil
+	return changes, summaries, alsoRemoved, nil
 }
 
 func readSentKeys(o PlaceOptions, end *aggregate.State, at events.Instant) (lists []home.SentKeys, summaries []sentkeys.Summary, err error) {

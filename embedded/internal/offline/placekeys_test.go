@@ -30,7 +30,7 @@ func TestKeysOfStoppedNodeMatchThoseOfRunningNode(t *testing.T) {
 		w.Do(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)})
 		var pending []home.SentKeys
 		for i, command := range sequence {
-			changes, _, err := planSentKeys(commands[command], w.State, pending, w.At)
+			changes, _, _, err := planSentKeys(commands[command], w.State, pending, w.At)
 			if err != nil && command == 0 {
 				t.Fatal(err)
 			}

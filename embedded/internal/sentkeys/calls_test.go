@@ -43,7 +43,7 @@ func TestKeyOfCallStopsItInEveryTenant(t *testing.T) {
 			t.Errorf("%q: refusal = %v, want duplicate_effect = %v", key, refusal, want)
 		}
 	}
-	changes, err := Removal([]string{"Inv#2"}, w.State, "side/job", w.At)
+	changes, _, err := Removal([]string{"Inv#2"}, w.State, "side/job", w.At)
 	if want := []string{string(w.State.KeyOfCall("side", "job", "Inv#2"))}; len(changes) != 1 || !slices.Equal(changes[0].IdempotencyKeys, want) {
 		t.Errorf("removal = %+v, %v; want only %s", changes, err, want)
 	}

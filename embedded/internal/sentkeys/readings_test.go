@@ -41,7 +41,7 @@ func listKeys(t *testing.T, w *rehearsal.World, o events.OperationName, lines ..
 }
 
 func removeKeys(w *rehearsal.World, name string, lines ...string) error {
-	changes, err := Removal(lines, w.State, name, w.At)
+	changes, _, err := Removal(lines, w.State, name, w.At)
 	for _, change := range changes {
 		w.Do(aggregate.RecordAlreadySent(change))
 	}
@@ -62,7 +62,7 @@ func randomValue(r *rand.Rand) string {
 
 // The contract itself gives the key that a line must stop, whether the line has escapes or not.
 func TestLineStopsTheKeyOfItsValues(t *testing.T) {
-	r := rand.New(rand.NewPCG(uint64(tiertest.Seed(t)), 0))
+	r := rand.New(rand.NewPCG(tiertest.Seed(t), 0))
 	for _, form := range []string{"A/B", "Inv/A/B/C/end", "A:B/C", "A - B", "A B", "A_B", "AxB/C", "A%B", "A／B", "AB/C", "n/A"} {
 		key := strings.NewReplacer("A", "${payload.a}", "B", "${payload.b + {'}': ''}['}']}", "C", "${payload.c}").Replace(form)
 		w := newKeyWorld(key)
@@ -195,5 +195,21 @@ func TestLineWithTooManyReadingsIsRefusedByName(t *testing.T) {
 	w := newCallWorld(t, "")
 	if _, _, err := Read([]byte("old\n"+slashes), w.State, "job", w.At); err == nil || !strings.Contains(err.Error(), "line 2") {
 		t.Errorf("error = %v, want a refusal of line 2", err)
+	}
+}
+
+func TestRemovalNamesTheOtherKeysThatItFrees(t *testing.T) {
+	for name, other := range map[string]string{"pay": "ost a%2fs/3", "main/pay": "ost a%2fs/3", "job": "Ost A%2FS/3"} {
+		w, o, lines := newKeyWorld(invoiceKey), events.OperationName("pay"), []string{"Ost A/S/3", "West/4"}
+		if name == "job" {
+			w, o, lines = newCallWorld(t, ""), "job", append(lines, "old")
+		}
+		listKeys(t, w, o, lines...)
+		if _, others, err := Removal(lines[:1], w.State, name, w.At); err != nil || !slices.Contains(others, other) {
+			t.Errorf("%s: other keys = %q, %v, want %q among them", name, others, err, other)
+		}
+		if _, others, err := Removal(lines[1:2], w.State, name, w.At); err != nil || len(others) > 0 {
+			t.Errorf("%s: other keys of a plain line = %q, %v, want none", name, others, err)
+		}
 	}
 }

@@ -17,16 +17,18 @@ const everyTenant events.Tenant = ""
 
 // Removal returns the changes that remove keys of OPERATION or TENANT/OPERATION, with all their readings.
 // It fails unless the log has each as already sent. It never guesses which tenant's key is meant.
-func Removal(texts []string, s *aggregate.State, name string, at events.Instant) (changes []home.SentKeys, err error) {
+// It also returns the removed readings that texts does not name.
+func Removal(texts []string, s *aggregate.State, name string, at events.Instant) (changes []home.SentKeys, others []string, err error) {
 	o, only := events.OperationName(name), everyTenant
 	if tenant, rest, hasTenant := strings.Cut(name, "/"); hasTenant {
 		if o, only = events.OperationName(rest), events.Tenant(tenant); tenant == "" {
-			return nil, fmt.Errorf("%q has no tenant before the slash", name)
+			return nil, nil, fmt.Errorf("%q has no tenant before the slash", name)
 		}
 	}
 	known, f := s.KnownKeys(o, at), formsOf(s, o)
 	calls := newCallIndex(s, o, only, known)
 	business, called := f.businessListing(known, only), calls.listing(f.separators)
+	isNamed := map[string]bool{}
 	for _, text := range texts {
 		key := operation.NormalizeKey(text)
 		var more []home.SentKeys
@@ -34,10 +36,19 @@ func Removal(texts []string, s *aggregate.State, name string, at events.Instant)
 		for _, reading := range distinct(append(business.readings(text), key)) {
 			removal, err := removeBusinessKey(s, o, reading, only, known.RecordedFor[reading])
 			if err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			more = append(more, removal...)
+			if business.isRecorded(reading) {
+				others = append(others, reading)
+			}
 		}
+		for _, reading := range called.readings(text) {
+			if len(calls.find([]string{reading}, aggregate.KeyRecorded)) > 0 {
+				others = append(others, reading)
+			}
+		}
+		isNamed[text], isNamed[key] = true, true
 		if keys := calls.find(distinct(append(called.readings(text), text)), aggregate.KeyRecorded); len(keys) > 0 {
 			more = append(more, home.SentKeys{Operation: o, Remove: true, IdempotencyKeys: keys})
 		}
@@ -46,17 +57,17 @@ func Removal(texts []string, s *aggregate.State, name string, at events.Instant)
 		case isStep && only == everyTenant:
 			more = append(more, home.SentKeys{Operation: o, Remove: true, IdempotencyKeys: []string{sent}})
 		case isStep && len(more) == 0:
-			return nil, fmt.Errorf("%q is an idempotency key, whose tenant cannot be checked; make sure that it is the key of "+
+			return nil, nil, fmt.Errorf("%q is an idempotency key, whose tenant cannot be checked; make sure that it is the key of "+
 				"the right request, and pass it without a tenant", text)
 		case len(more) == 0:
-			return nil, fmt.Errorf("the log does not have the key %q of operation %s as already sent", text, name)
+			return nil, nil, fmt.Errorf("the log does not have the key %q of operation %s as already sent", text, name)
 		}
 		changes = append(changes, more...)
 	}
 	if err := cmp.Or(business.checkOverlap(texts), called.checkOverlap(texts)); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return changes, s.Unread()
+	return changes, slices.DeleteFunc(distinct(others), func(key string) bool { return isNamed[key] }), s.Unread()
 }
 
 // removeBusinessKey returns the changes that release a key in the tenant `only`, or in every tenant.

@@ -193,7 +193,7 @@ func TestRemovalNeverGuessesTheTenant(t *testing.T) {
 			for _, tenant := range c.recordedFor {
 				w.Do(aggregate.RecordAlreadySent{Operation: "bill", BusinessKeys: keys, Tenant: tenant})
 			}
-			changes, err := Removal(keys, w.State, c.name, w.At)
+			changes, _, err := Removal(keys, w.State, c.name, w.At)
 			if c.err != "" {
 				if err == nil || !strings.Contains(err.Error(), c.err) {
 					t.Errorf("error = %v, want %q", err, c.err)
@@ -213,7 +213,7 @@ func TestRemovalNeverGuessesTheTenant(t *testing.T) {
 func TestRemovalOfIdempotencyKeyTakesNoTenant(t *testing.T) {
 	w, keys := newWorld("${key}"), []string{string(sampleKey)}
 	w.Do(aggregate.RecordAlreadySent{Operation: "bill", IdempotencyKeys: keys})
-	if _, err := Removal(keys, w.State, "main/bill", w.At); err == nil || !strings.Contains(err.Error(), "without a tenant") {
+	if _, _, err := Removal(keys, w.State, "main/bill", w.At); err == nil || !strings.Contains(err.Error(), "without a tenant") {
 		t.Errorf("error = %v, want a refusal of the tenant", err)
 	}
 }

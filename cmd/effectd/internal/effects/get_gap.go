@@ -5,6 +5,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/spelling"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -26,6 +27,10 @@ func printWayPastGap(e *cli.Env, l *client.Client, x *wire.Effect) {
 	if x.BusinessKey != "" {
 		e.Note("    if its key was listed as already sent, the owner removes it: effectd ledger confirm-place --not-sent %s",
 			word(string(x.Tenant)+"/"+string(x.Operation)+"="+x.BusinessKey))
+		if mayHaveOtherReadings(e, l, x) {
+			e.Note("      that can also free other readings of the key, in which a separator belongs to another value; " +
+				"add --show to list them first, and check them too")
+		}
 	}
 	if x.ByCaller {
 		e.Note("    its producer calls the function with a new key")
@@ -33,6 +38,12 @@ func printWayPastGap(e *cli.Env, l *client.Client, x *wire.Effect) {
 	}
 	e.Note("    its producer submits the right values under a new step: effectd submit --task %s --operation %s --run-id %s --step NEW_STEP PAYLOAD",
 		word(string(x.TaskID)), word(string(x.Operation)), word(string(x.RunID)))
+}
+
+// mayHaveOtherReadings reports whether other values could form the text of x's business key.
+func mayHaveOtherReadings(e *cli.Env, l *client.Client, x *wire.Effect) bool {
+	templates := listKeyTemplates(cli.ListOperations(e.Ctx, l), x.Operation)
+	return len(templates) == 0 || slices.ContainsFunc(templates, func(t spelling.Template) bool { return t.IsAmbiguous(x.BusinessKey) })
 }
 
 // isOlderThanGap returns false without the status, because the cause is then not known to be a gap.

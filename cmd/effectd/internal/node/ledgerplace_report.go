@@ -186,6 +186,10 @@ func printSentKeys(p *cli.Page, r *confirmPlaceResult) {
 		p.Line(heading + strings.Join(r.removed, ", ") + ". A step that was refused stays refused, so request its action under a new step. " +
 			"If that is refused too, also remove the action's business key.")
 	}
+	if len(r.AlsoRemoved) > 0 {
+		p.Line("Warning: this also frees the other readings " + strings.Join(r.AlsoRemoved, ", ") + ", in which %2f stands for a / inside a value. " +
+			"Check them in the service's records too, and list any that was sent with --allow and --already-sent.")
+	}
 	if r.KeysPending {
 		p.Line("The keys are not in the log yet. The node of this data directory logs them, and allows their operations, when it next becomes the leader. " +
 			"If it starts as a standby, run effectd ledger confirm-place again.")

@@ -3,6 +3,7 @@ package spelling
 import (
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -59,4 +60,16 @@ func (t Template) Values(key string) (values []string) {
 		values, key = append(values, strings.TrimSpace(value)), rest
 	}
 	return append(values, key)
+}
+
+// IsAmbiguous reports whether a key may have other readings without escapes, because a value has a % or a
+// character of a separator.
+func (t Template) IsAmbiguous(key string) bool {
+	if len(t.literals) < 3 {
+		return false
+	}
+	separators, constant := t.literals[1:len(t.literals)-1], strings.Join(t.literals, "")
+	return slices.Contains(separators, "") || strings.ContainsFunc(strings.Join(separators, "")+"%", func(r rune) bool {
+		return strings.Count(key, string(r)) > strings.Count(constant, string(r))
+	})
 }

@@ -70,3 +70,14 @@ func TestBusinessKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestKeyIsAmbiguousIfValueHasSeparator(t *testing.T) {
+	for key, want := range map[string]bool{"inv/ost/3": false, "inv/ost a/s/3": true, "inv/ost a%2fs/3": true} {
+		if got := ParseTemplate("inv/${payload.a}/${payload.b}").IsAmbiguous(key); got != want {
+			t.Errorf("IsAmbiguous(%q) = %v, want %v", key, got, want)
+		}
+		if ParseTemplate("inv/${payload.a}").IsAmbiguous(key) {
+			t.Errorf("IsAmbiguous(%q) = true for a single value, want false", key)
+		}
+	}
+}
