@@ -2,11 +2,12 @@
 
 import asyncio
 import contextlib
+import dataclasses
 import multiprocessing
 import os
 import subprocess
 import threading
-from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures import Future, ProcessPoolExecutor
 from urllib.error import HTTPError, URLError
 
 import httpx
@@ -95,3 +96,22 @@ def test_thread_of_a_canceled_task(plain, down, is_slow, want):
 
     asyncio.run(main())
     assert plain.outcomes == {"k": want}
+
+
+@dataclasses.dataclass
+class Job(Future):
+    """It has no hash, and equals any other job."""
+
+    def __post_init__(self):
+        super().__init__()
+
+
+@pytest.mark.parametrize(("finished", "want"), [(1, "unknown"), (2, "no_effect")])
+def test_future_without_a_hash(plain, down, finished, want):
+    def function():
+        jobs = [Job(), Job()]
+        for job in jobs[:finished]:
+            job.set_result(None)
+        post(down.url)
+
+    assert run(plain, function)[1]["outcome"] == want

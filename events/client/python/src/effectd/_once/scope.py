@@ -57,7 +57,8 @@ class Scope:
         # The tries that are undecided, by the frame that opens the connection, or else by the
         # instruction that connects the socket.
         self.attempts: dict[FrameType | tuple[CodeType, int], Attempt] = {}
-        self.futures: WeakSet[Future[Any]] = WeakSet()
+        # By their `id`, because a subclass may have no hash.
+        self.futures: WeakValueDictionary[int, Future[Any]] = WeakValueDictionary()
         self._thread_id = 0
         self.loops: WeakSet[AbstractEventLoop] = WeakSet()  # those in which it has connected
         # The connections that it has tried to open, and whose sends are observed, by their `id`.
@@ -90,7 +91,7 @@ class Scope:
 
     @property
     def has_unfinished_future(self) -> bool:
-        return not all(future.done() for future in self.futures)
+        return not all(future.done() for future in list(self.futures.values()))
 
     def mark_begun(self) -> None:
         for outer in _running(self._parent):
@@ -162,7 +163,7 @@ def adopt(work: threading.Thread | Future[Any], callers: list[Scope]) -> None:
         vars(work)[_STARTED_BY] = callers
     if isinstance(work, Future):  # those of a thread that serves others need not be the call's
         for scope in _running(_current.get()):
-            scope.futures.add(work)
+            scope.futures[id(work)] = work
 
 
 def outside_calls() -> Context:
