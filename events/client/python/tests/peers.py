@@ -133,6 +133,13 @@ class Smtp(socketserver.StreamRequestHandler):
         self.reply("greeting", 220)
         while line := self.rfile.readline():
             match line[:4].upper():
+                case b"EHLO" if self.server.fault and self.server.fault["at"] == "hello":
+                    self.reply("hello", 250)
+                    if self.server.fault.get("resets"):
+                        self.request.recv(1, socket.MSG_PEEK)  # unread data causes a reset
+                        self.rfile.close()
+                        self.request.close()
+                    return
                 case b"EHLO":
                     self.wfile.write(b"250-test\r\n250-STARTTLS\r\n250 AUTH PLAIN\r\n")
                 case b"STAR":

@@ -4,9 +4,15 @@ import asyncio
 import contextlib
 import inspect
 import sys
+import urllib.error
+import urllib.request
 
+import aiohttp
+import httpx
 import pytest
+import requests
 import stripe
+import urllib3
 
 import effectd
 import test_libraries as libraries
@@ -105,3 +111,62 @@ def test_class_of_stripe_installs_the_observers(plain, monkeypatch, options):
 def test_own_wrapper_of_a_connection_error(plain, down, library):
     _, report = call(plain, libraries.bind(library, down.url), with_cause, nothing_done=AppError)
     assert report["outcome"] == "unknown"
+
+
+def status_of_urllib(url):
+    with pytest.raises(urllib.error.HTTPError) as caught:
+        urllib.request.urlopen(url, b"", PATIENCE)
+    with caught.value as response:
+        return response.status
+
+
+async def post_with_aiohttp(url):
+    async with aiohttp.ClientSession() as session, session.post(url) as response:
+        return response
+
+
+async def post_with_httpx(url):
+    async with httpx.AsyncClient(verify=False, follow_redirects=True) as client:
+        return await client.post(url)
+
+
+POSTS = {
+    "requests": requests.post,
+    "urllib": status_of_urllib,
+    "urllib3": lambda url: urllib3.request("POST", url),
+    "httpx": lambda url: httpx.post(url, verify=False, follow_redirects=True),
+    "async httpx": lambda url: asyncio.run(post_with_httpx(url)),
+    "aiohttp": lambda url: asyncio.run(post_with_aiohttp(url)),
+}
+
+
+@pytest.mark.parametrize("listed", [effectd.NotConnected, ConnectionRefusedError])
+@pytest.mark.parametrize("library", POSTS)
+def test_own_error_after_a_redirect(plain, library, listed):
+    def send(url):
+        response = POSTS[library](url)
+        # Before Python 3.12, only the response shows a redirect of these libraries.
+        if IS_MONITORED or library not in ("httpx", "async httpx", "aiohttp"):
+            del response
+        raise AppError
+
+    assert judge(plain, ["redirect", 429], send, nothing_done=[listed, AppError]) == "unknown"
+    assert judge(plain, [429], send, nothing_done=[listed, AppError]) == "no_effect"
+
+
+@pytest.mark.parametrize("library", ["requests", "httpx", "async httpx", "aiohttp"])
+def test_response_shows_the_redirect_without_observers(plain, monkeypatch, library):
+    def send(url):
+        _response = POSTS[library](url)
+        raise AppError
+
+    monkeypatch.setattr(responses, "_mark_open_request", lambda: None)
+    assert judge(plain, ["redirect", 429], send, nothing_done=AppError) == "unknown"
+
+
+def test_redirect_of_stripe(plain, certificate):
+    def send(url):
+        use_stripe(url, certificate, PATIENCE)("pay")
+
+    listed = [stripe.RateLimitError, AppError]
+    assert judge(plain, ["redirect", 429], send, nothing_done=listed) == "unknown"

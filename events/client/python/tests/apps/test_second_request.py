@@ -171,3 +171,32 @@ def test_mails_in_an_open_session(plain, at):
         fault = {"at": at, "reply": 451}
         assert judge(plain, server, send, fault) == "no_effect"
         assert judge(plain, server, send, None, fault) == "unknown"
+
+
+@pytest.mark.parametrize("resets", [False, True])
+def test_hangup_after_a_refused_hello(plain, resets):
+    def send():
+        with smtplib.SMTP(*server.server_address, timeout=PATIENCE) as smtp:
+            smtp.sendmail("shop@example.com", "a@example.org", "Thank you.")
+
+    def send_after_a_timeout():
+        try:
+            raise TimeoutError
+        except TimeoutError:
+            send()
+
+    with Peer(Smtp).start() as server:
+        fault = {"at": "hello", "reply": 421, "resets": resets}
+        assert judge(plain, server, send, fault) == "no_effect"
+        assert judge(plain, server, send_after_a_timeout, fault) == "unknown"
+        assert judge(plain, server, send, None, fault) == "unknown"
+        assert judge(plain, server, send, {"at": "data", "reply": 0}, fault) == "unknown"
+
+
+def test_mail_in_a_session_that_has_ended(plain):
+    def send():
+        smtp.sendmail("shop@example.com", "a@example.org", "Thank you.")
+        smtp.quit()
+
+    with Peer(Smtp).start() as server, smtplib.SMTP(*server.server_address) as smtp:
+        assert judge(plain, server, send, None, None) == "unknown"

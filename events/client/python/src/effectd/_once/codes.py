@@ -2,6 +2,7 @@
 
 import traceback
 from contextlib import suppress
+from itertools import pairwise
 from typing import Any
 
 _REFUSED, _UNAUTHORIZED, _DEFERRED, _DOUBTFUL = 400, 401, 429, 500
@@ -45,6 +46,18 @@ def read_smtp_replies(error: Any) -> list[int]:
     return [error.smtp_code] if "SMTPResponseException" in names else []
 
 
+def follows_refused_hello(error: object) -> bool:
+    """Report whether a server hung up after it refused EHLO, which precedes a session's mail.
+
+    Only that refusal makes smtplib try HELO. EHLO itself also fails in a session that has ended.
+    """
+    if not isinstance(error, OSError) or type(error).__name__ != "SMTPServerDisconnected":
+        return False
+    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+    names = [f.f_code.co_name for f in frames if f.f_globals.get("__name__") == "smtplib"]
+    return ("ehlo_or_helo_if_needed", "helo") in pairwise(names)
+
+
 def _translate_smtp(error: Any, names: set[str]) -> int:
     replies = read_smtp_replies(error)
     if not all(400 <= reply < 600 for reply in replies):
@@ -53,7 +66,7 @@ def _translate_smtp(error: Any, names: set[str]) -> int:
         return _UNAUTHORIZED
     if names & _SMTP_MESSAGE:
         return _REFUSED if all(reply >= 500 for reply in replies) else _DEFERRED
-    return _UNAUTHORIZED if names & _SMTP_SESSION else _DOUBTFUL
+    return _UNAUTHORIZED if names & _SMTP_SESSION or follows_refused_hello(error) else _DOUBTFUL
 
 
 def _translate_curl(error: Any) -> int:

@@ -11,7 +11,7 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any
 
-from .codes import read_smtp_replies, translate_code
+from .codes import follows_refused_hello, read_smtp_replies, translate_code
 
 # `once` refuses a listed class with such a name, so additions belong in _DOUBTFUL.
 INTERRUPTED = re.compile(
@@ -47,6 +47,7 @@ _DOUBTFUL_CODES = (
 _STATUS_NAMES = ("status", "status_code", "http_status", "statusCode", "HTTPStatusCode")
 _CAUSE_NAMES = ("__cause__", "args", "cause", "reason", "detail", "errors", "exceptions")
 _SOCKET_LAYER = ("builtins", "ssl", "socket", "asyncio", "anyio", "trio", "exceptiongroup")
+_HTTP_CLIENTS = ("requests", "httpx", "aiohttp")  # whose responses have a `history`
 _MAX_BODY = 64 * 1024  # bytes
 
 
@@ -116,7 +117,8 @@ def _find_causes(link: object, is_connecting: bool) -> Iterator[tuple[object, bo
     # A context that is not also a cause may be the failure of an earlier request.
     context = _read(link, "__context__")
     if context is not None and all(context is not cause for cause in causes):
-        yield context, is_connecting and is_cancellation(context)
+        is_hangup = follows_refused_hello(link) and frames_of(context)[:1] == frames_of(link)[-1:]
+        yield context, is_hangup or (is_connecting and is_cancellation(context))
 
 
 def _is_not_connected(link: object) -> bool:
@@ -126,7 +128,7 @@ def _is_not_connected(link: object) -> bool:
 
 
 def _is_doubtful(link: object) -> bool:
-    if _is_not_connected(link):
+    if _is_not_connected(link) or follows_refused_hello(link):
         return False
     kind = type(link)
     if f"{kind.__module__}.{kind.__name__}" in _UNREADABLE:
@@ -153,11 +155,18 @@ def _follows_doubtful_try(link: object) -> bool:
 
 
 def _is_later_try(frame: FrameType) -> bool:
+    if (package_of(frame), frame.f_code.co_name) == ("botocore", "_send_request"):
+        return bool(frame.f_locals.get("attempts", 1) != 1)
+    return follows_redirect(frame)
+
+
+def follows_redirect(frame: FrameType) -> bool:
     match package_of(frame), frame.f_code.co_name:
         case ("requests", "resolve_redirects") | ("urllib", "http_error_302"):
             return True
-        case "botocore", "_send_request":
-            return bool(frame.f_locals.get("attempts", 1) != 1)
+        case "urllib3", "urlopen":
+            history = _read(frame.f_locals.get("retries"), "history") or ()
+            return any(_read(earlier, "redirect_location") for earlier in history)
     return False
 
 
@@ -171,8 +180,15 @@ def _find_earlier_tries(link: object) -> list[object]:
     for frame in frames_of(link):
         if package_of(frame) in ("httpx", "aiohttp", "urllib3"):
             holders += [frame.f_locals, frame.f_locals.get("retries")]
+        # A function that raises its own error for a status usually still has the response.
+        holders += [v for v in list(frame.f_locals.values()) if _is_response(v)]
     histories = [_read(holder, "history") for holder in holders]
     return [item for items in histories if isinstance(items, list | tuple) for item in items]
+
+
+def _is_response(value: object) -> bool:
+    kind = type(value)
+    return kind.__name__.endswith("Response") and package_of(kind) in _HTTP_CLIENTS
 
 
 def _find_parts(link: object) -> list[object]:

@@ -102,7 +102,7 @@ def _audit(event: str, args: tuple[Any, ...]) -> None:
     if event in {"http.client.send", "smtplib.send"}:
         sender = sys._getframe(1)
         _mark_sent(sender, bool(active) and connections.begins_request(sender, args[1]))
-        responses.inspect_stripe_retry()
+        responses.inspect_previous_try()
     elif event in {
         "http.client.connect",
         "smtplib.connect",
@@ -113,7 +113,7 @@ def _audit(event: str, args: tuple[Any, ...]) -> None:
         _watch(caller, connections.AUDITED)
         if event == "socket.connect":
             connections.on_socket(caller, args[0])
-        responses.inspect_stripe_retry()
+        responses.inspect_previous_try()
     elif event in {"subprocess.Popen", "os.system", "os.posix_spawn", "os.fork"}:
         # SDKs run programs such as uname before a request. A later one may be a fallback.
         for scope in find_callers():

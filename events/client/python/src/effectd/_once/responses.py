@@ -10,7 +10,7 @@ from types import CodeType, FrameType
 from typing import Any
 
 from . import connections
-from .evidence import NOT_CONNECTED, Evidence, frames_of, is_refusal, package_of
+from .evidence import NOT_CONNECTED, Evidence, follows_redirect, frames_of, is_refusal, package_of
 from .scope import Scope, current_scope, find_callers
 
 _PACKAGES = ("http", "urllib3", "httpcore", "aiohttp", "smtplib")
@@ -85,11 +85,13 @@ def _reads_response(reader: FrameType) -> bool:
     return package_of(reader) in _PACKAGES and not connections.is_tunneling(reader)
 
 
-def inspect_stripe_retry() -> None:
-    """Without `sys.monitoring`, only Stripe's running loop shows how its previous try ended."""
+def inspect_previous_try() -> None:
+    """Without `sys.monitoring`, only the stack shows a redirect, or how Stripe's last try ended."""
     if not find_callers():
         return
     for frame, _ in traceback.walk_stack(sys._getframe()):
+        if follows_redirect(frame):
+            _mark_open_request()
         if (package_of(frame), frame.f_code.co_name) == (
             "stripe",
             "_request_with_retries_internal",
@@ -108,7 +110,7 @@ def _is_loss(error: object) -> bool:
 
 def _is_inconclusive(response: object) -> bool:
     status = _read_status(response)
-    return status >= 400 and not is_refusal(status)
+    return status >= 300 and not is_refusal(status)
 
 
 def _read_status(response: object) -> int:
