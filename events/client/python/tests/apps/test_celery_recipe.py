@@ -96,7 +96,9 @@ def test_api_behind_haproxy(project, api, balance, start_worker, monkeypatch):
     assert read_notices(api) == ORDERS
 
 
-@pytest.mark.parametrize(("at", "error"), [("greeting", effectd.NotConnected), ("sender", OSError)])
+@pytest.mark.parametrize(
+    ("at", "error"), [("greeting", effectd.NotConnected), ("hello", OSError), ("sender", OSError)]
+)
 def test_smtp_421(project, smtp, start_worker, at, error):
     smtp.start().fault = {"at": at, "reply": 421}
     start_worker("celery_recipe")
@@ -113,3 +115,26 @@ def test_http_429(project, api, start_worker):
     api.fault = None
     finish(jobs)
     assert read_notices(api) == ORDERS
+
+
+@pytest.mark.parametrize("status", [301, 302, 303, 307, 308])
+def test_redirect_is_not_a_delivery(project, api, monkeypatch, status):
+    def answer(handler):
+        handler.send_response(200)
+        handler.send_header("Content-Length", "0")
+        handler.end_headers()
+
+    def redirect(handler):
+        handler.rfile.read(int(handler.headers["Content-Length"]))
+        handler.send_response(status)
+        handler.send_header("Location", "/moved")
+        handler.send_header("Content-Length", "0")
+        handler.end_headers()
+
+    monkeypatch.setattr(Http, "do_GET", answer, raising=False)
+    monkeypatch.setattr(Http, "do_POST", redirect)
+    api.start()
+    with pytest.raises(OSError, match=str(status)):
+        send_notice("order", "anna@example.org")
+    with pytest.raises(effectd.OutcomeUnknown):
+        send_notice("order", "anna@example.org")

@@ -53,6 +53,25 @@ def test_replaced_token(production, smtp, start_worker, monkeypatch):
     assert read_mails(smtp) == ORDERS
 
 
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [("EFFECTD_NODE_WAIT", "30"), ("EFFECTD_URL", "node:port"), ("EFFECTD_TOKEN", "two words")],
+)
+def test_malformed_variable(production, smtp, start_worker, monkeypatch, name, value):
+    add_operation(production)
+    open_task(production)
+    smtp.start()
+    with monkeypatch.context() as mistake:
+        mistake.setenv(name, value)
+        worker = start_worker("celery_recipe")
+    wait_for_retries(jobs := submit(send_receipt, ORDERS[:3]), effectd.EffectdError)
+    worker.terminate()
+    worker.wait(PATIENCE)
+    start_worker("celery_recipe")
+    finish(jobs)
+    assert read_mails(smtp) == ORDERS[:3]
+
+
 def test_spent_budget(production, smtp, start_worker):
     add_operation(production)
     open_task(production, mails=10)
@@ -79,4 +98,6 @@ def test_final_refusals_end_the_job(production, smtp, start_worker):
         finish(submit(send_receipt, ["duplicate"]))
     with pytest.raises(effectd.Mismatch):
         send_receipt.delay("first", "bob@example.org").get(PATIENCE)
+    with pytest.raises(effectd.InvalidRequest, match="must not be empty"):
+        finish(submit(send_receipt, [""]))
     assert read_mails(smtp) == ["first"]
