@@ -159,7 +159,7 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
 
   test("doubts an executor whose service may have acted", async (t) => {
     t.mock.method(process, "emitWarning", () => {});
-    const { url } = await httpService(t, (response, request) => response.writeHead(Number(request.url.slice(1))).end());
+    const { url } = await httpService(t, (response, request) => response.writeHead(Number(request.url.slice(1)), { location: "/429" }).end());
     const executor = await users.executor.serve("ship", async ({ payload: { order } }) => {
       if (order === "timeout") throw new NothingDone("", { cause: new DOMException("", "TimeoutError") });
       for (const status of order.split("-")) await fetch(url + status);
@@ -167,7 +167,7 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     });
     t.after(() => executor.stop());
     assert.equal((await users.producer.do(ship("200-429"))).outcome, "no_effect");
-    for (const order of ["timeout", "500-429"]) assert.equal((await users.producer.do(ship(order))).kind, "unknown", order);
+    for (const order of ["timeout", "500-429", "303"]) assert.equal((await users.producer.do(ship(order))).kind, "unknown", order);
   });
 
   test("rejects a copied data directory", async (t) => {

@@ -78,9 +78,14 @@ for (const [name, create] of Object.entries(clients)) {
 
   test(`${name}: a rejected retry frees the key only if the first try was rejected too`, async (t) => {
     const node = await setUp(t);
-    const { url } = await httpService(t, (response, request) => (request.url === "/lost" ? response.destroy() : response.writeHead(Number(request.url.slice(1))).end()));
+    const faults = {
+      "/lost": (response) => response.destroy(),
+      "/cut": (response) => response.writeHead(200, { "content-length": 100 }).write("{", () => response.destroy()),
+      "/chunk": (response) => response.writeHead(200).write("{", () => response.destroy()),
+    };
+    const { url } = await httpService(t, (response, { url }) => (faults[url] ? faults[url](response) : response.writeHead(Number(url.slice(1))).end()));
     const post = create({});
-    for (const [first, want] of Object.entries({ lost: "unknown", 409: "unknown", 502: "unknown", 429: "no_effect" })) {
+    for (const [first, want] of Object.entries({ lost: "unknown", cut: "unknown", chunk: "unknown", 409: "unknown", 502: "unknown", 429: "no_effect" })) {
       const fn = async () => {
         await post(url + first).catch(() => {});
         await post(url + 429);
@@ -89,6 +94,22 @@ for (const [name, create] of Object.entries(clients)) {
       await assert.rejects(node.call(first, fn, { nothingDone: [RangeError] }), RangeError);
       assert.equal(node.reports[first].outcome, want, first);
       await assert.rejects(node.call(`declined ${first}`, () => fn().catch(() => Promise.reject(new URIError("no funds"))), { declined: [URIError] }));
+      assert.equal(node.reports[`declined ${first}`].outcome, want === "unknown" ? want : "failed", first);
+    }
+  });
+
+  test(`${name}: a rejection frees no key after a redirect, but does after a read`, async (t) => {
+    const node = await setUp(t);
+    const { url } = await httpService(t, (response, request) => {
+      const status = Number(request.url.slice(1));
+      response.writeHead(status, status > 300 && status < 400 && status !== 304 ? { location: `${url}429` } : {}).end();
+    });
+    const post = create({});
+    for (const [first, want] of Object.entries({ 200: "no_effect", 304: "no_effect", 301: "unknown", 302: "unknown", 303: "unknown", 307: "unknown", 308: "unknown" })) {
+      const fn = () => post(url + first).then(() => Promise.reject(new RangeError("slow down")));
+      await assert.rejects(node.call(first, fn, { nothingDone: [RangeError] }), RangeError);
+      assert.equal(node.reports[first].outcome, want, first);
+      await assert.rejects(node.call(`declined ${first}`, fn, { declined: [RangeError] }), RangeError);
       assert.equal(node.reports[`declined ${first}`].outcome, want === "unknown" ? want : "failed", first);
     }
   });

@@ -14,7 +14,7 @@ const connectErrors = new WeakSet();
 
 /** The network activity of one run of a function. */
 class Activity {
-  /** Whether a request got an inconclusive status, or lost its response. The refusal of a retry does not undo that. */
+  /** Whether a request got a redirect or an inconclusive status, or lost part of its response. The refusal of a retry does not undo that. */
   hasOpenRequest = false;
   /** Whether the service has answered a request with 4xx. */
   hasRejection = false;
@@ -210,6 +210,7 @@ class Activity {
    * @param {number} status
    */
   addResponse(request, status) {
+    if (isRedirect(status) && !this.#refusedByProxy.has(request)) this.hasOpenRequest = true;
     if (status < 400) return;
     this.lastStatus = status;
     if (this.#refusedByProxy.has(request)) {
@@ -235,6 +236,11 @@ class Activity {
     }
     if (!this.hasSent) this.#requests.delete(request);
   }
+}
+
+/** A service may act and then redirect. 304 only confirms a cached copy. @param {number} status */
+function isRedirect(status) {
+  return status >= 300 && status < 400 && status !== 304;
 }
 
 /** Recognizes the socket without a connection through which https-proxy-agent replays a refusal. @param {any} socket */

@@ -113,6 +113,16 @@ function onResponse({ request, response }) {
   if (response.statusCode >= 400) requestWatches.delete(request); // the caller may discard a refusal's body
 }
 
+/** Unlike fetch, node:http reports a truncated body on the response, and not on the request. @param {any} message */
+function onHttpResponse({ request, response }) {
+  onResponse({ request, response });
+  const watches = requestWatches.get(request);
+  if (!watches || response.statusCode < 200 || response.statusCode >= 300) return;
+  response.once("close", () => {
+    if (!response.complete) for (const watch of watches) watch.hasOpenRequest = true;
+  });
+}
+
 /** Returns the callers' names, even if the program has shortened its stack traces. */
 function currentStack() {
   const limit = Error.stackTraceLimit;
@@ -150,7 +160,7 @@ function onConnectError({ error }) {
 const subscriptions = Object.entries({
   "net.client.socket": onSocket,
   "http.client.request.start": onRequest,
-  "http.client.response.finish": onResponse,
+  "http.client.response.finish": onHttpResponse,
   "undici:request:create": onFetch,
   "undici:client:connectError": onConnectError,
   "undici:client:sendHeaders": onFetchSent,
