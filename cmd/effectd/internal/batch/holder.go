@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
@@ -50,8 +51,8 @@ func (t *terms) newHolder(x *wire.Effect) *Holder {
 		AllowsDuplicate: t.Unique != nil && t.Unique.Duplicate != "refuse"}
 }
 
-// findKeyHolder returns the oldest other step that is unfinished, and holds the business key of r or takes it on
-// admission.
+// findKeyHolder returns the oldest other step that holds the business key of r or takes it on admission. It prefers
+// an unfinished step, whose values can still matter.
 func (p *Plan) findKeyHolder(ctx context.Context, r *row) (holder *Holder, _ error) {
 	if r.key == "" {
 		return nil, nil
@@ -67,7 +68,10 @@ func (p *Plan) findKeyHolder(ctx context.Context, r *row) (holder *Holder, _ err
 		}
 		for i := range page.Items {
 			x := &page.Items[i]
-			if x.BusinessKey != r.key || x.LatestAttempt != "" || !isUnfinishedHolder(x) {
+			if x.BusinessKey != r.key || x.LatestAttempt != "" || !p.terms.isKeyHolder(x) {
+				continue
+			}
+			if x.AdviceOrFallback() == wire.AdviceDone && holder != nil && holder.Latest.AdviceOrFallback() != wire.AdviceDone {
 				continue
 			}
 			if h := p.terms.newHolder(x); x.RunID != *p.options.Request.RunID || h.Step != r.step {
@@ -105,10 +109,10 @@ func (p *Plan) findRespelledStep(ctx context.Context, r *row) (holder *Holder, _
 	return holder, err
 }
 
-func isUnfinishedHolder(x *wire.Effect) bool {
+func (t *terms) isKeyHolder(x *wire.Effect) bool {
 	switch x.AdviceOrFallback() {
-	case wire.AdviceDone:
-		return false
+	case wire.AdviceDone: // a window begins with the success, which is not before the request
+		return t.Unique != nil && (t.Unique.WithinMS == 0 || time.Since(x.CreatedAt.Time()).Milliseconds() < t.Unique.WithinMS)
 	case wire.AdviceNewStep, wire.AdviceRetry, wire.AdviceStop: // a failure with a cost keeps its key
 		return slices.ContainsFunc(cmp.Or(x.Verdict, &wire.StepVerdict{}).Remedies, func(r wire.Remedy) bool { return r.ReleaseKey })
 	}

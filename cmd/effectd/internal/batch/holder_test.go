@@ -51,7 +51,7 @@ func TestCorrectionWithARespelledKey(t *testing.T) {
 	const want = `a1, attempt 0, is done: the business key "acme/inv-1"`
 	f.wantHolder("suppliers", "a2", "Acme", "INV-1", want)
 	f.wantHolder("other", "a1", "Acme", "INV-1", want)
-	f.wantHolder("suppliers", "a2", "Acme GmbH", "INV-1", "none") // the ledger refuses an equal key
+	f.wantHolder("suppliers", "a2", "Acme GmbH", "INV-1", "a1, attempt 0, is done")
 	f.wantHolder("suppliers", "a2", "Apex GmbH", "INV-1", "none")
 	f.wantRefusal("id;"+supplierHead+"a2;Acme;INV-1;4,50\n", `another spelling of "acme gmbh/inv-1"`, byID, replace)
 }

@@ -37,8 +37,9 @@ func TestCorrectionWithAWrongStepNameIsRefused(t *testing.T) {
 	// These steps have released their keys, and NV-7 is only a part of one.
 	k.submitAmount("new-8", long, 802, "--replace").want(t, 0)
 	k.submitAmount("new-4", "INV-4", 401, "--replace").want(t, 0)
-	k.submitAmount("new-7", "NV-7", 7, "--replace").want(t, 0)
+	k.submitAmount("new-7", "NV-7", 7, "--replace").want(t, 0).wantStderr(t, `has no step "new-7"`, "new request")
 	release()
 	k.awaitSuccess("Acme/INV-7", "new-8", "new-4", "new-7")
+	k.submitAmount("seven", "INV-7", 602, "--replace", "--queue").want(t, 1).wantStderr(t, `"Acme/INV-7"`, "is done")
 	k.wantPaid(1, 7, 401, 600, 802)
 }

@@ -68,8 +68,13 @@ func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.C
 	if isDuplicate := x.Reason == events.ReasonDuplicate; err == nil && (x.EffectID == "" || isDuplicate) {
 		err = c.checkStepName(ctx, e, l, r)
 	}
-	if err != nil || x.EffectID == "" {
+	if err != nil {
 		return request, err
+	}
+	if x.EffectID == "" {
+		e.Note("warning: the run %q has no step %q, so this is a new request, unless the original is still queued under exactly this run and step",
+			c.RunID, c.CausalID)
+		return request, nil
 	}
 	if c.Queue && x.Verdict != nil { // the denial of a queued return would go unnoticed
 		if refusal, _ := batch.Compare(ctx, l, r); refusal != nil && refusal.Mismatch.Superseded {

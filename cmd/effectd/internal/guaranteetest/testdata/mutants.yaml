@@ -2066,8 +2066,8 @@ revert trusts a stale list:
 misnamed correction is queued:
   guarantee: "`--replace` refuses a missing step whose business key an unfinished step has"
   file: cmd/effectd/internal/batch/holder.go
-  old: "if key == \"\" {"
-  new: "if key != \"\" {"
+  old: "if r.key == \"\" {"
+  new: "if r.key != \"\" {"
   test: cmd/effectd/internal/e2e.TestCorrectionWithAWrongStepNameIsRefused
 
 dry run ignores the key:
