@@ -33,6 +33,8 @@ type Remark struct {
 
 const supersededNote = "a correction has superseded the row's values; to see the amount that applies and the way back, add --replace --dry-run"
 
+const collectedNote = "a correction has stopped the step, which has since been collected and cannot be continued, even with --revert"
+
 const dismissedNote = "an operator has given the step up, and may have done it in another way; remove the row, or submit it alone with --step"
 
 func (p *Plan) selectReplacements(ctx context.Context) error {

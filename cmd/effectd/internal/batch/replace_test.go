@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -88,5 +90,52 @@ func TestReplacedRowIsNotReportedAsDone(t *testing.T) {
 	f.must(err)
 	if got := p.Tally(); got.Counts[Replaced] != 1 || got.NeedAttention != 1 {
 		t.Errorf("counts = %v, want one replaced row that needs attention", got.Counts)
+	}
+}
+
+func TestRowThatAnOperatorMovedIsReportedUnderEveryTask(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	f.openTask("feb", 1e6, time.Hour)
+	f.openTask("mar", 1e6, time.Hour)
+	const file = "invoice;amount;memo\nINV-1;9;a\n"
+	f.setBusy(true)
+	id := f.submit(file, "retry:1").rows[0].result.id
+	_, err := client.Call[wire.RetryRequest, wire.Effect](t.Context(), f.operator, wire.EffectRetry,
+		wire.RetryRequest{EffectID: id, Replace: true, TaskID: "feb"})
+	f.must(err)
+	for _, task := range []events.TaskID{"jan", "feb", "mar"} {
+		f.submit(file, "retry:1", inTask(task))
+		f.submit(strings.Replace(file, ";a\n", ";b\n", 1), "refused:1", inTask(task))
+	}
+}
+
+func TestPaidRowOffersToWithdrawItsLateCorrection(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	f.submit(fileOf(9, "INV-1"), "done:1")
+	f.run(fileOf(6, "INV-1"), replace)
+	p := f.submit(fileOf(9, "INV-1"), "not_replaced:1", replace)
+	r := p.rows[0]
+	if want := "these values were paid or sent; to withdraw the correction, which sends nothing, run: --replaces"; !strings.Contains(r.result.note, want) {
+		t.Errorf("message = %q, want it to contain %q", r.result.note, want)
+	}
+	_, err := f.producer.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: p.requestOf(r), Replaces: r.found.id})
+	f.must(err)
+	f.submit(fileOf(9, "INV-1"), "done:1", replace)
+	f.wantPaidOnce(1)
+}
+
+func TestStepThatCannotContinueOffersNoWayBack(t *testing.T) {
+	t.Parallel()
+	beforeGap := &wire.Effect{EffectID: "E", State: wire.StateSettled, Fate: wire.FateUnknown}
+	got := Return{Latest: beforeGap, Format: 8, Command: "submit"}.describeWayBack()
+	if want := "; these values cannot be requested again now; to see what can be done, run: effectd get E"; got != want {
+		t.Errorf("way back = %q, want %q", got, want)
+	}
+	collected := &row{}
+	(&Plan{}).recordEffect(collected, &wire.Effect{Fate: wire.FateSuperseded})
+	if got := collected.result.note; got != collectedNote {
+		t.Errorf("message = %q, want %q", got, collectedNote)
 	}
 }

@@ -85,12 +85,12 @@ func (p *Plan) request(ctx context.Context, r *row) (wire.Effect, error) {
 		if a.advice == wire.AdviceRepeat { // a repeat would spend a budget that nobody has reviewed
 			return p.getAttempt(ctx, wire.GetRequest{EffectID: a.id})
 		}
-		if a.number > 0 { // an operator may have moved the step, whose request still names its first task
-			if same, err := p.ledger.Prepare(ctx, request.PrepareRequest); err == nil {
-				return same, nil
-			}
-		}
 		request.TaskID = a.task
+	}
+	if request.RetryOf == "" && a.number > 0 && a.advice != wire.AdviceRepeat {
+		if x, isMoved := p.readMoved(ctx, request.PrepareRequest); isMoved {
+			return x, nil
+		}
 	}
 	if !a.isCollected() && a.advice != wire.AdviceDone {
 		return p.ledger.Submit(ctx, request)
@@ -110,6 +110,17 @@ func (p *Plan) request(ctx context.Context, r *row) (wire.Effect, error) {
 		}
 	}
 	return x, err
+}
+
+// readMoved returns the latest attempt of a step that an operator may have moved to the task of r. The step's
+// request still names its first task, so the ledger reports a mismatch in which no member differs.
+func (p *Plan) readMoved(ctx context.Context, r wire.PrepareRequest) (_ wire.Effect, isMoved bool) {
+	refusal, _ := Compare(ctx, p.ledger, r) // the submission that follows reports an error
+	if refusal == nil || refusal.Mismatch.Superseded || len(refusal.Mismatch.Members) > 0 {
+		return wire.Effect{}, false
+	}
+	x, err := p.getAttempt(ctx, wire.GetRequest{EffectID: refusal.Mismatch.LatestAttempt})
+	return x, err == nil && x.Operation != "" // a collected effect was not compared
 }
 
 // record stores a reply, and returns err if the other rows should not be submitted.
@@ -143,6 +154,8 @@ func (p *Plan) recordEffect(r *row, x *wire.Effect) {
 		r.result.advice, r.result.note = NotReplaced, r.skipped
 	} else if x.ReplacedBy != "" { // the ledger's advice concerns the other request
 		r.result.advice, r.result.note = Replaced, "the step's request is now that of effect "+string(x.LatestAttempt)
+	} else if x.Fate == wire.FateSuperseded && x.Operation == "" {
+		r.result.note = collectedNote
 	} else if x.Fate == wire.FateSuperseded {
 		r.result.note = supersededNote
 	} else if x.NotReplaceable != "" {

@@ -114,6 +114,10 @@ func (r Return) describeWayBack() string {
 		return "; to go back to these values, run: " + r.Command
 	case x.Fate == wire.FateStopped, r.Format < 7:
 		return ""
+	case isStoppedPayload(r.Refusal) && x.Fate == wire.FateDone:
+		return "; these values were paid or sent; to withdraw the correction, which sends nothing, run: " + r.Command
+	case isStoppedPayload(r.Refusal) && x.State.Terminal() && x.AdviceOrFallback() != wire.AdviceAccepted:
+		return "; these values cannot be requested again now; to see what can be done, run: effectd get " + string(x.EffectID)
 	case isStoppedPayload(r.Refusal):
 		return "; to request these values instead, run: " + r.Command
 	case x.Outcome == events.OutcomeSucceeded:

@@ -54,7 +54,7 @@ func printRowSummary(p *cli.Page, s batch.Summary) {
 	}
 	p.Field("rows", fmt.Sprintf("%d: %d new, %d existing", s.Rows, s.New, s.Existing))
 	if s.Resumed > 0 {
-		p.Field("resumed", fmt.Sprintf("%d of the existing rows may be sent now", s.Resumed))
+		p.Field("resumed", fmt.Sprintf("%d of the existing rows may be sent, after any approval that they need", s.Resumed))
 	}
 	p.Field("total to send", p.Cost(s.Total))
 	p.Field("free budget", p.Amounts(s.Free))
