@@ -10,8 +10,8 @@ import { promisify } from "node:util";
 import { NothingDone, once, open } from "@effectd/client";
 import { node } from "@effectd/client/testing";
 import { createProject, skip } from "./project.js";
-import { closedPort, host, listen, smtpService } from "./services.js";
-import { httpRecipe, range, recipe, startServer, startShop } from "./shop.js";
+import { closedPort, host, httpService, listen, smtpService } from "./services.js";
+import { httpRecipe, range, recipe, startServer, startShop, until } from "./shop.js";
 
 const env = { PATH: process.env.PATH };
 const commandFor = (data) => (...args) => promisify(execFile)("effectd", [...args, "--data", data], { env });
@@ -79,6 +79,18 @@ describe("the recipe for BullMQ", { skip, timeout: 280_000 }, () => {
       t.test("450 for the recipient", (t) => throughRefusals(t, { at: "recipients", reply: 450 }, /450 reply/)),
       t.test("429", throughThrottling),
     ]);
+  });
+
+  test("leaves a redirected call unknown", async (t) => {
+    t.after((await node()).stop);
+    const requests = [];
+    const { port } = await httpService(t, (response, { method, url }) => {
+      requests.push(`${method} ${url}`);
+      response.writeHead(url === "/" ? 301 : 200, { location: "/moved" }).end();
+    });
+    const shop = await startShop(t, project, httpRecipe, port, ["moved"]);
+    await until(t, () => requests.length > 1 || shop.errors.get("moved")?.name === "OutcomeUnknown");
+    assert.deepEqual(requests, ["POST /"]);
   });
 
   test("keeps its jobs until the token, the operation and the budget are right", async (t) => {
