@@ -125,7 +125,7 @@ func TestSetupOnExternalServer(t *testing.T) {
 	node.signalAndWait(t, syscall.SIGTERM)
 	server.signalAndWait(t, syscall.SIGTERM)
 	server, url = startNATS(t, config)
-	node = serve(t, dir, "--nats", url)
+	node = serveInChildProcess(t, dir, "--nats", url)
 	awaitLeader(t, "--data", dir)
 	node.signalAndWait(t, syscall.SIGKILL)
 	server.signalAndWait(t, syscall.SIGTERM)
