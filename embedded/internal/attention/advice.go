@@ -172,7 +172,7 @@ func (a groupAdvice) describe(x sample, r wire.Remedy) choice {
 	}
 	switch {
 	case slices.Equal(r.After, []wire.Prerequisite{wire.AfterCorrection}):
-		first, c.Text, c.Command = "", "its producer can correct it: submit the request again with --replace (a file with the earlier values also needs --revert)", ""
+		first, c.Text, c.Command = "", "its producer can correct it: submit the request again with --replace", ""
 	case r.Who == events.RoleProducer:
 		c.Text, c.Command = words.Remedy(unconditional, ""), ""
 	case r.Who != events.RoleOperator:
