@@ -50,10 +50,10 @@ func TestFailingRunIsSetAsideAsPrinted(t *testing.T) {
 	b.do("task", "open", "aside", "--parent", "shop", "-b", "USD=23", "--holder", "producer").want(t, 0)
 	b.do("pause", "--task", "aside", "--reason", "its messages fail").want(t, 0)
 	eventually(t, "the hold has lasted a minute", func() bool {
-		return b.do("list", "--attention", "--cause", "failing", "--json", "--as", "operator").out != ""
+		return strings.Contains(b.do("attention", "--json").out, `"cause":"failing"`)
 	})
 	// The command skips an effect that a probe takes meanwhile, and then exits with 1.
-	effectd(t, strings.Fields(strings.Replace(hint, "TASK", "aside", 1))[1:]...).wantStdout(t, "retried")
+	effectd(t, strings.Fields(strings.Replace(hint, "TASK", "aside", 1) + " --yes")[1:]...).wantStdout(t, "retried")
 	eventually(t, "no probe is in flight", func() bool { return count("campaign")[wire.StateDispatched] == 0 })
 	before := count("campaign")
 	if before[wire.StateAdmitted] == 0 || before[wire.StateAdmitted]+before[wire.StateUnknown] != campaign {
