@@ -114,7 +114,8 @@ func (c *DiffCmd) Run(e *cli.Env) error {
 	part := parts[0]
 	// An effect with a starting point has always been shown with the changes of rules.
 	hasStart := points[0] != replay.Behind(0)
-	if choice.RunID != "" || choice.IsEffect() && !hasStart {
+	isWholeLifeOfEffect := choice.IsEffect() && !hasStart
+	if choice.RunID != "" || isWholeLifeOfEffect {
 		dropUnrelatedChanges(d, past.Then().State, part)
 	}
 	d.Runs = slices.DeleteFunc(d.Runs, func(r wire.Change[wire.TenantRun]) bool { return isOtherRun(part, r.Was) || isOtherRun(part, r.Is) })

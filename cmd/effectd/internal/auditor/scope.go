@@ -91,7 +91,8 @@ func dropUnrelatedChanges(d *wire.Difference, end *aggregate.State, part replay.
 	d.Policy, d.Limits, d.Users, d.Tokens, d.Operations = nil, nil, nil, nil, nil
 	d.Events = slices.DeleteFunc(d.Events, func(item wire.HistoryItem) bool {
 		ev, _ := item.Open() // this program has encoded it
-		return ev.EffectID == "" || part.RunID != "" && ev.RunID != part.RunID
+		isInOtherRun := part.RunID != "" && ev.RunID != part.RunID
+		return ev.EffectID == "" || isInOtherRun
 	})
 	if part.RunID == "" {
 		return
