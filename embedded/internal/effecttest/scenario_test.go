@@ -21,7 +21,6 @@ import (
 )
 
 // These tests reproduce failures that users of other systems have reported.
-// docs/verification.md lists all scenarios, including those that are tested elsewhere.
 
 // The dispatcher's consumer is deleted while sends are in flight. No effect may be sent twice, and later
 // effects must still be sent.

@@ -64,7 +64,7 @@ func citations(text string) (all []citation) {
 }
 
 // Every file and test cited in docs/verification.md exists, and each test is cited with its
-// correct tier. Each table row cites a test, and each guarantee cites a file.
+// correct tier. Each guarantee cites a test and a file.
 func TestGuaranteesPageCitesExistingFilesAndTests(t *testing.T) {
 	page, rows := readFile(t, pageFile), readRows(t)
 	if len(rows) < 30 {
@@ -74,7 +74,7 @@ func TestGuaranteesPageCitesExistingFilesAndTests(t *testing.T) {
 		if left := strings.Trim(citedTestPattern.ReplaceAllString(r.cells[2], ""), ", "); left != "" || r.cells[2] == "" {
 			t.Errorf("the last cell is %q, want a list of tests", r.cells[2])
 		}
-		if r.section != "Failures known from other systems" && !citedFilePattern.MatchString(r.cells[1]) {
+		if !citedFilePattern.MatchString(r.cells[1]) {
 			t.Errorf("the guarantee %q cites no file", r.cells[0])
 		}
 	}
