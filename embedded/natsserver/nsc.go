@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/natsconn"
 )
 
@@ -40,7 +41,7 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 	line := func(command string, words ...string) {
 		b.WriteString(command)
 		for _, w := range words {
-			b.WriteString(" " + shellQuote(w))
+			b.WriteString(" " + hint.Quote(w))
 		}
 		b.WriteString("\n")
 	}
@@ -55,7 +56,7 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 		fmt.Fprintf(&b, "#   max_control_line: %d\n", (controlLine/defaultMaxControlLine+1)*defaultMaxControlLine)
 	}
 	ledger, users := l.Accounts.names()
-	fmt.Fprintf(&b, "set -eu\nledger=%s\nusers=%s\ntag=%s\n\n%s\n", shellQuote(ledger), shellQuote(users), shellQuote(strings.ToLower("effectd-"+string(id))), nscFunctions)
+	fmt.Fprintf(&b, "set -eu\nledger=%s\nusers=%s\ntag=%s\n\n%s\n", hint.Quote(ledger), hint.Quote(users), hint.Quote(strings.ToLower("effectd-"+string(id))), nscFunctions)
 
 	const jetStream = "--js-disk-storage -1 --js-mem-storage -1"
 	b.WriteString("check_account \"$ledger\" " + jetStream + "\ncheck_account \"$users\"\n")
@@ -69,10 +70,10 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 		if e.threshold != "" {
 			flags += " --response-threshold " + e.threshold
 		}
-		fmt.Fprintf(&b, "share %s %s %s\n", nscName("service", e.subject), shellQuote(e.subject), flags)
+		fmt.Fprintf(&b, "share %s %s %s\n", nscName("service", e.subject), hint.Quote(e.subject), flags)
 	}
 	for _, subject := range streamExports {
-		fmt.Fprintf(&b, "share %s %s\n", nscName("stream", subject), shellQuote(subject))
+		fmt.Fprintf(&b, "share %s %s\n", nscName("stream", subject), hint.Quote(subject))
 	}
 
 	b.WriteString("\n")
@@ -88,14 +89,14 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 	for _, m := range members {
 		fmt.Fprintf(&b, "\n# %s\n", m.comment)
 		line("forget_user", m.account, m.nscName())
-		fmt.Fprintf(&b, "nsc add user --account %s --name %s --public-key %s", m.account, m.nscName(), shellQuote(m.publicKey))
+		fmt.Fprintf(&b, "nsc add user --account %s --name %s --public-key %s", m.account, m.nscName(), hint.Quote(m.publicKey))
 		p := m.permissions.toServerPermissions()
 		for _, list := range []struct {
 			flag     string
 			subjects []string
 		}{{"allow-pub", p.Publish.Allow}, {"deny-pub", p.Publish.Deny}, {"allow-sub", p.Subscribe.Allow}, {"deny-sub", p.Subscribe.Deny}} {
 			for _, subject := range list.subjects {
-				fmt.Fprintf(&b, " \\\n  --%s %s", list.flag, shellQuote(subject))
+				fmt.Fprintf(&b, " \\\n  --%s %s", list.flag, hint.Quote(subject))
 			}
 		}
 		fmt.Fprintf(&b, "\nnsc edit user --account %s --name %s --conn-type %s\n", m.account, m.nscName(), allowedConnectionTypes)
@@ -136,6 +137,3 @@ func estimateConnectSize(p Permissions) int {
 	escapes := strings.Count(subjects, ">") * len("u003e")
 	return (len(subjects)+escapes+otherClaims)*4/3 + otherFields
 }
-
-// shellQuote quotes s so that a POSIX shell treats it as a single literal word.
-func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

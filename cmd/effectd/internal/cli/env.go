@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"reflect"
+	"sync"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -46,6 +47,8 @@ type Env struct {
 	target   *Target                     // selects the command's ledger; nil if the command has no connection flags
 	declared func() (words.Units, error) // the result of [Env.LoadUnits]; nil until it is needed
 
+	completeHints *sync.Map // the results of [Env.Suggest] to which [Env.AddInheritedFlags] would add flags
+
 	natsContext natscontext.Context // empty without --nats-context
 
 	cleanups []func() error // cleanup functions that run after the command
@@ -65,6 +68,7 @@ type UserAdmin interface {
 // SetCommand records the parsed command and its connection flags, which hints refer to.
 func (e *Env) SetCommand(chosen *kong.Context) {
 	e.Command, e.ConnectionFlags = chosen.Selected(), inheritedFlags(chosen.Path)
+	e.completeHints = new(sync.Map)
 }
 
 // Execute selects the parsed command's ledger, and runs the command and its cleanups.

@@ -118,11 +118,11 @@ func (s *ErrorRecordingWriter) Write(p []byte) (int, error) {
 // A Page prints aligned tables and name-value lists. On a terminal, cells are wrapped to fit the
 // terminal's width where possible.
 type Page struct {
-	Out      io.Writer
-	Width    int // 0 means unlimited
-	Rows     [][]string
-	addFlags func(string) string // optional; see [Env.AddInheritedFlags]
-	Units    func() words.Units  // optional; see [Env.Units]
+	Out   io.Writer
+	Width int // 0 means unlimited
+	Rows  [][]string
+	env   *Env               // optional; has the connection flags
+	Units func() words.Units // optional; see [Env.Units]
 	// Operations is optional. It returns the registered operations, or nil if they cannot be listed.
 	Operations func() []wire.Operation
 	hasColor   bool
@@ -134,7 +134,7 @@ func NewPage(w io.Writer) *Page { return &Page{Out: w, Width: terminalWidth(w)} 
 // NewPage returns a page that uses the command's connection flags, currencies and colors.
 func (e *Env) NewPage(w io.Writer) *Page {
 	p := NewPage(w)
-	p.addFlags, p.Units, p.hasColor = e.AddInheritedFlags, e.Units, e.hasColor(w)
+	p.env, p.Units, p.hasColor = e, e.Units, e.hasColor(w)
 	p.Operations = sync.OnceValue(e.lookUpOperations)
 	return p
 }
@@ -164,10 +164,10 @@ func (p *Page) Line(text string) {
 // AddConnectionFlags returns text with the current command's connection flags added to every
 // effectd command that the text suggests.
 func (p *Page) AddConnectionFlags(text string) string {
-	if p.addFlags == nil {
+	if p.env == nil {
 		return text
 	}
-	return p.addFlags(text)
+	return p.env.AddInheritedFlags(text)
 }
 
 // Flush prints the current table and starts a new one.
