@@ -13,7 +13,7 @@ import (
 )
 
 // When forwarding to the leader fails, a standby's console reports that the request may have taken
-// effect only if the standby actually sent it (specification section 20).
+// effect only if the standby actually sent it (docs/reference/console.md).
 func TestForwardErrorIsAmbiguousOnlyIfSent(t *testing.T) {
 	leader := testkit.StartNATS(t, &server.Options{MaxPayload: 1024})
 	// Connect with the same options as a node.

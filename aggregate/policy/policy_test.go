@@ -39,7 +39,7 @@ func newRequest(changes ...func(*Request)) Request {
 	return r
 }
 
-// The default policy allows exactly the actions that specification section 20 lists.
+// The default policy allows exactly the actions that docs/reference/commands.md lists.
 func TestDefaultPolicyAllowsOnlySpecifiedActions(t *testing.T) {
 	p, err := Parse([]byte(Default), []Operation{})
 	if err != nil {

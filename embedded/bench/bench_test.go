@@ -52,7 +52,7 @@ func TestRun(t *testing.T) {
 }
 
 // checkResultFields checks that the result has a positive number for each field listed in
-// specification section 20.
+// docs/reference/commands.md.
 func checkResultFields(t *testing.T, result Result) {
 	t.Helper()
 	text, err := json.Marshal(result)

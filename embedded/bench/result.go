@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Result contains the measurements of a benchmark (specification section 20).
+// Result contains the measurements of a benchmark (docs/reference/commands.md).
 type Result struct {
 	// RawPublishPerS is the number of 1 KiB messages per second that can be durably published one
 	// at a time. Each publish specifies the stream's expected last sequence number.

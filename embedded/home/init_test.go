@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Init creates the directory layout described in specification section 20, and makes secrets
+// Init creates the directory layout described in docs/reference/configuration.md, and makes secrets
 // readable only by the owner (invariant H5).
 func TestInitLayout(t *testing.T) {
 	h := initHome(t)

@@ -30,7 +30,7 @@ func TestDecode(t *testing.T) {
 }
 
 // A decoding error identifies the malformed or unknown field, but never includes the field's value
-// (specification section 21). A body that violates the JSON rules in specification section 3 is
+// (docs/reference/protocol.md). A body that violates the JSON rules in specification section 3 is
 // rejected with a different error code.
 func TestDecodeRejectsInvalidRequests(t *testing.T) {
 	long := strings.Repeat("x", events.MaxID+1)

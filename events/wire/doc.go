@@ -1,5 +1,5 @@
 // Package wire defines the protocol between a ledger and its users: subjects, the JSON of requests
-// and replies, error codes, and request validation (specification sections 6, 21). It is pure.
+// and replies, error codes, and request validation (docs/reference/protocol.md). It is pure.
 //
 //	bytes ──Decode──▶ request ──▶ the ledger ──▶ reply or *Error
 //	        └── invalid_payload or invalid_request, with the field's name

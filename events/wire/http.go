@@ -6,7 +6,7 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Constants of the HTTP API (specification section 20).
+// Constants of the HTTP API (docs/reference/protocol.md).
 const (
 	// HTTPPrefix is the URL path prefix that precedes the verb.
 	HTTPPrefix = "/v1/"

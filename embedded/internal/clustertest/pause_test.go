@@ -19,7 +19,7 @@ import (
 
 // If a process is suspended in the middle of a send until its claim expires, it does not resend the
 // request when it resumes. The effect either becomes unknown or is settled by a response that
-// arrived while the process was suspended (specification sections 8, 22).
+// arrived while the process was suspended (specification section 8, and its non-goals).
 func TestSuspendedProcessDoesNotResend(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -148,7 +148,7 @@ func reconcileUntilReply(t testing.TB, c *client.Client, id events.EffectID, eno
 // found" response from the service proves nothing.
 //
 // When the process does resume, it must skip the request and report that the effect was not sent
-// (specification sections 8, 9, 22).
+// (specification sections 8, 9, and its non-goals).
 func TestProcessSuspendedPastClaimExpiryDoesNotSend(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

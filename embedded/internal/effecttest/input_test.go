@@ -48,7 +48,7 @@ func newRequestWithExtraFields(members string) string {
 const validPayload = `{"account":"a","amount":5}`
 
 // Every verb refuses invalid input with the correct error code and field name, and does not write
-// to the log (specification sections 3, 6, 21).
+// to the log (specification sections 3, 6, and docs/reference/protocol.md).
 func TestInvalidInputIsRefused(t *testing.T) {
 	t.Parallel()
 	s := testnode.NewService(t)
@@ -123,7 +123,7 @@ func TestInvalidInputIsRefused(t *testing.T) {
 }
 
 // An effect is refused if its cost bound is negative, is not finite, is not an integer, or cannot
-// be computed (specification sections 10, 21).
+// be computed (specification section 10, and docs/reference/protocol.md).
 func TestUnboundedCostIsRefused(t *testing.T) {
 	t.Parallel()
 	s := testnode.NewService(t)

@@ -1,4 +1,4 @@
-// Package httpapi serves the ledger's verbs over HTTP (specification section 20).
+// Package httpapi serves the ledger's verbs over HTTP (docs/reference/protocol.md).
 //
 //	POST /v1/VERB ─▶ authenticate ─▶ read the body ─▶ the node's request path, as for NATS ─▶ reply
 //

@@ -54,12 +54,12 @@ func TestArchitecturePageMatchesSourceTree(t *testing.T) {
 	}
 }
 
-// Every citation of the form "specification section n" in the code refers to a section that exists
-// in the specification.
+// Every citation of the form "specification section n" in the code, and "section n" in the
+// specification itself, refers to a section that exists.
 func TestCitedSpecSectionsExist(t *testing.T) {
 	t.Parallel()
 	sections := map[string]bool{}
-	for _, part := range []string{"model", "processing", "rules", "storage", "interfaces"} {
+	for _, part := range []string{"model", "processing", "rules", "storage"} {
 		for _, m := range regexp.MustCompile(`(?m)^## ([0-9]+) `).FindAllStringSubmatch(readDocPage(t, "specification/"+part+".md"), -1) {
 			sections[m[1]] = true
 		}
@@ -72,6 +72,13 @@ func TestCitedSpecSectionsExist(t *testing.T) {
 				if cited++; !sections[section] {
 					t.Errorf("%s cites section %s of the specification, which does not exist", path, section)
 				}
+			}
+		}
+	}
+	for _, part := range []string{"model", "processing", "rules", "storage", "earlier-formats"} {
+		for _, m := range regexp.MustCompile(`\bsection\s+([0-9]+)`).FindAllStringSubmatch(readDocPage(t, "specification/"+part+".md"), -1) {
+			if !sections[m[1]] {
+				t.Errorf("%s.md cites section %s, which does not exist", part, m[1])
 			}
 		}
 	}

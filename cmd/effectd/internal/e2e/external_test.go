@@ -42,7 +42,7 @@ func startNATS(t *testing.T, config string) (*backgroundCmd, string) {
 }
 
 // A ledger can be set up on an external server from scratch, with each command printing the next
-// step (specification sections 2, 12, 20).
+// step (specification sections 2, 12).
 func TestSetupOnExternalServer(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

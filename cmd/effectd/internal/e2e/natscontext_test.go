@@ -102,7 +102,7 @@ func readNATSURL(t *testing.T, dir string) string {
 }
 
 // With only the lines that effectd prints, a producer and an auditor get their first reply from the
-// nats tool (specification section 20).
+// nats tool (docs/reference/commands.md).
 func TestPrintedContextsGetFirstReply(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -195,7 +195,7 @@ func TestPrintedContextsFollowTheDirectory(t *testing.T) {
 }
 
 // A context selects its own ledger and user, or the command fails. It never falls back to the local
-// ledger, and is never used unasked (specification section 20).
+// ledger, and is never used unasked (docs/reference/commands.md).
 func TestNATSContextSelectsOnlyItsLedger(t *testing.T) {
 	t.Parallel()
 	u, local, remote := newNATSUser(t), newLedgerDir(t), newLedgerDir(t)

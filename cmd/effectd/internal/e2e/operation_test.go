@@ -24,7 +24,7 @@ import (
 
 // Once an operation version is retired, it does not accept new effects, and any of its effects that
 // have not been sent are refused. Trying to retire an unknown version fails without creating
-// retired.yaml (specification sections 4, 7, 21).
+// retired.yaml (specification sections 4, 7).
 func TestRetiredVersionRefusesEffects(t *testing.T) {
 	t.Parallel()
 	dir := newLedgerDir(t)

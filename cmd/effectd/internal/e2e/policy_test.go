@@ -51,7 +51,7 @@ type appliedPolicy struct {
 }
 
 // A policy can be checked, applied to a running node, and then displayed. Applying an invalid
-// policy leaves the active policy unchanged (specification sections 11, 20).
+// policy leaves the active policy unchanged (specification section 11).
 func TestPolicyCheckApplyAndShow(t *testing.T) {
 	t.Parallel()
 	dir := newLedgerDir(t)

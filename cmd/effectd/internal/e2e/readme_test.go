@@ -419,11 +419,14 @@ func TestQuickStartShowsExampleOperation(t *testing.T) {
 	}
 }
 
-// The documentation does not contain any broken links between pages.
+// Every relative link in the repository's Markdown leads to an existing file and heading.
 func TestDocsHaveNoBrokenLinks(t *testing.T) {
 	t.Parallel()
 	files := listDocPages(t)
-	for _, pattern := range []string{"*.md", ".github/*.md", "*/internal/*/README.md", "cmd/effectd/internal/*/README.md"} {
+	for _, pattern := range []string{
+		"*.md", ".github/*.md", "*/internal/*/README.md", "cmd/effectd/internal/*/README.md",
+		"events/client/*/README.md", "events/client/testdata/*/README.md",
+	} {
 		matches, err := filepath.Glob(filepath.Join(repoDir, pattern))
 		if err != nil || len(matches) == 0 {
 			t.Fatalf("files that match %s = %v, %v, want some", pattern, matches, err)
@@ -448,8 +451,9 @@ func TestDocsHaveNoBrokenLinks(t *testing.T) {
 }
 
 // headingAnchors returns the anchor of each heading in a Markdown page, in the form that is used
-// after "#" in a link.
+// after "#" in a link. A comment in a code block is not a heading.
 func headingAnchors(page string) (out []string) {
+	page = regexp.MustCompile("(?ms)^```.*?^```$").ReplaceAllString(page, "")
 	for _, m := range regexp.MustCompile("(?m)^#+ (.*)$").FindAllStringSubmatch(page, -1) {
 		name := strings.ReplaceAll(strings.ToLower(m[1]), " ", "-")
 		out = append(out, regexp.MustCompile("[^a-z0-9_-]").ReplaceAllString(name, ""))
