@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"os"
 	"path/filepath"
 	"sync"
@@ -26,9 +25,9 @@ import (
 // A Backup maintains a copy, in another directory, of everything that cannot be rebuilt from the
 // ledger's keys and configuration files: the log, the sealed payloads and the queued requests.
 //
-// The requests are written first, then the log, then the payloads. This order guarantees that a
-// request that leaves the queue during a backup appears in the backed-up log, and that the backup
-// contains every payload that its log refers to.
+// An update writes the requests, chooses the end of the log, writes the payloads, and then the log up
+// to that end. So a request that leaves the queue during an update appears in the backed-up log, and
+// a node that is killed during one leaves no entry without its payload.
 //
 // The directory can be unmounted, replaced or edited at any time. If a file has changed since this
 // node last wrote it, its end is checked before anything is appended, and the rest by upkeep.
@@ -173,18 +172,20 @@ func (b *Backup) write(ctx context.Context) error {
 	if err := b.saveRequests(ctx); err != nil {
 		return err
 	}
-	if err := b.appendLog(ctx, log, wholeLog); err != nil {
+	last, err := b.log.Last(ctx)
+	if err != nil {
+		return err
+	}
+	payloadErr := b.appendPayloads(ctx) // a failure must not keep the log from being written
+	if err := b.appendLog(ctx, log, last); err != nil {
 		return err
 	}
 	b.logFile.stamp = newFileStamp(log)
-	if err := b.appendPayloads(ctx); err != nil {
-		return fmt.Errorf("%w: %w", backupstore.ErrPayloadsBehind, err)
+	if payloadErr != nil {
+		return fmt.Errorf("%w: %w", backupstore.ErrPayloadsBehind, payloadErr)
 	}
 	return nil
 }
-
-// wholeLog stands for the last entry that can be read.
-const wholeLog = math.MaxUint64
 
 // appendLog appends the entries up to `last` that the exported log at path is missing.
 func (b *Backup) appendLog(ctx context.Context, path string, last uint64) error {
@@ -208,7 +209,7 @@ func (b *Backup) appendLog(ctx context.Context, path string, last uint64) error 
 			before, next = s, s.Seq+1
 		}
 	}
-	if err == nil && next <= last && last != wholeLog {
+	if err == nil && next <= last {
 		err = fmt.Errorf("%w: the server did not return entry %d", eventlog.ErrUnavailable, next)
 	}
 	return errors.Join(err, file.Close())

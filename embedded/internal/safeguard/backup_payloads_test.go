@@ -2,6 +2,7 @@ package safeguard_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -252,5 +253,34 @@ func TestRewriteOfPayloadsIsAtomicAndHoldsNoLock(t *testing.T) {
 	testnode.Must(t, n.newBackup(fresh).write(t.Context()))
 	if got, want := readFile(t, file), readFile(t, filepath.Join(fresh, site.BackupPayloadsFile)); !bytes.Equal(got, want) || sealed != 5 {
 		t.Errorf("the file is\n%s\nwant five payloads:\n%s", got, want)
+	}
+}
+
+// watchedStreams calls a function before each lookup of the payload stream.
+type watchedStreams struct {
+	jetstream.JetStream
+	beforePayloads func()
+}
+
+func (js watchedStreams) Stream(ctx context.Context, name string) (jetstream.Stream, error) {
+	if name == wire.PayloadStream {
+		js.beforePayloads()
+	}
+	return js.JetStream.Stream(ctx, name)
+}
+
+// A node that is killed during an update must leave no entry without its payload.
+func TestDirectoryGetsPayloadsBeforeTheLog(t *testing.T) {
+	t.Parallel()
+	n, dir := newStoppedLedger(t), t.TempDir()
+	log := filepath.Join(dir, site.BackupLogFile)
+	var logSizes []int
+	n.js = watchedStreams{n.js, func() {
+		text, _ := os.ReadFile(log) // it may not exist yet
+		logSizes = append(logSizes, len(text))
+	}}
+	testnode.Must(t, n.newBackup(dir).write(t.Context()))
+	if len(logSizes) == 0 || logSizes[0] != 0 || len(readFile(t, log)) == 0 {
+		t.Errorf("the sizes of the log at each read of the payloads = %v, want 0 at first, and entries at the end", logSizes)
 	}
 }
