@@ -121,7 +121,7 @@ func (v *userRequest) handleBacklog() {
 	case v.r.FormValue("cause") == string(wire.AttentionDenied) && !p.IsRetry:
 		refusal = v.handleDenials(p)
 	case p.IsResult:
-		v.applyToBacklog(p, strings.Fields(v.formText("effects")))
+		refusal = v.applyToBacklog(p, strings.Fields(v.formText("effects")))
 	default:
 		refusal = v.selectBacklog(p)
 	}
@@ -142,10 +142,21 @@ func (v *userRequest) selectBacklog(p *backlogPage) (refusal *wire.Error) {
 			return nil //nolint:nilerr // the form shows the error beside its field
 		}
 	}
+	var respelled respellings
+	if p.IsRetry {
+		refusal = v.visitSelection(p, func(x *wire.Effect) {
+			if p.findObstacle(x, v.verdictOf(x)) == "" {
+				respelled.add(x)
+			}
+		})
+		if refusal = cmp.Or(refusal, v.findRespellings(p, &respelled)); refusal != nil {
+			return refusal
+		}
+	}
 	var ids []string
-	add := func(x *wire.Effect) error {
+	refusal = v.visitSelection(p, func(x *wire.Effect) {
 		verdict := v.verdictOf(x)
-		switch why := p.findObstacle(x, verdict); {
+		switch why := cmp.Or(p.findObstacle(x, verdict), respelled.reasons[x.EffectID]); {
 		case why != "":
 			p.Skipped.add(x, why)
 		case len(ids) == maxBacklog:
@@ -157,21 +168,24 @@ func (v *userRequest) selectBacklog(p *backlogPage) (refusal *wire.Error) {
 				p.Notes.add(x, text)
 			}
 		}
-		return nil
-	}
-	if id := v.formText("effect"); id != "" {
-		x, refusal := v.getNamedStep(p, events.EffectID(id))
-		if refusal != nil {
-			return refusal
-		}
-		_ = add(v.withNotDoneDetails(x))
-	} else {
-		r := wire.ListRequest{Operation: events.OperationName(v.formText("operation")), EffectFilter: wire.EffectFilter{Attention: true,
-			ForRetry: p.IsRetry && !p.IsReplace, ForReplace: p.IsReplace, Cause: wire.AttentionCause(v.formText("cause"))}}
-		refusal, _ = errors.AsType[*wire.Error](v.forEachEffect(r, add))
-	}
+	})
 	slices.Reverse(ids)
 	p.IDs = strings.Join(ids, " ")
+	return refusal
+}
+
+// visitSelection calls `visit` for each selected step, newest first.
+func (v *userRequest) visitSelection(p *backlogPage, visit func(*wire.Effect)) *wire.Error {
+	if id := v.formText("effect"); id != "" {
+		x, refusal := v.getNamedStep(p, events.EffectID(id))
+		if refusal == nil {
+			visit(v.withNotDoneDetails(x))
+		}
+		return refusal
+	}
+	r := wire.ListRequest{Operation: events.OperationName(v.formText("operation")), EffectFilter: wire.EffectFilter{Attention: true,
+		ForRetry: p.IsRetry && !p.IsReplace, ForReplace: p.IsReplace, Cause: wire.AttentionCause(v.formText("cause"))}}
+	refusal, _ := errors.AsType[*wire.Error](v.forEachEffect(r, func(x *wire.Effect) error { visit(x); return nil }))
 	return refusal
 }
 
@@ -238,7 +252,12 @@ func (p *backlogPage) listCautions(x *wire.Effect, verdict *wire.StepVerdict) (a
 	return all
 }
 
-func (v *userRequest) applyToBacklog(p *backlogPage, ids []string) {
+func (v *userRequest) applyToBacklog(p *backlogPage, ids []string) (refusal *wire.Error) {
+	if p.IsRetry {
+		if ids, refusal = v.skipRespellings(p, ids); refusal != nil {
+			return refusal
+		}
+	}
 	width := backlogConcurrency
 	if p.IsRetry && len(ids) <= maxOrderedRetries {
 		width = 1
@@ -254,13 +273,17 @@ func (v *userRequest) applyToBacklog(p *backlogPage, ids []string) {
 			v.addBacklogResult(p, events.EffectID(chunk[i]), r)
 		}
 	}
+	return nil
+}
+
+func (v *userRequest) addSkipped(p *backlogPage, id events.EffectID, why string) {
+	x, _ := v.getEffect(id)
+	p.Skipped.add(cmp.Or(x, &wire.Effect{EffectID: id}), why)
 }
 
 func (v *userRequest) addBacklogResult(p *backlogPage, id events.EffectID, r actionResult) {
 	if r.Refusal != nil {
-		x, _ := v.getEffect(id)
-		why := describeRefusal(v.units, r.Refusal) // equal reasons share a card
-		p.Skipped.add(cmp.Or(x, &wire.Effect{EffectID: id}), strings.TrimSuffix(why, "."))
+		v.addSkipped(p, id, strings.TrimSuffix(describeRefusal(v.units, r.Refusal), ".")) // equal reasons share a card
 		return
 	}
 	p.Steps.addRequested(v.withNotDoneDetails(r.Effect))

@@ -30,19 +30,36 @@ type Holder struct {
 
 // FindHolder returns the producer's other step that the correction r may be meant for, or nil.
 func FindHolder(ctx context.Context, l *client.Client, r wire.PrepareRequest) (*Holder, error) {
+	p, err := planCorrection(ctx, l, r)
+	if p == nil {
+		return nil, err
+	}
+	if holder, err := p.findKeyHolder(ctx, p.rows[0]); holder != nil || err != nil {
+		return holder, err
+	}
+	return p.findRespelledStep(ctx, p.rows[0])
+}
+
+// FindRespelling is like [FindHolder], but looks only for another spelling of the correction's name or key.
+func FindRespelling(ctx context.Context, l *client.Client, r wire.PrepareRequest) (*Holder, error) {
+	p, err := planCorrection(ctx, l, r)
+	if p == nil {
+		return nil, err
+	}
+	return p.findRespelledStep(ctx, p.rows[0])
+}
+
+// planCorrection returns a plan whose only row is r. It returns nil for an unknown operation, which the ledger refuses.
+func planCorrection(ctx context.Context, l *client.Client, r wire.PrepareRequest) (*Plan, error) {
 	t, err := fetchTerms(ctx, l, r)
-	if hasCode(err, wire.UnknownOperation) { // the ledger refuses the request
+	if hasCode(err, wire.UnknownOperation) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
 	own := &row{step: string(*r.CausalID), key: t.keyOf(r.Payload)}
-	p := &Plan{options: Options{Request: r, Replace: true}, ledger: l, terms: t, rows: []*row{own}}
-	if holder, err := p.findKeyHolder(ctx, own); holder != nil || err != nil {
-		return holder, err
-	}
-	return p.findRespelledStep(ctx, own)
+	return &Plan{options: Options{Request: r, Replace: true}, ledger: l, terms: t, rows: []*row{own}}, nil
 }
 
 func (t *terms) newHolder(x *wire.Effect) *Holder {

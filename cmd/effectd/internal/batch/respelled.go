@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/spelling"
+	"github.com/effectd/effectd/aggregate/spelling"
 	"github.com/effectd/effectd/cmd/effectd/internal/table"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -197,7 +197,7 @@ func (s *respellings) describe(r *row) (doubt string, other *attempt) {
 		doubt = "may be another spelling of " + doubt
 	}
 	if r.found != nil && s.plan.options.Replace && r.found.advice != wire.AdviceWait {
-		doubt += " (if that is other work, submit this row alone, with --replace and --step)"
+		doubt += " (if that is other work, submit this row alone, with --replace and --step, and add --again)"
 	}
 	return doubt, other
 }

@@ -19,13 +19,16 @@ func TestRetrySkipsStepThatIsPaidUnderAnotherSpelling(t *testing.T) {
 	byKey := b.pay("row-1", "Acme GmbH/INV-1", http.StatusTooManyRequests)
 	paidName, paidKey := b.pay("O’Brien/INV-1", "b", http.StatusCreated), b.pay("row-2", "Acme/INV-1", http.StatusCreated)
 
-	b.do("retry", "--operation", "pay", "--yes").want(t, 1).wantStdout(t, paidKey, "effectd retry "+byKey+";")
+	b.do("retry", "--operation", "pay", "--yes").want(t, 1).wantStdout(t, paidKey, "effectd retry "+byKey+" --again;")
 	b.do("retry", "--replace", "--run-id", "r", "--step", "O'Brien/INV-1", "--yes").want(t, 1)
 	b.do("retry", "--replace", "--operation", "pay", "--yes").want(t, 1).
-		wantStdout(t, paidName, "effectd retry "+byName+" --replace;", "effectd revoke "+byName)
+		wantStdout(t, paidName, "effectd retry "+byName+" --again --replace;", "effectd revoke "+byName)
 
 	b.do("revoke", byKey).want(t, 0)
-	b.do("retry", byName, "--replace", "--yes").want(t, 0).wantStderr(t, "another spelling", paidName)
+	b.do("retry", byName, "--replace", "--yes").want(t, 1).wantStdout(t, paidName)
+	b.do("retry", "--operation", "pay", "--again", "--yes").want(t, 2).wantStderr(t, "--again requires effect IDs")
+	b.wantPayments(2)
+	b.do("retry", byName, "--again", "--replace", "--yes").want(t, 0).wantStderr(t, "another spelling", paidName)
 	b.pay("O'Brien/INV-1", "a", http.StatusCreated)
 	b.wantPayments(3)
 }
@@ -39,8 +42,22 @@ func TestRetrySkipsSelectedStepsThatRespellEachOther(t *testing.T) {
 
 	b.do("retry", "--operation", "pay", "--yes").want(t, 0).wantStdout(t, "retried  1 step", "effectd retry "+first, "effectd retry "+second)
 	b.pay("Müller/8", "c", http.StatusCreated)
-	b.do("retry", first, "--yes").want(t, 0)
+	b.do("retry", first, "--again", "--yes").want(t, 0)
 	b.do("retry", "--operation", "pay", "--yes").want(t, 1)
 	b.pay("Müller/7", "a", http.StatusCreated)
+	b.wantPayments(3)
+}
+
+func TestCorrectionOfAStepThatIsPaidUnderAnotherSpelling(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, uniqueInvoice, "")
+	b.pay("O'Brien/INV-1", "a", http.StatusPaymentRequired)
+	b.pay("O'Brien/INV-2", "b", http.StatusPaymentRequired)
+	b.pay("O’Brien/INV-1", "c", http.StatusCreated)
+
+	b.do(payArgs("O'Brien/INV-1", "d", "--replace")...).want(t, 1).wantStderr(t, "another spelling", "O’Brien/INV-1", "is done", "--again")
+	b.pay("O'Brien/INV-2", "e", http.StatusCreated, "--replace")
+	b.wantPayments(2)
+	b.pay("O'Brien/INV-1", "d", http.StatusCreated, "--replace", "--again")
 	b.wantPayments(3)
 }

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/effectd/effectd/aggregate/spelling"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
@@ -72,8 +73,7 @@ type backlogStep struct {
 	hasFate, isCall bool
 	remark          string // about the result
 
-	tenant     events.Tenant
-	producer   events.Principal
+	spelling   spelling.Step
 	hasEnded   bool
 	respelling string // why it may repeat another step
 }
@@ -82,7 +82,7 @@ func newBacklogStep(x *wire.Effect, read events.Position) *backlogStep {
 	return &backlogStep{EffectID: x.EffectID, RunID: x.RunID, Step: cli.OriginalCausalID(x), operation: x.Operation, concern: concernOf(x),
 		cost: x.MaxCost, reviewed: cmp.Or(x.Position, read), dismissal: x.Dismissed, key: x.BusinessKey,
 		task: x.TaskID, verdict: x.Verdict, hasFate: x.Fate != "", isCall: x.ByCaller,
-		tenant: x.Tenant, producer: x.Principal, hasEnded: x.State.Terminal()}
+		spelling: spelling.StepOf(x), hasEnded: x.State.Terminal()}
 }
 
 // namesEarlierAttempt reports whether the operator has named an attempt that has a later one.

@@ -3,9 +3,10 @@ package effects
 import (
 	"slices"
 
+	"github.com/effectd/effectd/aggregate/spelling"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
-	"github.com/effectd/effectd/cmd/effectd/internal/spelling"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -44,6 +45,16 @@ func printWayPastGap(e *cli.Env, l *client.Client, x *wire.Effect) {
 func mayHaveOtherReadings(e *cli.Env, l *client.Client, x *wire.Effect) bool {
 	templates := listKeyTemplates(cli.ListOperations(e.Ctx, l), x.Operation)
 	return len(templates) == 0 || slices.ContainsFunc(templates, func(t spelling.Template) bool { return t.IsAmbiguous(x.BusinessKey) })
+}
+
+// listKeyTemplates returns the `unique.key` of each version of an operation that has one.
+func listKeyTemplates(operations []wire.Operation, name events.OperationName) (all []spelling.Template) {
+	for _, o := range operations {
+		if o.Name == name && o.Unique != nil {
+			all = append(all, spelling.ParseTemplate(o.Unique.Key))
+		}
+	}
+	return all
 }
 
 // isOlderThanGap returns false without the status, because the cause is then not known to be a gap.

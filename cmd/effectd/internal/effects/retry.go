@@ -19,6 +19,7 @@ type RetryCmd struct {
 	backlogFlags
 	Replace bool   `help:"Request each step again with the same payload, under the operation's newest version if it fits. Also applies to a waiting, declined or returned step."`
 	ToTask  string `name:"to-task" placeholder:"ID" help:"With --replace: charge the new attempts to this task, which their producer must hold."`
+	Again   bool   `help:"With effect IDs: retry a step even though its name or business key may be another spelling of a step that is or may be paid."`
 }
 
 // maxOrderedRetries is the largest backlog that is retried one step at a time. In a larger one, only the
@@ -29,6 +30,9 @@ const maxOrderedRetries = 1000
 func (c *RetryCmd) Validate() error {
 	if c.ToTask != "" && !c.Replace {
 		return clierr.Usage("--to-task requires --replace", "")
+	}
+	if c.Again && len(c.Effects) == 0 {
+		return clierr.Usage("--again requires effect IDs", "")
 	}
 	return c.validate()
 }
@@ -42,6 +46,11 @@ func (c *RetryCmd) Run(e *cli.Env) error {
 		}
 		if err := b.confirm(e, c.Yes, "Retry them?", func(p *cli.Page) { c.printConsequences(p, b.open()) }); err != nil {
 			return err
+		}
+		if !c.Yes { // the question may have been open for long
+			if err := c.checkSpellings(ctx, l, b); err != nil {
+				return err
+			}
 		}
 		width := 1
 		if len(b.open()) > maxOrderedRetries {
@@ -64,7 +73,6 @@ func (c *RetryCmd) selectSteps(e *cli.Env, l *client.Client) (backlog, error) {
 	}
 	r := c.buildRequest()
 	r.ForRetry, r.ForReplace = !c.Replace, c.Replace
-	isNamedByID := len(c.Effects) > 0 // before load resolves --step
 	b, err := c.load(e, l, r)
 	if err != nil {
 		return nil, err
@@ -83,7 +91,7 @@ func (c *RetryCmd) selectSteps(e *cli.Env, l *client.Client) (backlog, error) {
 		*s = *newBacklogStep(&latest, latest.Position)
 		s.EffectID, s.isRequested = id, true
 	}
-	return b, c.checkSpellings(e.Ctx, l, b, isNamedByID)
+	return b, c.checkSpellings(e.Ctx, l, b)
 }
 
 func (c *RetryCmd) checkSupport(ctx context.Context, l *client.Client) error {

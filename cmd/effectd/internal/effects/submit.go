@@ -127,7 +127,9 @@ func (c *SubmitCmd) Validate() error {
 	case c.Revert:
 		return clierr.Usage("--revert requires --from and --replace; to go back with one step, use --replaces with the ID of its latest attempt", "")
 	case c.hasOptions():
-		return clierr.Usage("--step-column, --column, --money, --decimal, --again, --dry-run, --yes and --out require --from", "")
+		return clierr.Usage("--step-column, --column, --money, --decimal, --dry-run, --yes and --out require --from", "")
+	case c.Again && !c.Replace:
+		return clierr.Usage("--again requires --from or --replace", "")
 	case c.isReplacing() && c.RetryOf != "":
 		return clierr.Usage("--retry-of cannot be used with --replace or --replaces", "")
 	case c.isReplacing() && !hasStep:

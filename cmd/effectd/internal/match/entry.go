@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/spelling"
 	"github.com/effectd/effectd/aggregate/words"
-	"github.com/effectd/effectd/cmd/effectd/internal/spelling"
 	"github.com/effectd/effectd/cmd/effectd/internal/table"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"

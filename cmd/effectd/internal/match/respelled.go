@@ -1,6 +1,6 @@
 package match
 
-import "github.com/effectd/effectd/cmd/effectd/internal/spelling"
+import "github.com/effectd/effectd/aggregate/spelling"
 
 // A Respelling is a pair of effects that may have paid one invoice under two spellings (invariant T9).
 type Respelling struct {

@@ -7,20 +7,30 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/operation"
-	"github.com/effectd/effectd/cmd/effectd/internal/table"
 )
 
 // SplitName returns the ways to split a step's name that may have the given number of columns. A name
 // that was typed, or that one cell holds, does not escape its slashes. So Nord A/S/INV-3 has several.
 func SplitName(name string, columns int) [][]string {
 	columns = max(columns, 2)
-	all := table.SplitKey(name, strings.Count(name, "/")+1)
+	all := splitColumns(name, -1)
 	extra := len(all) - columns
 	if extra <= 0 {
 		return [][]string{all}
 	}
 	slashesFirst := append([]string{strings.Join(all[:extra+1], "/")}, all[extra+1:]...)
-	return [][]string{all, table.SplitKey(name, columns), slashesFirst}
+	return [][]string{all, splitColumns(name, columns), slashesFirst}
+}
+
+var columnUnescaper = strings.NewReplacer("%25", "%", "%2F", "/")
+
+// splitColumns is like [strings.SplitN], for a name in which all columns but the last are escaped.
+func splitColumns(name string, n int) []string {
+	columns := strings.SplitN(name, "/", n)
+	for i := range len(columns) - 1 {
+		columns[i] = columnUnescaper.Replace(columns[i])
+	}
+	return columns
 }
 
 // A Template splits the business keys of one `unique.key`.
