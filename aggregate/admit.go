@@ -46,7 +46,8 @@ func (c Admit) decide(t *draft) *wire.Error {
 	case !waiting:
 		return nil
 	}
-	if e = t.recordLapse(e); e.State == wire.StateRefused {
+	e = t.recordLapse(e)
+	if e.State == wire.StateRefused {
 		return RefusalError(e.Refused.Reason)
 	}
 	return wire.NewError(wire.PermitRequired, "the effect is waiting for approval")
@@ -139,7 +140,7 @@ func (t *draft) buildAdmittedEvent(e *Effect) (admitted events.Admitted, refusal
 
 // refusalText selects the text of an admission refusal according to the log format.
 func (t *draft) refusalText(format1, current string) string {
-	if t.s.Format() < 2 {
+	if t.s.Format() < formatWithAdmissionRefusals {
 		return format1
 	}
 	return current

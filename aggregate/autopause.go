@@ -14,7 +14,6 @@ import (
 //
 // Only the first result of each send is counted. A later reconciliation does not reset the count,
 // because reconciling an old send does not show that new sends would work.
-
 func tenantOperationKey(t events.Tenant, o events.OperationName) string {
 	return string(t) + "/" + string(o)
 }
@@ -61,11 +60,9 @@ func (h *Head) resetUnknownCount(t events.Tenant, o events.OperationName) {
 	}
 }
 
-// markUnknown records that a send has no proven outcome. If the number of consecutive unknown
-// outcomes reaches the contract's threshold, it also pauses the operation in the same entry, so
-// that no effect can be claimed between the two events.
-func (t *draft) markUnknown(e *Effect, d events.Unknown) {
-	t.emitEffectEvent(e, events.SystemActor, d)
+// pauseAfterUnknown pauses the operation of an effect that has just become unknown, if the number of
+// consecutive unknown outcomes has reached the contract's threshold.
+func (t *draft) pauseAfterUnknown(e *Effect) {
 	threshold, count := t.s.pauseThreshold(e), t.s.head.Unknowns[tenantOperationKey(e.Tenant, e.Operation())]
 	key := pauseKey{e.Tenant, wire.PauseScope{Operation: e.Operation()}}
 	if threshold == 0 || count < threshold || t.s.rules.pauses[key] != nil {

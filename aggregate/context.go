@@ -11,7 +11,7 @@ import (
 // authentication describes how a caller was authenticated: by the bearer token with the given ID
 // or, if the ID is empty, by the NATS server. Log formats before 4 cannot record a token.
 func (s *State) authentication(tokenID string) events.Auth {
-	if tokenID != "" && s.Format() >= 4 {
+	if tokenID != "" && s.Format() >= formatWithTokens {
 		return events.Auth{Source: events.AuthToken, Strength: "bearer", TokenID: tokenID}
 	}
 	return events.Auth{Source: events.AuthNKey, Strength: "signature"}
@@ -37,7 +37,7 @@ func (t *draft) checkToken(c Caller, id string) *wire.Error {
 func (s *State) sealContext(u events.User, tokenID string, c wire.SealedContext) events.Context {
 	ctx := events.Context{V: events.Format, Tenant: u.Tenant, Principal: u.Principal,
 		Auth: s.authentication(tokenID), RunID: *c.RunID, CausalID: *c.CausalID}
-	if s.Format() >= 2 {
+	if s.Format() >= formatWithUserIDs {
 		ctx.Auth.UserID = u.Identity()
 	}
 	for _, f := range []struct {

@@ -24,7 +24,9 @@ type Credential struct {
 // requestCredential reports whether the permit needs a credential that the command did not supply,
 // and if so sets [Decision.Credential]. Permits in log format 1 never need one.
 func (t *draft) requestCredential(given Credential, contract *operation.Contract) bool {
-	isNeeded := t.s.Format() >= 2 && contract.ShowsSecrets() || t.s.Format() >= 4 && contract.HasQuerySecrets()
+	bindsSend := t.s.Format() >= formatWithBoundSecrets && contract.ShowsSecrets()
+	bindsQuery := t.s.Format() >= formatWithBoundQuerySecrets && contract.HasQuerySecrets()
+	isNeeded := bindsSend || bindsQuery
 	if !isNeeded || given.By == contract.Digest {
 		return false
 	}
@@ -39,10 +41,10 @@ func (t *draft) boundCredential(given Credential, contract *operation.Contract) 
 		return bound
 	}
 	given = t.s.expectedCredential(given, contract)
-	if t.s.Format() >= 2 && contract.ShowsSecrets() {
+	if t.s.Format() >= formatWithBoundSecrets && contract.ShowsSecrets() {
 		bound.SHA256 = given.SHA256
 	}
-	if t.s.Format() >= 4 && contract.HasQuerySecrets() {
+	if t.s.Format() >= formatWithBoundQuerySecrets && contract.HasQuerySecrets() {
 		bound.QuerySHA256 = given.QuerySHA256
 	}
 	return bound

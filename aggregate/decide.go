@@ -51,6 +51,10 @@ type Decision struct {
 	// AdmitError is set if Frozen keeps the request from admitting a permitted effect. It belongs in
 	// the reply, and is not recorded.
 	AdmitError *wire.AdmitError
+
+	// Seal, Preview, Credential and AwaitsResult each ask the caller to submit the command again. A
+	// decision can do no I/O and cannot wait, so the caller does that in between.
+
 	// Seal reports that the command cannot be decided yet because its payload is protected. The
 	// caller must perform the next step of [Prepare.Sealing] and then resubmit the command.
 	Seal bool
@@ -69,6 +73,7 @@ type Decision struct {
 	// AwaitsResult is the attempt in flight that the command, a correction, has stopped. The caller should
 	// submit the command again when that attempt has a result, or another correction has stopped it.
 	AwaitsResult events.EffectID
+
 	// VersionKept is as in [wire.Effect].
 	VersionKept string
 	// Claimed reports that this command won the claim.

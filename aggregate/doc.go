@@ -14,8 +14,15 @@
 //
 // # Files
 //
+// Each transition of an effect has a file:
+//
+//	prepared ──▶ permitted ──▶ admitted ──▶ dispatched ──▶ settled, or unknown
+//	prepare.go   permit.go     admit.go     claim.go       settle.go   unknown.go
+//
+// The other files, by topic:
+//
 //	Core             command.go decide.go evaluation.go evolve.go state.go effect.go clock.go
-//	                 invariant.go trace.go doc.go deprecated.go
+//	                 formatrules.go invariant.go trace.go doc.go deprecated.go
 //	Storage          records.go snapshot.go indexkey.go ageindex.go sortedmap.go effectcache.go weight.go
 //	                 runhints.go stepmemo.go capacity.go
 //	Configuration    rules.go ledgerconfig.go configrevision.go unenforced.go policypreview.go
@@ -24,16 +31,15 @@
 //	Secrets          secrets.go credential.go missingsecret.go sealing.go resultseal.go
 //	Tasks and runs   task.go opentask.go amendtask.go run.go
 //	Budgets, limits  budget.go tasklimit.go counter.go usage.go window.go quota.go backlog.go
-//	Requests         prepare.go context.go expiry.go guarantees.go reference.go preview.go
+//	Requests         context.go expiry.go guarantees.go reference.go preview.go
 //	                 idempotencykey.go readonly.go refusal.go
 //	Repeats          mismatch.go repeatcontext.go
 //	Business keys    businesskey.go keystate.go unique.go versionkeys.go duplicate.go rivals.go
 //	                 twin.go undone.go
 //	Approvals        approve.go quorum.go lifts.go pending.go otherrequest.go earliercall.go
 //	                 samecall.go listedcall.go
-//	Admission        permit.go admit.go admissionrefusal.go
-//	Sending          claim.go sendcheck.go authority.go pacing.go result.go keptresponse.go
-//	                 toolerror.go
+//	Admission        admissionrefusal.go
+//	Sending          sendcheck.go authority.go pacing.go result.go keptresponse.go toolerror.go
 //	Pauses, holds    pause.go autopause.go failing.go hold.go holddetail.go holdprobe.go progress.go
 //	Waiting effects  cohort.go cohortview.go waitingrows.go standin.go cohortconcern.go
 //	Ending unsent    withdraw.go revoke.go sweep.go recheck.go policydenial.go denialcause.go

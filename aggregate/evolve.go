@@ -189,7 +189,7 @@ func (s *State) updateRun(ev *events.Event, pos events.Position, p events.Princi
 func (s *State) applyPrepared(ev *events.Event, pos events.Position, d events.Prepared, size int) {
 	e := &Effect{ID: ev.EffectID, Tenant: ev.Tenant, Principal: d.Context.Principal, State: wire.StatePrepared, Prepared: &d,
 		ReliesOn: s.reliances(&d.Binding), CreatedAt: ev.Time, UpdatedAt: ev.Time, Position: pos}
-	if s.Format() >= 3 {
+	if s.Format() >= formatWithPreparedPosition {
 		op := s.contract(&d.Binding)
 		e.PreparedIn, e.ExpectsResult = pos, op != nil && op.Contract.HasResult()
 		e.FoundByReference = op != nil && op.Contract.Webhook != nil && op.Contract.Webhook.ByReference
@@ -257,7 +257,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 	case events.Permitted:
 		e.State, e.Permit, e.PermitSHA256 = wire.StatePermitted, &d.Permit, events.DigestOf(&d.Permit)
 		s.trackCredential(&e)
-		if s.Format() < 2 { // later formats record the refusal in an event
+		if s.Format() < formatWithAdmissionRefusals {
 			e.AdmitError = s.computeAdmitError(&e)
 		}
 	case events.Approved:

@@ -22,14 +22,14 @@ func (c Prepare) decide(t *draft) *wire.Error {
 	if c.Queued != 0 && !t.s.IsRequester(c.Actor(), c.Queued) {
 		return wire.NewError(wire.Forbidden, "the request was queued by a different user who previously had this name")
 	}
-	if c.Retry && t.s.Format() < 3 {
+	if c.Retry && t.s.Format() < formatWithRetries {
 		return wire.FieldError(wire.Unsupported, "retry", "retries require log format 3; run effectd ledger upgrade")
 	}
-	if c.RetryOf != "" && t.s.Format() < 3 {
+	if c.RetryOf != "" && t.s.Format() < formatWithRetries {
 		return wire.FieldError(wire.Unsupported, "retry_of", "retries require log format 3; run effectd ledger upgrade")
 	}
-	if c.Replaces != "" && t.s.Format() < 6 {
-		return t.requireFormat(6, "replaces")
+	if c.Replaces != "" && t.s.Format() < formatWithReplacements {
+		return t.requireFormat(formatWithReplacements, "replaces")
 	}
 	if refusal := c.checkRunKind(t); refusal != nil {
 		return refusal
@@ -103,7 +103,8 @@ func (c Prepare) continueStep(t *draft, user events.User, attempts step) *wire.E
 		return c.mismatchError(t.s, attempts, t.in.At)
 	}
 	if e := t.s.attemptToStop(c, attempts); e != nil { // c returns to a stopped payload that cannot be replaced
-		if t.stopRequest(c, e); e.State == wire.StateDispatched {
+		t.stopRequest(c, e)
+		if e.State == wire.StateDispatched {
 			return c.mismatchError(t.s, attempts, t.in.At)
 		}
 	}
@@ -160,7 +161,8 @@ func (c Prepare) replyToRepeat(t *draft, latest *Causal) *wire.Error {
 		t.d.Frozen, t.d.AdmitError = true, t.s.explainFrozenRepeat(e, mismatch, t.in.At)
 		return nil
 	}
-	switch e = t.recordLapse(e); e.State {
+	e = t.recordLapse(e)
+	switch e.State {
 	case wire.StateRefused:
 		return RefusalError(e.Refused.Reason)
 	case wire.StatePermitted:
@@ -237,7 +239,7 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 	if refusal := c.checkPerformer(op); refusal != nil {
 		return nil, refusal
 	}
-	if r.Subject != nil && t.s.Format() < 2 {
+	if r.Subject != nil && t.s.Format() < formatWithSubjects {
 		return nil, wire.FieldError(wire.Unsupported, "subject", "specifying a subject requires log format 2; run effectd ledger upgrade")
 	}
 	if refusal := t.checkRecognized(op.Contract); refusal != nil {
@@ -260,7 +262,8 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 	if lacks := contract.Withholds(wanted); len(lacks) > 0 {
 		return nil, wire.FieldError(wire.Unsupported, "operation", describeMissingGuarantees(contract, lacks, chain))
 	}
-	if t.d.Seal = contract.Payload == operation.PayloadProtected && c.Sealing.PayloadSHA256 == ""; t.d.Seal {
+	t.d.Seal = contract.Payload == operation.PayloadProtected && c.Sealing.PayloadSHA256 == ""
+	if t.d.Seal {
 		return nil, nil
 	}
 	if refusal := c.validate(contract); refusal != nil {
@@ -315,13 +318,13 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 		prepared.OnPermit = events.OnPermitAdmit
 	}
 	prepared.Require = wanted
-	if t.s.Format() >= 2 {
+	if t.s.Format() >= formatWithTraceparent {
 		prepared.Traceparent = c.Traceparent
 	}
-	if t.s.Format() >= 3 {
+	if t.s.Format() >= formatWithTracestate {
 		prepared.Tracestate = c.Tracestate
 	}
-	if t.s.Format() >= 6 {
+	if t.s.Format() >= formatWithRequestedExpiry {
 		prepared.RequestedExpiry = requested
 	}
 	return prepared, nil
@@ -339,7 +342,8 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 	}
 	var needsPreview *operation.Contract
 	// Attach a preview if someone will review the effect before it is committed.
-	if approvalRequest != nil || permit != nil && !c.Admit {
+	awaitsProducer := permit != nil && !c.Admit
+	if approvalRequest != nil || awaitsProducer {
 		needsPreview = c.attachPreview(t, user, about)
 	}
 	prepared, permitted := t.encodeEvent(eventEnvelope{actor: c.Actor(), effect: about}, *p), encodedEvent{}
@@ -363,7 +367,8 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 		// The payload of a refused effect is needed only if its request can still be sent.
 		canBeReissued := ends == events.ReasonPolicyDenied && !c.isBegin() && t.s.survivesPolicyDenial(about)
 		isNeeded := ends == "" || ends == events.ReasonExpired || canBeReissued
-		if t.d.Seal = !c.Sealing.Stored && isNeeded; t.d.Seal {
+		t.d.Seal = !c.Sealing.Stored && isNeeded
+		if t.d.Seal {
 			return nil
 		}
 	}

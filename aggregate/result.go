@@ -29,11 +29,14 @@ type Result struct {
 // exception is evidence that processes are still running. That evidence is always kept, so that an
 // older version of effectd rejects the result instead of overlooking those processes.
 func (r Result) In(format int) Result {
-	if format < 2 && r.isQuiescent() {
+	if format < formatWithCleanup && r.isQuiescent() {
 		r.Evidence.Cleanup = nil
 	}
-	if format < 3 {
-		r.Retry, r.RetryAfterMS, r.Evidence.Result, r.Evidence.ResultSealed = false, 0, nil, ""
+	if format < formatWithRetries {
+		r.Retry, r.RetryAfterMS = false, 0
+	}
+	if format < formatWithResultsInLog {
+		r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
 	}
 	if !isEmbeddable(r.Evidence.Result) {
 		r.Evidence.Result = nil

@@ -102,7 +102,7 @@ func (s *State) keyRefusal(e *Effect, kind sendKind, at events.Instant) events.R
 // has been removed, or whether too few approvals are left. Removing a stolen key therefore stops
 // every unsent effect that was approved with that key.
 func (s *State) isApprovalRevoked(e *Effect, at events.Instant) bool {
-	if s.Format() < 2 || e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval {
+	if s.Format() < formatWithRevokedApprovals || e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval {
 		return false
 	}
 	u, known := s.User(e.Permit.Authorization.Approver)

@@ -27,7 +27,7 @@ func (d *Dispatcher) heldBy(state *aggregate.State, e *aggregate.Effect) (wire.H
 	if !isClaimable(state, e) {
 		return wire.Held{}, false
 	}
-	if !d.cfg.Last() && isPaced(state, e) {
+	if !d.isLeader() && isPaced(state, e) {
 		return wire.Held{}, false
 	}
 	held, ok := d.scheduler.WaitReason(d.newDelayedTicket(state, e))

@@ -21,7 +21,6 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wait"
-	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/workers"
 )
 
@@ -153,6 +152,9 @@ func (d *Dispatcher) schedulerConfig() scheduler.Config {
 	return scheduler.Config{Now: d.cfg.Now, PacingOf: d.pacingOf, Start: d.startDispatch, ReadRange: d.readRange, HasEnded: d.hasEnded}
 }
 
+// isLeader reports whether this process is the leader, as opposed to a standby.
+func (d *Dispatcher) isLeader() bool { return d.cfg.Last() }
+
 // Active reports whether the dispatcher is running and claiming effects.
 func (d *Dispatcher) Active() bool { return d.active.Load() }
 
@@ -245,7 +247,7 @@ type entryAwaiter interface {
 // applies it when it catches up with the log.
 func (d *Dispatcher) awaitEntry(ctx context.Context, seq uint64) error {
 	for {
-		if l, ok := d.ledger.(entryAwaiter); ok && !d.cfg.Last() {
+		if l, ok := d.ledger.(entryAwaiter); ok && !d.isLeader() {
 			return l.AwaitEntry(ctx, seq)
 		}
 		changed := d.stateChanged()
@@ -294,46 +296,6 @@ func (d *Dispatcher) awaitStateChange(ctx context.Context, changed <-chan struct
 	case <-ctx.Done():
 	}
 	return false
-}
-
-// startDispatch starts dispatching an effect that has been assigned a slot.
-func (d *Dispatcher) startDispatch(t scheduler.Ticket) {
-	d.sends.Add(1)
-	d.workers.Go(func() {
-		defer d.sends.Done()
-		result := d.dispatch(d.sendCtx, t)
-		for result == actionRetry && !t.IsPaced && wait.For(d.intake, d.cfg.Retry) {
-			if result = actionRequeue; !d.pacingOf(t.Operation, t.Route.Version).IsPaced {
-				result = d.dispatch(d.sendCtx, t)
-			}
-		}
-		isWaiting, err := d.isWaiting(t)
-		if err != nil {
-			result = actionRetry
-		}
-		switch result {
-		case actionDone:
-			d.nonces.forget(t.ID)
-			d.scheduler.Remove(t, isWaiting)
-		case actionPause:
-			d.nonces.forget(t.ID)
-			d.scheduler.Remove(t, isWaiting)
-			d.enqueueIfResumed(t.ID)
-		case actionRetry:
-			d.scheduler.Requeue(t, d.cfg.Retry)
-		case actionRequeue:
-			d.scheduler.Requeue(t, 0)
-		}
-	})
-}
-
-// isWaiting reports whether an effect is still admitted, as far as this node knows.
-func (d *Dispatcher) isWaiting(t scheduler.Ticket) (bool, error) {
-	s := d.ledger.State().Reading()
-	if e := s.Effect(t.ID); e != nil {
-		return e.State == wire.StateAdmitted, nil
-	}
-	return s.Seq() < t.Admission.Seq, s.Unread()
 }
 
 // drain waits for sends in flight, and cancels them when the shutdown budget expires.

@@ -6,6 +6,8 @@
 //	       report ◀── result ◀── adapter: one send ◀── anchor fsynced ◀── claim won ◀────────────┘
 //	          └─ ledger unavailable ──▶ spool ──▶ reported when the ledger is back
 //
+// dispatch.go has these steps, from verify to report, in one function.
+//
 // Package internal/scheduler decides which effect gets a slot, and has the invariants whose numbers
 // are missing here:
 //

@@ -88,7 +88,7 @@ func (d *Dispatcher) resumeOperation(name events.OperationName, resume events.Po
 // Holds returns the holds and requested delays of tasks and resources that apply to effects like e,
 // which may be a stand-in. It does not count their effects, and returns nil on a standby.
 func (d *Dispatcher) Holds(e *aggregate.Effect) []wire.Hold {
-	if !d.cfg.Last() {
+	if !d.isLeader() {
 		return nil
 	}
 	state := d.ledger.State()

@@ -55,7 +55,7 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 	d.restoreHoldsOncePerTerm(ctx)
 	for delay := pacedScanInterval; wait.For(ctx, delay); {
 		d.restoreHoldsOncePerTerm(ctx)
-		if !d.cfg.Last() || d.ledger.State().Seq() == scanned {
+		if !d.isLeader() || d.ledger.State().Seq() == scanned {
 			d.awaitUnscannedState(ctx, scanned)
 			continue
 		}
@@ -99,7 +99,7 @@ func isPaced(s *aggregate.State, e *aggregate.Effect) bool {
 func (d *Dispatcher) awaitUnscannedState(ctx context.Context, scanned uint64) {
 	// Get the channels before the check, so that no change is lost.
 	roleChanged, stateChanged := d.roleChanged(), d.stateChanged()
-	if roleChanged == nil || d.awaitsRestore() || d.cfg.Last() && d.ledger.State().Seq() != scanned {
+	if roleChanged == nil || d.awaitsRestore() || d.isLeader() && d.ledger.State().Seq() != scanned {
 		return
 	}
 	select {
@@ -137,7 +137,7 @@ func (d *Dispatcher) prepare(t scheduler.Ticket, ready renderedSend) bool {
 // mayStillClaim reports whether the leader can claim an effect that has waited in its slot.
 func (d *Dispatcher) mayStillClaim(t scheduler.Ticket) bool {
 	isDelayed := t.IsPaced && d.scheduler.IsDelayed(t)
-	return d.intake.Err() == nil && !isDelayed && d.cfg.Last()
+	return d.intake.Err() == nil && !isDelayed && d.isLeader()
 }
 
 func (d *Dispatcher) markUnreachable(t scheduler.Ticket, ready renderedSend, cause string) {

@@ -47,7 +47,8 @@ func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Resul
 	report.AuditIncomplete = true // record that the result is being appended to the log late
 	refused := errors.Is(err, errUnknownClaim)
 	for !spooled {
-		if record, err = d.spoolResult(slot, e, nonce, r); err == nil {
+		record, err = d.spoolResult(slot, e, nonce, r)
+		if err == nil {
 			break
 		}
 		// The result exists only in memory, and is lost if the process exits.

@@ -31,13 +31,13 @@ const (
 const maxEarlierFailures = 16384
 
 func (d *Dispatcher) awaitsRestore() bool {
-	return d.cfg.ReadLog != nil && !d.restored.Load() && d.cfg.Last()
+	return d.cfg.ReadLog != nil && !d.restored.Load() && d.isLeader()
 }
 
 // restoreHoldsOncePerTerm does nothing unless this process has become the leader since the last
 // call. Only the scan calls it.
 func (d *Dispatcher) restoreHoldsOncePerTerm(ctx context.Context) {
-	if term := d.roleChanged(); term != d.term || !d.cfg.Last() {
+	if term := d.roleChanged(); term != d.term || !d.isLeader() {
 		d.term = term
 		d.restored.Store(false)
 	}
@@ -46,7 +46,7 @@ func (d *Dispatcher) restoreHoldsOncePerTerm(ctx context.Context) {
 	}
 	d.cfg.AwaitReady(ctx) // by then, the state has the results of the previous leader
 	d.restoreHolds(ctx, d.ledger.State().Reading())
-	d.restored.Store(d.cfg.Last())
+	d.restored.Store(d.isLeader())
 	d.scheduler.Reassign(d.ledgerTime(d.cfg.Now()))
 }
 

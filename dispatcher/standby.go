@@ -31,7 +31,7 @@ func canHelpWith(s *aggregate.State, e *aggregate.Effect) bool {
 
 // afterLeadersTurn calls enqueue at once on the leader, and after helpDelay on a standby.
 func (d *Dispatcher) afterLeadersTurn(enqueue func()) {
-	if d.cfg.Last() {
+	if d.isLeader() {
 		enqueue()
 		return
 	}
@@ -86,6 +86,9 @@ func (d *Dispatcher) yieldAfterLostClaim(ready renderedSend) {
 // judgeHelp ends a standby's help unless its send has succeeded. Any other response may come from a proxy
 // that only this node has to pass.
 func (d *Dispatcher) judgeHelp(t scheduler.Ticket, ready renderedSend, r aggregate.Result) {
+	if !ready.isHelping {
+		return
+	}
 	if r.Outcome == events.OutcomeSucceeded {
 		d.help.succeed(t.Operation, d.cfg.Now())
 		return

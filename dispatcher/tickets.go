@@ -46,7 +46,7 @@ func (d *Dispatcher) LookAfter(before events.Instant) {
 // paced effects admitted since `from`, which it would overtake if it has just taken over. The
 // result is the next `from`.
 func (d *Dispatcher) enqueueDelivered(s *aggregate.State, effects []*aggregate.Effect, from events.Instant) events.Instant {
-	if !d.cfg.Last() {
+	if !d.isLeader() {
 		d.helpWith(s, effects)
 		return 0
 	}
@@ -92,7 +92,7 @@ func (d *Dispatcher) mayQueue(s *aggregate.State, e *aggregate.Effect) bool {
 	if !isClaimable(s, e) || serverWrittenBy(s, e) != "" {
 		return false
 	}
-	return d.cfg.Last() || canHelpWith(s, e)
+	return d.isLeader() || canHelpWith(s, e)
 }
 
 // effectTickets returns the tickets of the effects that may be queued. It leaves delayed attempts to the leader.
@@ -101,7 +101,7 @@ func (d *Dispatcher) effectTickets(s *aggregate.State, effects []*aggregate.Effe
 		if !d.mayQueue(s, e) {
 			continue
 		}
-		if t := d.newDelayedTicket(s, e); t.NotBefore.IsZero() || d.cfg.Last() {
+		if t := d.newDelayedTicket(s, e); t.NotBefore.IsZero() || d.isLeader() {
 			tickets = append(tickets, t)
 		}
 	}

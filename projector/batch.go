@@ -71,7 +71,8 @@ func (p *Projection) storeLocked(db *pebble.DB) error {
 		err = p.writeRecords(b, to, changed)
 	}
 	// If any record could not be read, the rows would be incorrect, so do not write them.
-	if err = errors.Join(err, from.Unread(), to.Unread()); err != nil {
+	err = errors.Join(err, from.Unread(), to.Unread())
+	if err != nil {
 		p.monitor.markFailed(err)
 		return err
 	}

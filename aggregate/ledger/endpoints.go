@@ -220,7 +220,8 @@ func (e *Endpoints) buildPrepareCommand(ctx context.Context, c aggregate.Caller,
 		return cmd, refusal
 	}
 	var refusal *wire.Error
-	if cmd.ExpiresAt, refusal = parseRequestedExpiry(r.ExpiresAt); refusal != nil {
+	cmd.ExpiresAt, refusal = parseRequestedExpiry(r.ExpiresAt)
+	if refusal != nil {
 		return cmd, refusal
 	}
 	if e.ledger.State().Protects(r.Operation) {
@@ -257,39 +258,6 @@ func (e *Endpoints) refuseIfFull(cmd aggregate.Prepare) *wire.Error {
 
 func newUnreadableRecordError() *wire.Error {
 	return newUnavailableError("a record that this request depends on cannot be read right now; nothing was written")
-}
-
-// submitPrepare submits a Prepare command to the writer. The writer may reply that it first needs a
-// preview, a credential fingerprint or a sealed payload. In that case, submitPrepare performs the
-// step and submits the command again. These steps run outside the writer so that they delay only
-// this caller.
-//
-// If the request is refused after its payload has been stored, the payload is removed later.
-func (e *Endpoints) submitPrepare(ctx context.Context, cmd *aggregate.Prepare) (Outcome, *wire.Error) {
-	for {
-		o, refusal := e.do(ctx, cmd.Caller, *cmd)
-		if o.Preview != nil && refusal == nil {
-			cmd.Payload = cmd.Payload.WithReferences(o.References)
-			cmd.Reading = e.attempts.Preview(context.WithoutCancel(ctx), o.Preview, *cmd)
-			continue
-		}
-		// The contract was registered after the command was built, so the command does not have its
-		// credential fingerprint yet.
-		if o.Decision.Credential != nil && refusal == nil {
-			cmd.Credential = e.credentialFingerprint(o.Decision.Credential)
-			continue
-		}
-		if refusal != nil || !o.Seal {
-			return o, refusal
-		}
-		if o.SealAs != "" {
-			cmd.Sealing.PayloadSHA256 = o.SealAs
-		}
-		defer e.holdPayloadOf(cmd)() // until the last round
-		if cmd.Sealing, refusal = e.payloads.Seal(context.WithoutCancel(ctx), *cmd); refusal != nil {
-			return o, refusal
-		}
-	}
 }
 
 // credentialFingerprint returns the credential fingerprint to record in a permit for the contract.

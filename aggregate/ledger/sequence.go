@@ -33,10 +33,6 @@ func (o Outcome) EachDecision(c aggregate.Command, f func(aggregate.Command, Out
 	f(command, o)
 }
 
-// asksForInput reports whether the request was not decided, because its caller must first supply a
-// preview, a credential or a sealed payload.
-func (o *Outcome) asksForInput() bool { return o.Seal || o.Preview != nil || o.Credential != nil }
-
 // isPlainlyAccepted reports whether the request needs nothing further, not even a denial.
 func (o *Outcome) isPlainlyAccepted() bool {
 	return o.Refusal == nil && !o.asksForInput() && !o.Frozen

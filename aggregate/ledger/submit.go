@@ -62,7 +62,8 @@ func (e *Endpoints) submit(ctx context.Context, c aggregate.Caller, r wire.Submi
 	// The effect was created by an earlier prepare request and has now been approved, so submit the
 	// command again to admit it.
 	if refusal == nil && !awaited(v) {
-		if o, refusal = e.submitPrepare(ctx, &cmd); refusal == nil {
+		o, refusal = e.submitPrepare(ctx, &cmd)
+		if refusal == nil {
 			v, refusal = o.effectReply()
 		}
 		if refusal == nil {

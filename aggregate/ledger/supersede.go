@@ -5,7 +5,6 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -62,32 +61,4 @@ func (e *Endpoints) supersede(ctx context.Context, cmd *aggregate.Prepare) (Outc
 			return o, refusal
 		}
 	}
-}
-
-// submitAfterResult is like [Endpoints.submitPrepare], but a correction that finds an attempt in flight waits
-// for its result until ctx is done.
-func (e *Endpoints) submitAfterResult(ctx context.Context, cmd *aggregate.Prepare) (Outcome, *wire.Error) {
-	for {
-		o, refusal := e.submitPrepare(ctx, cmd)
-		if o.AwaitsResult == "" || !e.awaitResult(ctx, o) {
-			return o, refusal
-		}
-		if cmd.ReceivedAt == 0 {
-			cmd.ReceivedAt = o.At
-		}
-	}
-}
-
-// awaitResult blocks until the stopped attempt has a result, or has been stopped or revoked again. It
-// returns false if ctx ends first.
-func (e *Endpoints) awaitResult(ctx context.Context, o Outcome) bool {
-	stopped := o.State.Effect(o.AwaitsResult)
-	if stopped == nil {
-		return false
-	}
-	seen := o.State.View(stopped, o.At)
-	_, err := e.watcher.Await(ctx, seen, func(v *wire.Effect) bool {
-		return v.State != wire.StateDispatched || events.DigestOf(v.StepEnded) != events.DigestOf(seen.StepEnded)
-	})
-	return err == nil
 }

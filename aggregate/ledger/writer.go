@@ -210,7 +210,8 @@ func (w *writeLoop) startAppend(ctx context.Context) {
 		w.requeued = slices.Concat(t.commands, w.requeued)
 		return
 	}
-	if w.isRepeat = !w.queue.markBatchTaken(t.commands); w.isRepeat {
+	w.isRepeat = !w.queue.markBatchTaken(t.commands)
+	if w.isRepeat {
 		w.requeued = slices.Concat(t.commands, w.requeued)
 		return
 	}
@@ -252,7 +253,8 @@ func (w *writeLoop) finishAppend(ctx context.Context, err error) {
 		w.open = nil
 	}
 	if errors.Is(err, eventlog.ErrConflict) {
-		if err = w.CatchUp(ctx); err == nil {
+		err = w.CatchUp(ctx)
+		if err == nil {
 			w.requeued = slices.Concat(t.commands, w.requeued)
 			return
 		}

@@ -34,7 +34,8 @@ func send(ctx context.Context, ahead *Conn, call Call, opts Options) Answer {
 	defer cancel()
 	conn := ahead.take(request.origin, opts)
 	if conn == nil {
-		if conn, err = connect(ctx, request.origin, opts, began); err != nil {
+		conn, err = connect(ctx, request.origin, opts, began)
+		if err != nil {
 			return newNotSentAnswer(err)
 		}
 	}

@@ -185,7 +185,7 @@ tasks take no turns:
 
 missing secret ends effects:
   guarantee: A missing secret holds the effects that wait for their service
-  file: dispatcher/dispatch.go
+  file: dispatcher/render.go
   old: "&missing) && t.WaitsForService"
   new: "&missing) && false"
   test: dispatcher.TestMissingSecretHoldsEffects
@@ -346,7 +346,7 @@ hint expands the run ID:
 
 loser of the claim sends:
   guarantee: An admitted effect is claimed once
-  file: dispatcher/dispatch.go
+  file: dispatcher/claim.go
   old: if !won.Claimed {
   new: if !won.Claimed && !won.Repeat {
   test: dispatcher.TestNoSendIfAnotherNodeWinsClaim
@@ -414,8 +414,8 @@ deadline is not checked after dialing:
 deadline starts after the claim:
   guarantee: The claim's deadline is checked just before the send
   file: dispatcher/dispatch.go
-  old: d.send(ctx, e, ready, deadline)
-  new: d.send(ctx, e, ready, d.cfg.Now().Add(c.Timeout))
+  old: d.send(ctx, e, ready, claim.deadline)
+  new: d.send(ctx, e, ready, d.cfg.Now().Add(ready.contract.Timeout))
   test: dispatcher.TestDeadlineStartsBeforeClaim
 
 copy of a node is not recognized:
@@ -448,7 +448,7 @@ collected request looks new:
 
 unacknowledged claim is sent:
   guarantee: Nothing is sent before the log has acknowledged the claim
-  file: dispatcher/dispatch.go
+  file: dispatcher/claim.go
   old: won, err := d.claim(ctx, e, nonce, ready)
   new: |-
     won, err := d.claim(ctx, e, nonce, ready)
@@ -545,7 +545,7 @@ guard repeats an unknown call unasked:
 
 every lost send counts as a read:
   guarantee: An effect whose response is lost is settled as
-  file: aggregate/claim.go
+  file: aggregate/settle.go
   old: 'case e.State == wire.StateDispatched && t.s.isReadOnly(e):'
   new: 'case e.State == wire.StateDispatched && (t.s.isReadOnly(e) || over):'
   test: aggregate.TestEveryCommandInEveryState
