@@ -1,4 +1,7 @@
 version: "2"
+run:
+  # Some test files are compiled only in the system and soak tiers.
+  build-tags: [system]
 linters:
   default: none
   enable:

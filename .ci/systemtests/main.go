@@ -5,11 +5,15 @@
 //
 // It selects each test that depends on the tier, and each test that can skip, so that an unexpected
 // skip is still reported. Sizes that a helper picks for the tier are left to the soak tier.
+//
+// It fails if a file that the default tier does not compile has a test without a tier, because
+// neither the default nor the system tier would run that test.
 package main
 
 import (
 	"fmt"
 	"go/ast"
+	"go/build/constraint"
 	"go/parser"
 	"go/token"
 	"log"
@@ -27,9 +31,12 @@ func main() {
 	log.SetFlags(0)
 	suites := map[string]suite{}
 	for _, name := range os.Args[1:] {
-		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
 			log.Fatal(err)
+		}
+		if tests := findTestsWithoutTier(file); len(tests) > 0 {
+			log.Fatalf("%s needs a tier's build tag, so %s must call tiertest.System or tiertest.Soak", name, strings.Join(tests, ", "))
 		}
 		dir := "./" + path.Dir(name)
 		if suites[dir] == nil {
@@ -44,6 +51,32 @@ func main() {
 		}
 	}
 	fmt.Printf("-run=^(%s)$\n%s\n", strings.Join(tests, "|"), strings.Join(dirs, "\n"))
+}
+
+// findTestsWithoutTier returns the tests that call neither System nor Soak, if the file needs the tag of a tier.
+func findTestsWithoutTier(file *ast.File) (tests []string) {
+	if !needsTierTag(file) {
+		return nil
+	}
+	s := suite{}
+	s.add(file)
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		isTest := strings.HasPrefix(name, "Test") && name != "TestMain"
+		hasTier := s[name]["System"] || s[name]["Soak"]
+		if isTest && !hasTier {
+			tests = append(tests, name)
+		}
+	}
+	return tests
+}
+
+func needsTierTag(file *ast.File) bool {
+	for _, group := range file.Comments {
+		if tags, err := constraint.Parse(group.List[0].Text); err == nil {
+			return !tags.Eval(func(tag string) bool { return tag == "linux" || tag == "unix" })
+		}
+	}
+	return false
 }
 
 // add treats functions and methods of the same name as one.

@@ -25,3 +25,27 @@ func TestSelection(t *testing.T) {
 		t.Errorf("selected %v, want %v", got, want)
 	}
 }
+
+func TestTaggedFileNeedsTiers(t *testing.T) {
+	for header, want := range map[string][]string{
+		"":                            nil,
+		"//go:build !race":            nil,
+		"//go:build !system && !soak": nil,
+		"//go:build system || soak":   {"TestPlain"},
+	} {
+		file, err := parser.ParseFile(token.NewFileSet(), "", header+`
+
+			package p
+			func TestMain(m *testing.M)   { m.Run() }
+			func TestPlain(t *testing.T)  { helper() }
+			func TestSystem(t *testing.T) { tiertest.System(t) }
+			func TestSoak(t *testing.T)   { tiertest.Soak(t) }
+			func helper()                 {}`, parser.ParseComments)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := findTestsWithoutTier(file); !slices.Equal(got, want) {
+			t.Errorf("tests without a tier after %q = %v, want %v", header, got, want)
+		}
+	}
+}

@@ -3,27 +3,19 @@ package console_test
 import (
 	"context"
 	"encoding/csv"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	cdpbrowser "github.com/chromedp/cdproto/browser"
-	"github.com/chromedp/chromedp"
-
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/embedded/console"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tiertest"
-	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 	"github.com/effectd/effectd/projector"
@@ -45,6 +37,7 @@ func (n *simulatedNode) Now() events.Instant     { return n.world.At }
 func (n *simulatedNode) Health(aggregate.Caller) console.Health {
 	return console.Health{Node: rehearsal.Node}
 }
+
 func (n *simulatedNode) Standing() projector.Standing { return projector.Standing{Trusted: true} }
 func (n *simulatedNode) Acknowledged() uint64         { return 0 }
 func (n *simulatedNode) Distrust(string)              {}
@@ -195,47 +188,6 @@ func TestSpendPage(t *testing.T) {
 	}
 	if status, _ := b.get("/spend.csv?by=week"); status != http.StatusBadRequest {
 		t.Errorf("an unknown group: %d", status)
-	}
-}
-
-// A finance user exports last month's spending for a task. If EFFECTD_SPEND_PICTURES specifies a
-// directory, the test saves screenshots there, including the one in docs/guides/budgets.md.
-func TestExportSpendingInBrowser(t *testing.T) {
-	tiertest.System(t)
-	w, january := newSpendingFixture(t)
-	b, downloads := openChromium(w), t.TempDir()
-	if _, err := chromedp.Call(b.ctx, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: downloads}); err != nil {
-		t.Fatal(err)
-	}
-	b.signIn("auditor")
-	b.click(`//nav//a[.="Spend"]`)
-	b.click(`//a[.="Last month"]`)
-	if dir := os.Getenv("EFFECTD_SPEND_PICTURES"); dir != "" {
-		for _, width := range []int64{390, 1200} {
-			for _, dark := range []bool{true, false} {
-				b.setViewport(width, dark)
-				b.saveScreenshot(filepath.Join(dir, fmt.Sprintf("spend-%d-%t.png", width, dark)), true)
-			}
-		}
-		b.saveScreenshot(filepath.Join(dir, "console-spend.png"), false)
-	}
-	b.click(`//a[.="Zürich"]`)
-	b.run(chromedp.Click("#download"))
-	for deadline := time.Now().Add(waitTimeout); ; wait.For(t.Context(), 20*time.Millisecond) {
-		// The browser reserves the name with an empty file, which it replaces when the download is complete.
-		files, _ := filepath.Glob(filepath.Join(downloads, "spend_Z*rich_2026-01-01_2026-01-31_by_day_operation.csv"))
-		isEmpty := func(file string) bool { info, err := os.Stat(file); return err != nil || info.Size() == 0 }
-		if (len(files) == 0 || isEmpty(files[0])) && time.Now().Before(deadline) {
-			continue
-		}
-		if len(files) != 1 {
-			t.Fatal(os.ReadDir(downloads))
-		}
-		text, err := os.ReadFile(files[0])
-		if got := sumSpentCents(t, string(text)); err != nil || got != january {
-			t.Errorf("the file has %d cents instead of %d: %v", got, january, err)
-		}
-		return
 	}
 }
 

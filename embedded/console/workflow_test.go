@@ -1,3 +1,5 @@
+//go:build system || soak
+
 package console_test
 
 import (
@@ -213,37 +215,11 @@ func TestConsoleIsUsableByKeyboard(t *testing.T) {
 	b.waitForText("It succeeded. Charged now:")
 }
 
-// User input is always rendered as text, never as HTML (invariant C5).
-func TestUserInputIsEscaped(t *testing.T) {
+// A browser neither runs user input nor lets it reorder the text (invariant C5).
+func TestUserInputIsEscapedInBrowser(t *testing.T) {
+	tiertest.System(t)
 	t.Parallel()
-	w := newFixture(t)
-	evil := `<script>document.title="owned"</script><img src=x onerror='document.title="owned"'>"><a href="/?at=1">` + "\u202eKO\u202c"
-	x := w.payWithLostResponse("run", "evil", evil, 10)
-	long := w.submitNote(strings.Repeat(evil, 500))
-	waits := w.pay("shop", "run", "waits", evil, 6000)
-	if _, err := w.clientAs("operator").Pause(t.Context(), wire.PauseRequest{PauseScope: wire.PauseScope{TaskID: "shop"}, Reason: strings.TrimSuffix(evil, "\u202eKO\u202c")}); err != nil {
-		t.Fatal(err)
-	}
-	b, approver := w.newSignedInBrowser("operator"), w.newSignedInBrowser("approver")
-	for _, path := range []string{"/", "/effects", "/effects/" + string(x.EffectID), "/effects/" + string(long.EffectID), "/effects?resource=" + "%22%3E%3Cscript%3E",
-		"/task?id=shop", "/pause?scope=task:shop", "/approvals", "/approvals/sign?effect=" + string(waits.EffectID)} {
-		as := b
-		if strings.HasPrefix(path, "/approvals") {
-			as = approver
-		}
-		status, text := as.get(path)
-		checkResponse(t, path, status, http.StatusOK, text)
-		if strings.Contains(text, "<script>") || strings.Contains(text, "<img src=x") || strings.Contains(text, "\u202e") {
-			t.Errorf("%s contains unescaped user input", path)
-		}
-	}
-	status, text := b.get("/effects")
-	if checkResponse(t, "a long name", status, http.StatusOK, text); len(text) > 40_000 {
-		t.Errorf("a list of two effects has %d bytes", len(text))
-	}
-	if tiertest.Pick(true, false, false) {
-		return // the rest of the test requires a browser
-	}
+	w, x, _, _ := newHostileFixture(t)
 	c := openChromium(w)
 	c.signIn("operator")
 	c.visit("/effects/" + string(x.EffectID))

@@ -1,3 +1,5 @@
+//go:build system || soak
+
 package clienttest
 
 // A client describes how to run one agent offline and without a terminal. In its variables and

@@ -19,6 +19,12 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
+// readBundledContract returns the text of one of the contracts that are bundled with effectd.
+func readBundledContract(t testing.TB, name string) string {
+	t.Helper()
+	return string(must(os.ReadFile("../../contracts/" + name + ".yaml"))(t))
+}
+
 // sampleKey is the idempotency key that the tests use. sampleUUID4 is the same key formatted as a
 // version 4 UUID.
 const (

@@ -14,4 +14,6 @@
 //   - no request reaches the server twice.
 //
 // The soak tier also runs whole backlogs against a bank that keeps its own record.
+//
+// A file with tests of these two tiers, or with their helpers, needs `//go:build system || soak`.
 package servicetest

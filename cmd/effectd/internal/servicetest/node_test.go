@@ -1,3 +1,5 @@
+//go:build system || soak
+
 package servicetest
 
 import (
@@ -29,12 +31,6 @@ func TestMain(m *testing.M) {
 	}
 	m.Run()
 	testkit.RemoveBinaries()
-}
-
-// readBundledContract returns the text of one of the contracts that are bundled with effectd.
-func readBundledContract(t testing.TB, name string) string {
-	t.Helper()
-	return string(must(os.ReadFile("../../contracts/" + name + ".yaml"))(t))
 }
 
 // readSingleAttemptContract returns a bundled contract without `keep_trying`, for tests that examine a

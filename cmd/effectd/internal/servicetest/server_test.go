@@ -1,3 +1,5 @@
+//go:build system || soak
+
 package servicetest
 
 import (
@@ -31,22 +33,6 @@ func installedPath(t testing.TB, name string) string {
 		t.Skipf("%s is not installed: run .ci/services", name)
 	}
 	return path
-}
-
-// must returns a function that fails the test if err is set, and returns v otherwise.
-func must[T any](v T, err error) func(testing.TB) T {
-	return func(t testing.TB) T {
-		t.Helper()
-		check(t, err)
-		return v
-	}
-}
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func writeFile(t testing.TB, dir, name, text string) string {
