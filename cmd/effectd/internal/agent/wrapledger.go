@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
 	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
 	"github.com/effectd/effectd/embedded/home"
@@ -96,7 +97,7 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 }
 
 func lockWrapRecords(e *cli.Env, dir string) (unlock func(), err error) {
-	return background.Lock(e.Ctx, filepath.Join(dir, "wrap.lock"))
+	return filelock.Lock(e.Ctx, filepath.Join(dir, "wrap.lock"))
 }
 
 // create creates and opens the ledger, unless it is open.

@@ -23,12 +23,12 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"golang.org/x/mod/semver"
 	"golang.org/x/sys/unix"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/nodefile"
@@ -64,7 +64,7 @@ func CheckStartable(h *home.Home) error {
 func (n Node) Start(ctx context.Context) (info nodefile.Info, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	unlock, err := Lock(ctx, filepath.Join(n.Home.Dir(), "start.lock"))
+	unlock, err := filelock.Lock(ctx, filepath.Join(n.Home.Dir(), "start.lock"))
 	if err != nil {
 		return info, err
 	}
@@ -140,7 +140,7 @@ func openLog(path string) (log *os.File, size int, err error) {
 func (n Node) Stop(ctx context.Context) (wasRunning bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
-	unlock, err := Lock(ctx, filepath.Join(n.Home.Dir(), "start.lock"))
+	unlock, err := filelock.Lock(ctx, filepath.Join(n.Home.Dir(), "start.lock"))
 	if err != nil {
 		return false, err
 	}
@@ -178,22 +178,4 @@ func (n Node) awaitExit(ctx context.Context, pid int) error {
 		}
 	}
 	return nil
-}
-
-// Lock waits for an exclusive lock on a file, which it creates if necessary.
-func Lock(ctx context.Context, path string) (unlock func(), err error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	for {
-		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
-		if err == nil {
-			// Closing is not enough, because a forked child shares the file until it calls exec.
-			return func() { _, _ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN), f.Close() }, nil
-		}
-		if !errors.Is(err, syscall.EWOULDBLOCK) || !wait.For(ctx, pollInterval) {
-			return nil, fmt.Errorf("lock %s: %w", path, errors.Join(err, ctx.Err(), f.Close()))
-		}
-	}
 }

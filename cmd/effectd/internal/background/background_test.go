@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/nodefile"
 )
@@ -32,7 +33,7 @@ func TestStopOutlastsDefaultShutdownBudget(t *testing.T) {
 	lockFile := filepath.Join(h.Dir(), "lock")
 	must(os.WriteFile(lockFile, []byte(strconv.Itoa(process.Process.Pid)), 0o600))
 	must(nodefile.Write(h.Dir(), nodefile.Info{PID: process.Process.Pid}))
-	unlock, err := Lock(t.Context(), lockFile)
+	unlock, err := filelock.Lock(t.Context(), lockFile)
 	must(err)
 
 	synctest.Test(t, func(t *testing.T) {
@@ -81,7 +82,7 @@ func TestStopSignalsOnlyOnce(t *testing.T) {
 			lockFile := filepath.Join(h.Dir(), "lock")
 			must(os.WriteFile(lockFile, []byte(strconv.Itoa(process.Process.Pid)), 0o600))
 			must(nodefile.Write(h.Dir(), nodefile.Info{PID: process.Process.Pid}))
-			unlock, err := Lock(t.Context(), lockFile)
+			unlock, err := filelock.Lock(t.Context(), lockFile)
 			must(err)
 			defer unlock()
 			must(c.prepare(t, Node{Home: h}))

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
 	"github.com/effectd/effectd/embedded/home"
 )
 
@@ -21,7 +22,7 @@ const stoppingName = "stopping"
 func MarkStopping(ctx context.Context, dir string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // a suspended command must not delay the stop
 	defer cancel()
-	unlock, err := Lock(ctx, filepath.Join(dir, stoppingName))
+	unlock, err := filelock.Lock(ctx, filepath.Join(dir, stoppingName))
 	if err == nil {
 		defer unlock()
 	}
@@ -45,7 +46,7 @@ func IsStopping(dir string) bool {
 func (n Node) signalOnce(ctx context.Context, pid int) error {
 	dir := n.Home.Dir()
 	// On a full disk there may be no file to lock, and the node must still be stopped.
-	switch unlock, err := Lock(ctx, filepath.Join(dir, stoppingName)); {
+	switch unlock, err := filelock.Lock(ctx, filepath.Join(dir, stoppingName)); {
 	case err == nil:
 		defer unlock()
 	case ctx.Err() != nil:

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/background"
+	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
 )
 
 // A Turn keeps the other commands of a data directory from submitting between a check and its requests.
@@ -28,9 +28,9 @@ func (t *Turn) Take(ctx context.Context) (err error) {
 	path := filepath.Join(t.Dir, "submit.lock")
 	brief, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if t.unlock, err = background.Lock(brief, path); errors.Is(err, context.DeadlineExceeded) {
+	if t.unlock, err = filelock.Lock(brief, path); errors.Is(err, context.DeadlineExceeded) {
 		t.OnWait()
-		t.unlock, err = background.Lock(ctx, path)
+		t.unlock, err = filelock.Lock(ctx, path)
 	}
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
 		return nil

@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/dev"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/once"
+	"github.com/effectd/effectd/cmd/effectd/internal/once/dial"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/duration"
@@ -119,7 +120,7 @@ func (c *OnceCmd) Run(e *cli.Env) (err error) {
 	defer l.Close()
 	e.Producer = l.User()
 	call := once.Call{Name: c.Name, Key: c.Key, Command: c.Program, NothingDone: c.NothingDone, Declined: c.Declined, Dir: e.Dir,
-		Enclosing: e.Getenv(once.EnclosingVariable), Environ: once.Environ(c.Resolver()), Stdin: e.In, Stdout: e.Out, Stderr: e.Err}
+		Enclosing: e.Getenv(once.EnclosingVariable), Environ: dial.Environ(c.Resolver()), Stdin: e.In, Stdout: e.Out, Stderr: e.Err}
 	_, call.OwnsProcess = e.Process.(cli.OSProcess)
 	if out, ok := e.Out.(*cli.ErrorRecordingWriter); ok {
 		call.Stdout = out.W // the program inherits the file itself, which may be a terminal
@@ -165,7 +166,7 @@ func explainStop(err error, wasStopping bool) error {
 func (c *OnceCmd) awaitNode(e *cli.Env) (*client.Client, error) {
 	wait, _ := duration.Parse(e.Getenv("EFFECTD_NODE_WAIT")) // the call refuses an invalid value
 	for end := time.After(wait); ; {
-		l, err := once.Dial(c.Resolver())
+		l, err := dial.Producer(c.Resolver())
 		if !errors.Is(err, client.ErrUnreachable) && !errors.Is(err, connect.ErrNotRunning) {
 			return l, err
 		}

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/background"
+	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
@@ -50,7 +50,7 @@ func (n Node) checkUsers() error {
 
 // install adds the operations, the policies and the users.
 func (n Node) install(ctx context.Context, h *home.Home) error {
-	unlock, err := background.Lock(ctx, filepath.Join(n.Dir, "wrap.lock")) // wrap edits the policy too
+	unlock, err := filelock.Lock(ctx, filepath.Join(n.Dir, "wrap.lock")) // wrap edits the policy too
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
 	"github.com/effectd/effectd/cmd/effectd/internal/workstation"
 	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/embedded/home"
@@ -80,7 +81,7 @@ func (n Node) lock(ctx context.Context) (unlock func(), err error) {
 	if err := atomicfile.MkdirAll(n.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	return background.Lock(ctx, filepath.Join(n.Dir, "guard.lock"))
+	return filelock.Lock(ctx, filepath.Join(n.Dir, "guard.lock"))
 }
 
 // start starts the node, or replaces an idle background node of an earlier version.

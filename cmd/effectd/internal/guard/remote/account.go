@@ -21,7 +21,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/background"
+	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
@@ -159,7 +159,7 @@ func (a *account) renew(how renewal) (string, error) {
 	if err := atomicfile.MkdirAll(filepath.Dir(a.file), 0o700); err != nil {
 		return "", err
 	}
-	unlock, err := background.Lock(a.ctx, a.file+".lock")
+	unlock, err := filelock.Lock(a.ctx, a.file+".lock")
 	if err != nil {
 		return "", err
 	}

@@ -1,4 +1,4 @@
-package tree
+package projector_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/projector"
+	"github.com/effectd/effectd/projector/tree"
 )
 
 // pagedLog is a fake log that returns only a few entries per read.
@@ -46,22 +47,22 @@ func buildLog(effects int, run events.RunID) pagedLog {
 	return w.Entries
 }
 
-func openTestTree(t *testing.T, dir string) *Tree {
+func openTestTree(t *testing.T, dir string) *tree.Tree {
 	t.Helper()
-	tree, err := Open(dir, projector.Options{})
+	tr, err := tree.Open(dir, projector.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = tree.Close() })
-	return tree
+	t.Cleanup(func() { _ = tr.Close() })
+	return tr
 }
 
 // followAndVerify extends the tree to the end of the given log, and then verifies the tree's head
 // and all of its proofs against that log.
-func (tree *Tree) followAndVerify(t *testing.T, log pagedLog) {
+func followAndVerify(t *testing.T, tr *tree.Tree, log pagedLog) {
 	t.Helper()
 	last := log[len(log)-1]
-	if err := tree.Follow(t.Context(), log, last.Seq, last.SHA256); err != nil {
+	if err := tr.Follow(t.Context(), log, last.Seq, last.SHA256); err != nil {
 		t.Fatal(err)
 	}
 	var f checkpoint.Frontier
@@ -79,18 +80,18 @@ func (tree *Tree) followAndVerify(t *testing.T, log pagedLog) {
 			n++
 		}
 	}
-	head, some, err := tree.Head("L")
+	head, some, err := tr.Head("L")
 	want := checkpoint.Head{LedgerID: "L", Size: f.Size(), Root: f.Root(), Position: events.Position{Seq: last.Seq, Index: len(last.Events) - 1}, Entry: last.SHA256, Time: last.Time}
 	if err != nil || !some || head != want {
 		t.Fatalf("head %+v, want %+v, %v", head, want, err)
 	}
 	for i := range log {
 		for j, body := range checkpoint.Bodies(&log[i]) {
-			leaf, err := tree.Leaf(events.Position{Seq: log[i].Seq, Index: j})
+			leaf, err := tr.Leaf(events.Position{Seq: log[i].Seq, Index: j})
 			if err != nil {
 				t.Fatal(err)
 			}
-			proof, err := tree.Inclusion(head.Size, leaf)
+			proof, err := tr.Inclusion(head.Size, leaf)
 			if err == nil {
 				err = head.Contains(leaf, body, proof)
 			}
@@ -98,11 +99,11 @@ func (tree *Tree) followAndVerify(t *testing.T, log pagedLog) {
 				t.Fatal(err)
 			}
 			earlier := checkpoint.Head{LedgerID: "L", Size: leaf + 1, Root: roots[leaf]}
-			consistent, err := tree.Consistency(head.Size, leaf+1)
+			consistent, err := tr.Consistency(head.Size, leaf+1)
 			if err == nil {
 				err = head.Continues(earlier, consistent)
 			}
-			if root, _ := tree.Root(leaf + 1); err != nil || root != roots[leaf] {
+			if root, _ := tr.Root(leaf + 1); err != nil || root != roots[leaf] {
 				t.Fatalf("size %d: %v", leaf+1, err)
 			}
 		}
@@ -110,50 +111,50 @@ func (tree *Tree) followAndVerify(t *testing.T, log pagedLog) {
 }
 
 // The tree matches the log after any interruption, regardless of what its directory contained
-// before (invariants G1 and G2).
+// before (invariants G1 and G2 of package tree).
 func TestTreeMatchesLogAfterInterruption(t *testing.T) {
 	log, other := buildLog(150, "a"), buildLog(60, "b")
 	dir := filepath.Join(t.TempDir(), "tree")
-	tree := openTestTree(t, dir)
-	if _, some, err := tree.Head("L"); some || err != nil {
+	tr := openTestTree(t, dir)
+	if _, some, err := tr.Head("L"); some || err != nil {
 		t.Fatalf("an empty tree has a head: %v", err)
 	}
-	tree.followAndVerify(t, log[:40])
+	followAndVerify(t, tr, log[:40])
 	older := filepath.Join(t.TempDir(), "older")
 	reopen := func() {
 		t.Helper()
-		if err := tree.Close(); err != nil {
+		if err := tr.Close(); err != nil {
 			t.Fatal(err)
 		}
-		tree = openTestTree(t, dir)
+		tr = openTestTree(t, dir)
 	}
-	if err := tree.Close(); err != nil {
+	if err := tr.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.CopyFS(older, os.DirFS(dir)); err != nil {
 		t.Fatal(err)
 	}
-	tree = openTestTree(t, dir)
-	if tree.Tip() != 40 {
-		t.Errorf("resumed at entry %d", tree.Tip())
+	tr = openTestTree(t, dir)
+	if tr.Tip() != 40 {
+		t.Errorf("resumed at entry %d", tr.Tip())
 	}
-	tree.followAndVerify(t, log)
+	followAndVerify(t, tr, log)
 	reopen()
-	tree.followAndVerify(t, log)
-	t.Run("different log", func(t *testing.T) { tree.followAndVerify(t, other) })
-	t.Run("different log of the same size", func(t *testing.T) { tree.followAndVerify(t, log[:len(other)]) })
-	t.Run("shorter log", func(t *testing.T) { tree.followAndVerify(t, log[:20]) })
+	followAndVerify(t, tr, log)
+	t.Run("different log", func(t *testing.T) { followAndVerify(t, tr, other) })
+	t.Run("different log of the same size", func(t *testing.T) { followAndVerify(t, tr, log[:len(other)]) })
+	t.Run("shorter log", func(t *testing.T) { followAndVerify(t, tr, log[:20]) })
 	t.Run("older", func(t *testing.T) {
-		tree.Close()
+		tr.Close()
 		if err := errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(older))); err != nil {
 			t.Fatal(err)
 		}
-		tree = openTestTree(t, dir)
-		tree.followAndVerify(t, log)
+		tr = openTestTree(t, dir)
+		followAndVerify(t, tr, log)
 	})
 	t.Run("damaged", func(t *testing.T) {
 		files, _ := filepath.Glob(filepath.Join(dir, "*.sst"))
-		if tree.Close(); len(files) == 0 {
+		if tr.Close(); len(files) == 0 {
 			t.Fatal("nothing is stored")
 		}
 		for _, file := range files {
@@ -161,28 +162,28 @@ func TestTreeMatchesLogAfterInterruption(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		tree = openTestTree(t, dir)
-		tree.followAndVerify(t, log)
+		tr = openTestTree(t, dir)
+		followAndVerify(t, tr, log)
 	})
 	t.Run("missing", func(t *testing.T) {
-		tree.Close()
+		tr.Close()
 		if err := os.RemoveAll(dir); err != nil {
 			t.Fatal(err)
 		}
-		tree = openTestTree(t, dir)
-		tree.followAndVerify(t, log)
+		tr = openTestTree(t, dir)
+		followAndVerify(t, tr, log)
 	})
-	ahead := tree.Follow(t.Context(), log, log[len(log)-1].Seq+1, events.ZeroDigest)
-	if !errors.Is(ahead, eventlog.ErrUnavailable) || tree.Tip() != log[len(log)-1].Seq {
-		t.Errorf("a log that is behind: %v, at %d", ahead, tree.Tip())
+	ahead := tr.Follow(t.Context(), log, log[len(log)-1].Seq+1, events.ZeroDigest)
+	if !errors.Is(ahead, eventlog.ErrUnavailable) || tr.Tip() != log[len(log)-1].Seq {
+		t.Errorf("a log that is behind: %v, at %d", ahead, tr.Tip())
 	}
 	for name, err := range map[string]error{
-		"root":        errorOnly(tree.Root(1 << 40)),
-		"inclusion":   errorOnly(tree.Inclusion(2, 2)),
-		"consistency": errorOnly(tree.Consistency(2, 3)),
-		"leaf":        errorOnly(tree.Leaf(events.Position{Seq: 1 << 40})),
+		"root":        errorOnly(tr.Root(1 << 40)),
+		"inclusion":   errorOnly(tr.Inclusion(2, 2)),
+		"consistency": errorOnly(tr.Consistency(2, 3)),
+		"leaf":        errorOnly(tr.Leaf(events.Position{Seq: 1 << 40})),
 	} {
-		if !errors.Is(err, ErrAbsent) {
+		if !errors.Is(err, tree.ErrAbsent) {
 			t.Errorf("%s beyond the end: %v", name, err)
 		}
 	}

@@ -1,4 +1,4 @@
-package tree
+package projector_test
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/projector"
+	"github.com/effectd/effectd/projector/tree"
 )
 
 // unpagedLog is a fake log that returns all remaining entries in a single read. It simulates a log
@@ -26,18 +27,18 @@ func BenchmarkFollow(b *testing.B) {
 	for i := range log {
 		leaves += len(log[i].Events)
 	}
-	tree, err := Open(filepath.Join(b.TempDir(), "tree"), projector.Options{})
+	tr, err := tree.Open(filepath.Join(b.TempDir(), "tree"), projector.Options{})
 	if err != nil {
 		b.Fatal(err)
 	}
-	defer tree.Close()
+	defer tr.Close()
 	for b.Loop() {
 		b.StopTimer()
-		if err := tree.Renew(); err != nil {
+		if err := tr.Renew(); err != nil {
 			b.Fatal(err)
 		}
 		b.StartTimer()
-		if err := tree.Follow(b.Context(), log, log[len(log)-1].Seq, log[len(log)-1].SHA256); err != nil {
+		if err := tr.Follow(b.Context(), log, log[len(log)-1].Seq, log[len(log)-1].SHA256); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -1,4 +1,4 @@
-package provision
+package embedded
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/embedded/internal/provision"
 	"github.com/effectd/effectd/events/testkit"
 )
 
@@ -15,33 +16,33 @@ func TestOnlyADeletedConsumerCountsAsRecreated(t *testing.T) {
 	js := testkit.StartNATS(t, &server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir()}).ConnectJetStream()
 	deleteConsumer := func(stream string) error { return js.DeleteConsumer(t.Context(), stream, "c") }
 	for stream, c := range map[string]struct {
-		change        func(r *Registry, stream string) error
+		change        func(r *provision.Registry, stream string) error
 		nextOwner     string
 		wantRecreated bool
 	}{
-		"unchanged":  {func(*Registry, string) error { return nil }, "ann", false},
-		"reassigned": {func(*Registry, string) error { return nil }, "bob", false},
-		"deleted":    {func(_ *Registry, s string) error { return deleteConsumer(s) }, "ann", true},
-		"inherited":  {func(_ *Registry, s string) error { return deleteConsumer(s) }, "bob", false},
-		"rebuilt":    {func(_ *Registry, s string) error { return js.DeleteStream(t.Context(), s) }, "ann", false},
-		"unwanted": {func(r *Registry, s string) error {
+		"unchanged":  {func(*provision.Registry, string) error { return nil }, "ann", false},
+		"reassigned": {func(*provision.Registry, string) error { return nil }, "bob", false},
+		"deleted":    {func(_ *provision.Registry, s string) error { return deleteConsumer(s) }, "ann", true},
+		"inherited":  {func(_ *provision.Registry, s string) error { return deleteConsumer(s) }, "bob", false},
+		"rebuilt":    {func(_ *provision.Registry, s string) error { return js.DeleteStream(t.Context(), s) }, "ann", false},
+		"unwanted": {func(r *provision.Registry, s string) error {
 			r.Forget(s, func(string) bool { return true })
 			return deleteConsumer(s)
 		}, "ann", false},
 	} {
 		dir := t.TempDir()
-		provide := func(r *Registry, owner string) error {
+		provide := func(r *provision.Registry, owner string) error {
 			s, err := js.CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: stream, Storage: jetstream.MemoryStorage})
 			if err == nil {
-				_, err = r.Provide(t.Context(), s, jetstream.ConsumerConfig{Durable: "c", Metadata: map[string]string{OwnerKey: owner}})
+				_, err = r.Provide(t.Context(), s, jetstream.ConsumerConfig{Durable: "c", Metadata: map[string]string{provision.OwnerKey: owner}})
 			}
 			return err
 		}
-		first := Load(dir, slog.Default())
+		first := provision.Load(dir, slog.Default())
 		err := errors.Join(provide(first, "ann"), c.change(first, stream))
 		first.Save()
 		// The node restarts, and then another node updates the consumer.
-		restarted, other := Load(dir, slog.Default()), Load(t.TempDir(), slog.Default())
+		restarted, other := provision.Load(dir, slog.Default()), provision.Load(t.TempDir(), slog.Default())
 		if err := errors.Join(err, provide(restarted, c.nextOwner), provide(other, c.nextOwner)); err != nil {
 			t.Fatalf("%s: %v", stream, err)
 		}

@@ -1,4 +1,5 @@
-package once
+// Package dial connects `effectd once`, and the calls nested in its program, to a ledger.
+package dial
 
 import (
 	"errors"
@@ -34,9 +35,9 @@ func Environ(t connect.Target) []string {
 	return append(os.Environ(), "EFFECTD_URL="+t.API.URL)
 }
 
-// Dial returns a producer's client that survives a restart of the node. It fails if a local node is not
-// running, whereas the call waits for a remote one.
-func Dial(t connect.Target) (*client.Client, error) {
+// Producer returns a producer's client that survives a restart of the node. It fails if a local node is
+// not running, whereas the call waits for a remote one.
+func Producer(t connect.Target) (*client.Client, error) {
 	const startNode = "start a node with effectd dev, or set EFFECTD_URL and EFFECTD_TOKEN"
 	isLocal := !t.IsRemote()
 	if isLocal && t.As == "" {

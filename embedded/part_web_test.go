@@ -1,4 +1,4 @@
-package web_test
+package embedded
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/web"
 )
 
-func startTestServer(t *testing.T, c web.Config) *web.Server {
+func startWebServer(t *testing.T, c web.Config) *web.Server {
 	t.Helper()
 	c.Logger = slog.New(slog.DiscardHandler)
 	s, err := web.Start(c)
@@ -25,8 +25,8 @@ func startTestServer(t *testing.T, c web.Config) *web.Server {
 	return s
 }
 
-// get sends a GET request. The headers are alternating names and values, and may include Host.
-func get(t *testing.T, url string, headers ...string) (status int, body string) {
+// httpGet sends a GET request. The headers are alternating names and values, and may include Host.
+func httpGet(t *testing.T, url string, headers ...string) (status int, body string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
 	if err != nil {
@@ -51,10 +51,10 @@ func get(t *testing.T, url string, headers ...string) (status int, body string) 
 }
 
 // Anyone can see whether the node is healthy, but only local clients and clients with the token can
-// see the metrics and the reasons why it is not ready (invariant W2).
+// see the metrics and the reasons why it is not ready (invariant W2 of package web).
 func TestOnlyTrustedClientsSeeDetails(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "metrics.token")
-	s := startTestServer(t, web.Config{Listen: "127.0.0.1:0", TokenFile: file})
+	s := startWebServer(t, web.Config{Listen: "127.0.0.1:0", TokenFile: file})
 	var lacking []string
 	s.Health(func() []string { return lacking })
 	s.Handle("GET /metrics", s.Only(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "numbers") })))
@@ -83,18 +83,18 @@ func TestOnlyTrustedClientsSeeDetails(t *testing.T) {
 		{"a scraper with the token", []string{"Authorization", bearer, "X-Forwarded-For", "203.0.113.7"}, true},
 	} {
 		lacking = nil
-		if status, body := get(t, s.URL()+"/readyz", c.headers...); status != 200 || body != "ok" {
+		if status, body := httpGet(t, s.URL()+"/readyz", c.headers...); status != 200 || body != "ok" {
 			t.Errorf("%s: %d %s", c.who, status, body)
 		}
 		lacking = []string{"the clock stepped"}
-		if status, body := get(t, s.URL()+"/livez", c.headers...); status != 200 || body != "ok" {
+		if status, body := httpGet(t, s.URL()+"/livez", c.headers...); status != 200 || body != "ok" {
 			t.Errorf("%s: %d %s", c.who, status, body)
 		}
 		want := map[bool]string{true: "the clock stepped", false: "not ready"}[c.trusted]
-		if status, body := get(t, s.URL()+"/readyz", c.headers...); status != 503 || body != want {
+		if status, body := httpGet(t, s.URL()+"/readyz", c.headers...); status != 503 || body != want {
 			t.Errorf("%s: %d %s", c.who, status, body)
 		}
-		if status, body := get(t, s.URL()+"/metrics", c.headers...); (status == 200 && body == "numbers") != c.trusted || !c.trusted && status != 401 {
+		if status, body := httpGet(t, s.URL()+"/metrics", c.headers...); (status == 200 && body == "numbers") != c.trusted || !c.trusted && status != 401 {
 			t.Errorf("%s: %d %s", c.who, status, body)
 		}
 	}
@@ -103,7 +103,7 @@ func TestOnlyTrustedClientsSeeDetails(t *testing.T) {
 // The metrics cannot be read through a proxy that does not add forwarding headers, such as nginx in
 // its default configuration.
 func TestHTTP10ProxyIsUntrusted(t *testing.T) {
-	s := startTestServer(t, web.Config{Listen: "127.0.0.1:0", TokenFile: filepath.Join(t.TempDir(), "token")})
+	s := startWebServer(t, web.Config{Listen: "127.0.0.1:0", TokenFile: filepath.Join(t.TempDir(), "token")})
 	s.Handle("GET /metrics", s.Only(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "numbers") })))
 	at := strings.TrimPrefix(s.URL(), "http://")
 	conn, err := net.Dial("tcp", at)
@@ -131,7 +131,7 @@ func TestServerFallsBackToFreePortOnlyIfAllowed(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	c.AnyPort = true
-	if s := startTestServer(t, c); strings.HasSuffix(s.URL(), c.Listen) {
+	if s := startWebServer(t, c); strings.HasSuffix(s.URL(), c.Listen) {
 		t.Errorf("listening on the occupied port: %s", s.URL())
 	}
 }
