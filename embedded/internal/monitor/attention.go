@@ -35,11 +35,11 @@ func (v *View) Assess(r Reader) ([]Finding, []attention.Item) {
 	}
 	if report.Restricted {
 		more = append(more, Finding{Tenant: r.user.Tenant, Alert: alertNeedsAttention, Warning: true, Listed: true,
-			Message: "work that you may not be allowed to read needs attention; an operator who may read it can run effectd attention"})
+			Message: "work that you may not be allowed to read needs attention; an operator who may read it can run " + attentionCommand.String()})
 	}
 	if err != nil && !v.ExplainsRefusals() {
-		more = append(more, Finding{ID: "attention_uncounted", Warning: true, Remedy: "effectd attention",
-			Message: "the node could not read everything that may need attention; run effectd attention"})
+		more = append(more, Finding{ID: "attention_uncounted", Warning: true, Remedy: attentionCommand.String(),
+			Message: "the node could not read everything that may need attention; run " + attentionCommand.String()})
 	}
 	return append(all, more...), report.Items
 }
@@ -56,7 +56,7 @@ func (f *Finding) adopt(r Reader, item attention.Item, description string) {
 	case item.IsRunnable && f.Name() != "sends_held": // a hold names its own remedy
 		f.appendToMessage(r.seeAttention(item.Tenant))
 	}
-	f.HasItem, f.Remedy = true, r.command(item.Tenant, item.Remedy)
+	f.HasItem, f.Remedy = true, r.commandLine(item.Tenant, item.Remedy)
 }
 
 // reports reports whether the finding is about the work of an item.
@@ -87,7 +87,7 @@ func (f Finding) reports(item attention.Item) bool {
 }
 
 func (r Reader) seeAttention(t events.Tenant) string {
-	return "; run " + r.command(t, "effectd attention")
+	return "; run " + r.command(t, attentionCommand)
 }
 
 func (v *View) describeItem(r Reader, item attention.Item) string {
@@ -100,7 +100,7 @@ func (v *View) describeItem(r Reader, item attention.Item) string {
 
 func (v *View) itemFinding(r Reader, item attention.Item) Finding {
 	f := Finding{Tenant: item.Tenant, Operation: item.Operation, Alert: alertNeedsAttention, Warning: true, Listed: true, HasItem: true,
-		Message: v.describeItem(r, item), Remedy: r.command(item.Tenant, item.Remedy)}
+		Message: v.describeItem(r, item), Remedy: r.commandLine(item.Tenant, item.Remedy)}
 	if item.IsOverdue {
 		f.Check = queueCheck
 	}
@@ -127,7 +127,7 @@ func countItems(items []attention.Item) map[[2]string]int64 {
 // pointToAttention returns a clause about where the remedies of some work are, after a semicolon.
 func (v *View) pointToAttention(r Reader, t events.Tenant, work string) string {
 	if v.State.Format() < 6 {
-		return "; " + r.command(t, "effectd list --not-done") + " shows how to continue " + work
+		return "; " + r.command(t, notDoneCommand) + " shows how to continue " + work
 	}
-	return "; " + r.command(t, "effectd attention") + " shows how to continue " + work
+	return "; " + r.command(t, attentionCommand) + " shows how to continue " + work
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -44,7 +45,7 @@ func (v *View) backlogFindings(r Reader) (all []Finding) {
 	return all
 }
 
-const inNewVersion = " in a new version of the operation and run effectd policy apply"
+var inNewVersion = " in a new version of the operation and run " + applyCommand.String()
 
 // AdviseOnConcurrency returns the steps that would send an operation's backlog before it expires, or nil unless its
 // `concurrency` makes it late. `file` is the operation's file, or "" if that is not known.
@@ -66,7 +67,7 @@ func (b *backlog) isLimitedByResources() bool {
 
 // describeLimit names the setting that limits the pace, and what to change.
 func (b *backlog) describeLimit(s *aggregate.State, r Reader, tenant events.Tenant, name events.OperationName, now events.Instant) (pace, advice string) {
-	const raiseRate = `to send them in time, raise "rate"` + inNewVersion
+	raiseRate := `to send them in time, raise "rate"` + inNewVersion
 	byRate, observed := b.rate.Interval(), "one send every "+b.interval.Round(time.Millisecond).String()
 	switch {
 	case b.isLimitedByResources():
@@ -76,7 +77,7 @@ func (b *backlog) describeLimit(s *aggregate.State, r Reader, tenant events.Tena
 	case b.isLimitedByConcurrency():
 		var steps []string
 		for _, step := range b.adviseOnConcurrency(s, name, "", now) {
-			steps = append(steps, step.Text+": "+r.command(tenant, step.Command))
+			steps = append(steps, step.Text+": "+r.commandLine(tenant, step.Command))
 		}
 		return fmt.Sprintf("its concurrency of %d (%s)", b.concurrency, observed), strings.Join(steps, "; ")
 	case b.interval > byRate*5/4:
@@ -91,7 +92,7 @@ const maxConcurrency = 1024
 // adviseOnConcurrency names the lowest value that leaves a fifth of the remaining time for making the change,
 // unless the newest version is already fast enough.
 func (b *backlog) adviseOnConcurrency(s *aggregate.State, name events.OperationName, file string, now events.Instant) []wire.AttentionChoice {
-	const apply = "effectd policy apply"
+	apply := applyCommand.String()
 	intervalWith := func(slots int) time.Duration { return b.interval * time.Duration(b.concurrency) / time.Duration(slots) }
 	if o := s.Operation(name, 0); o != nil && o.Contract.Concurrency > b.concurrency &&
 		b.clearsAt(max(intervalWith(o.Contract.Concurrency), b.rate.Interval()), now) {
@@ -122,14 +123,14 @@ func nextVersion(s *aggregate.State, name events.OperationName) (next int64) {
 
 // adviseOnMove returns the steps that move the backlog to a version. The first begins with `lead`.
 func (b *backlog) adviseOnMove(lead string, name events.OperationName, version int64) []wire.AttentionChoice {
-	pause, flag := lead+"pause the waiting effects", " --operation "+string(name)
+	pause := lead + "pause the waiting effects"
 	if b.concurrency == 1 {
 		pause += ", if their order does not matter"
 	}
 	return []wire.AttentionChoice{
-		{Text: pause, Command: "effectd pause" + flag + " --reason TEXT"},
-		{Text: fmt.Sprintf("move them to version %d", version), Command: "effectd retry --replace" + flag + " --cause paused"},
-		{Text: "and send them", Command: "effectd resume" + flag},
+		{Text: pause, Command: hint.New("pause", "--operation %s --reason TEXT", name).String()},
+		{Text: fmt.Sprintf("move them to version %d", version), Command: hint.New("retry", "--replace --operation %s --cause paused", name).String()},
+		{Text: "and send them", Command: hint.New("resume", "--operation %s", name).String()},
 	}
 }
 

@@ -125,7 +125,7 @@ func (v *View) adviseOnClientCertificate(c Certificate) string {
 			bound = append(bound, contract)
 		}
 	}
-	const consequence = "waiting effects then end unsent as credential_changed, and effectd attention shows how to retry them"
+	consequence := "waiting effects then end unsent as credential_changed, and " + attentionCommand.String() + " shows how to retry them"
 	advice := "renew it, and replace the secrets " + c.Source + " and " + c.KeySecret
 	switch {
 	case len(newest) == 0:

@@ -7,6 +7,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -105,11 +106,11 @@ func (c AuditConsumer) describeProblem() string {
 	}
 	switch {
 	case c.Lost > 0 && c.Stream == wire.LogStream:
-		return fmt.Sprintf("%s has lost at least %s to archiving%s; to read archived entries, that auditor runs effectd export",
-			name, words.Count(c.Lost, "entry", "entries"), caveat)
+		return fmt.Sprintf("%s has lost at least %s to archiving%s; to read archived entries, that auditor runs %s",
+			name, words.Count(c.Lost, "entry", "entries"), caveat, hint.New("export", ""))
 	case c.Lost > 0:
 		return fmt.Sprintf("%s has lost at least %s, which the feed dropped before they were acknowledged%s; the log has them, "+
-			"and that auditor can read them with effectd watch --from 1", name, words.Count(c.Lost, "event", "events"), caveat)
+			"and that auditor can read them with %s", name, words.Count(c.Lost, "event", "events"), caveat, hint.New("watch", "--from 1"))
 	case c.IsInUse() && c.Retention >= consumerWarningRatio:
 		return fmt.Sprintf("%s is %s behind, and is about to lose events: it has reached %.0f%% of the feed's retention; "+
 			"restart its reader, or raise feed_bytes or feed_age", name, words.Count(c.lag(), "event", "events"), 100*min(c.Retention, 1))

@@ -3,6 +3,7 @@ package monitor
 import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // A DroppedCount holds the totals of the dropped steps, by tenant.
@@ -27,11 +28,11 @@ func (v *View) DroppedSteps(r Reader) DroppedCount {
 func (v *View) droppedFindings(r Reader) (all []Finding) {
 	count := v.DroppedSteps(r)
 	if count.isUnknown() { // no alert, because the gauge is absent until a count finishes
-		return []Finding{{ID: "steps_uncounted", Warning: true, Message: "the node is too busy to count the steps that are not done; run effectd list --not-done"}}
+		return []Finding{{ID: "steps_uncounted", Warning: true, Message: "the node is too busy to count the steps that are not done; run " + notDoneCommand.String()}}
 	}
 	for _, d := range count.Totals {
 		f := Finding{Tenant: d.Tenant, Alert: "EffectdStepsDropped", Warning: true}
-		list := r.command(d.Tenant, "effectd list --not-done --dropped")
+		list := r.command(d.Tenant, hint.New("list", "--not-done --dropped"))
 		switch d.HasOthers = d.HasOthers && r.oversees(d.Tenant); {
 		case d.Count > 0:
 			f.brief, f.Listed, f.Dropped = v.describeDropped(d)+" ("+list+")", true, &d

@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -84,7 +85,7 @@ func newEndWarning(title, summary, advice, remedy string) *Finding {
 func (v *View) completeNotice(f *Finding, e end, n int) {
 	if n > maxNotifiedEnds {
 		f.Notice.Subject = f.ID
-		f.Notice.Text = `More warnings of this kind are due. To see them, run "effectd doctor".`
+		f.Notice.Text = `More warnings of this kind are due. To see them, run "` + hint.New("doctor", "").String() + `".`
 		return
 	}
 	f.Notice.Subject, f.Notice.Text = f.ID+" "+string(e.tenant)+"/"+e.name, "Node "+v.Node+" reports: "+f.Line()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // evidenceFindings reports the open contradictions, and the evidence that could not be applied. A
@@ -12,7 +13,7 @@ import (
 func (v *View) evidenceFindings(r Reader) (all []Finding) {
 	s, first := v.State, ""
 	if s.Format() < 4 {
-		first = "run effectd ledger upgrade, then "
+		first = "run " + hint.New("ledger upgrade", "").String() + ", then "
 	}
 	alarm := Finding{Alert: "EffectdContradicted", Listed: true}
 	warning := Finding{Alert: "EffectdWarning", Check: "evidence", Warning: true, Listed: true}
@@ -31,9 +32,10 @@ func (v *View) evidenceFindings(r Reader) (all []Finding) {
 			release = "; if the action was undone, correct the cost to 0 and add --release-key, so that it can be requested again"
 		}
 		summary := fmt.Sprintf("effect %s (%s) is contradicted by later evidence, so its recorded outcome or cost may be wrong", e.ID, e.Operation())
-		alarm.advice = fmt.Sprintf("to close the alarm, "+
-			"%[2]sreview it with %[4]s, and run either %[5]s %[1]s --cost UNIT=N --source TEXT --reference TEXT or %[6]s %[1]s --reason TEXT%[3]s", e.ID, first, release,
-			r.command(e.Tenant, "effectd list --contradicted"), r.command(e.Tenant, "effectd correct"), r.command(e.Tenant, "effectd acknowledge"))
+		alarm.advice = fmt.Sprintf("to close the alarm, %sreview it with %s, and run either %s or %s%s", first,
+			r.command(e.Tenant, hint.New("list", "--contradicted")),
+			r.command(e.Tenant, hint.New("correct", "%s --cost UNIT=N --source TEXT --reference TEXT", e.ID)),
+			r.command(e.Tenant, acknowledgeCommand(e.ID)), release)
 		add(alarm, e.Tenant, "%s; %s", summary, alarm.advice)
 		return true
 	})
@@ -46,9 +48,9 @@ func (v *View) evidenceFindings(r Reader) (all []Finding) {
 		if u.Cause == events.UnappliedShredded {
 			cause = "its payload had been shredded"
 		}
-		add(warning, u.Tenant, "evidence for effect %[1]s (%[2]s) arrived at %[3]s and could not be applied, because %[4]s; compare the effect "+
-			"with the service's records, then run %[5]s %[1]s --reason TEXT", u.EffectID, u.Operation, formatTime(v.wallTime(u.Since)), cause,
-			r.command(u.Tenant, "effectd acknowledge"))
+		add(warning, u.Tenant, "evidence for effect %s (%s) arrived at %s and could not be applied, because %s; compare the effect "+
+			"with the service's records, then run %s", u.EffectID, u.Operation, formatTime(v.wallTime(u.Since)), cause,
+			r.command(u.Tenant, acknowledgeCommand(u.EffectID)))
 		return true
 	})
 	alarm.Listed, warning.Listed = false, false // the console lists only effects that the user may read
@@ -60,6 +62,10 @@ func (v *View) evidenceFindings(r Reader) (all []Finding) {
 		add(warning, r.user.Tenant, "evidence for an effect that you may not read could not be applied; tell an operator who may read it")
 	}
 	return all
+}
+
+func acknowledgeCommand(id events.EffectID) hint.Command {
+	return hint.New("acknowledge", "%s --reason TEXT", id)
 }
 
 // OpenContradictions returns the number of contradictions, in all tenants, that no operator has

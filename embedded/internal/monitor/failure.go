@@ -174,7 +174,7 @@ func (f Failure) toFinding(r Reader, began time.Time) Finding {
 	result, caveat := f.describeResult()
 	found.setMessage(fmt.Sprintf("%s: %s %s%s; the latest failure: %s", f.Operation, sends, result, caveat, f.Detail), f.advice)
 	found.Notice = &Notice{On: NotifyFailing, Subject: fmt.Sprint(f.Operation, " ", f.Since.Time().UnixMilli()), Title: "An operation is failing", Operation: f.Operation,
-		Path: "/", Text: text + " " + result + `. To see the cause, run "effectd ledger status".`}
+		Path: "/", Text: text + " " + result + `. To see the cause, run "` + statusCommand.String() + `".`}
 	return found
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -192,7 +193,7 @@ func (v *View) ledgerFindings(r Reader) (all []Finding) {
 	for _, p := range pauses {
 		all = append(all, Finding{Tenant: p.Tenant, Alert: "EffectdPaused", Warning: true, Dedicated: true, Listed: true,
 			Message: fmt.Sprintf("%s has been paused since %s: %s; to lift the pause, run %s", p.Describe(), formatTime(v.wallTime(p.Since)), p.Reason,
-				r.command(p.Tenant, words.ResumeCommand(p.PauseScope)))})
+				r.commandLine(p.Tenant, words.ResumeCommand(p.PauseScope)))})
 	}
 	return all
 }
@@ -210,7 +211,7 @@ func (v *View) BlockedFindings() (all []Finding) {
 			continue
 		}
 		reported = name
-		remedy := aggregate.UnblockCommand(name) + " --data " + words.ShellWord(v.DataDir)
+		remedy := aggregate.UnblockCommand(name) + " --data " + hint.Quote(v.DataDir)
 		summary := "operation " + string(name) + " is blocked, because a new effect could duplicate one that is missing from the log"
 		advice := "check what its service did, then run " + remedy + "; " + aggregate.SentKeysFile
 		all = append(all, Problem{Check: "blocked", Remedy: remedy, Message: summary + "; " + advice, Advice: advice}.toFinding())
@@ -246,9 +247,9 @@ func (v *View) nodeFindings() (all []Finding) {
 				"must agree with the leader's within 5s"})
 	}
 	if v.IsBlockedByClock() {
-		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: true, Dedicated: true, Remedy: "effectd ledger confirm-clock",
-			Message: "the clock is not trusted; correct the system time, or confirm that it is correct by running effectd " +
-				"ledger confirm-clock"})
+		confirm := hint.New("ledger confirm-clock", "").String()
+		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: true, Dedicated: true, Remedy: confirm,
+			Message: "the clock is not trusted; correct the system time, or confirm that it is correct by running " + confirm})
 	}
 	if v.LogSilent > maxLogSilence {
 		all = append(all, Finding{Alert: "EffectdLogSilent", Unready: true,
@@ -297,10 +298,10 @@ func (v *View) limitFindings(reader Reader, include func(Limit) bool) (all []Fin
 // adviseOnLimit returns advice on how to raise a limit. The advice depends on the limit, because ledger
 // limits take effect with `effectd policy apply`, whereas other limits require a restart.
 func (v *View) adviseOnLimit(l Limit, r Reader) string {
-	const raise = "; free up space (see effectd ledger usage), or raise the limit in effectd.yaml and run effectd policy apply"
+	raise := fmt.Sprintf("; free up space (see %s), or raise the limit in effectd.yaml and run %s", usageCommand, applyCommand)
 	switch l.Name {
 	case "prepared_per_principal":
-		return "; " + r.command(l.User.Tenant, "effectd attention") + " shows what fills a full quota; to raise it, edit effectd.yaml and run effectd policy apply"
+		return "; " + r.command(l.User.Tenant, attentionCommand) + " shows what fills a full quota; to raise it, edit effectd.yaml and run " + applyCommand.String()
 	case "effect_records", "live_bytes":
 		return raise
 	case "log_bytes":
@@ -313,16 +314,16 @@ func (v *View) adviseOnLimit(l Limit, r Reader) string {
 func (v *View) waitFindings(r Reader) (all []Finding) {
 	if age, tenant := v.oldestAge(r, wire.StateAdmitted); age > maxSendDelay {
 		all = append(all, Finding{Tenant: tenant, Alert: "EffectdNothingSent", Message: "an effect was admitted at least " + formatDuration(age) + " ago and has not been sent; run " +
-			r.command(tenant, "effectd list --state admitted")})
+			r.command(tenant, hint.New("list", "--state admitted"))})
 	}
 	if age, tenant := v.oldestAge(r, wire.StateUnknown); age > maxUnknownAge {
-		list := r.command(tenant, "effectd list --state unknown")
+		list := r.command(tenant, hint.New("list", "--state unknown"))
 		brief := "the outcome of an effect has been unknown for " + formatDuration(age)
 		all = append(all, Finding{Tenant: tenant, Alert: "EffectdUnknownForLong", Warning: true, Listed: true, Remedy: list,
 			brief: brief, Message: brief + ", and its budget is still reserved; run " + list})
 	}
 	if age, tenant := v.oldestAge(r, wire.StatePrepared); age > maxApprovalWait {
-		pending := r.command(tenant, "effectd pending")
+		pending := r.command(tenant, hint.New("pending", ""))
 		all = append(all, Finding{Tenant: tenant, Alert: "EffectdApprovalWaits", Warning: true, Listed: true, Remedy: pending, Message: "an effect has been awaiting approval for " + formatDuration(age) + "; run " + pending})
 	}
 	for _, held := range v.Backlog {
@@ -351,7 +352,7 @@ func (v *View) budgetFindings(r Reader) (all []Finding) {
 			left = "has " + v.Units.Format(unit, max(0, budget-used)) + " of " + v.Units.Format(unit, budget) + " left"
 		}
 		all = append(all, Finding{Tenant: t.Tenant, Alert: "EffectdBudgetNearlySpent", Warning: true, Listed: true,
-			Message: fmt.Sprintf("task %s %s; to raise its budget, run %s", t.ID, left, r.command(t.Tenant, attention.BudgetCommand(v.Units, t.ID, unit, 0))),
+			Message: fmt.Sprintf("task %s %s; to raise its budget, run %s", t.ID, left, r.commandLine(t.Tenant, attention.BudgetCommand(v.Units, t.ID, unit, 0))),
 			Notice:  &Notice{On: home.NotifyBudget, Subject: task + " " + string(unit), Title: "A budget is nearly spent", Path: "/tasks", Text: "Task " + task + " " + left + "."}})
 	})
 	return all

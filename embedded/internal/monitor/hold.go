@@ -8,14 +8,15 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // holdFinding reports effects that wait because of `hold_after`. It has no alert of its own, because
 // EffectdOperationFails and EffectdNothingSent fire if the hold lasts.
 func (v *View) holdFinding(r Reader, held wire.Held) Finding {
-	advice := cmp.Or(held.Detail, "effectd attention shows which work fails; an operator can send them now with effectd resume --operation "+
-		string(held.Operation)+", but "+words.ResumeRisk)
+	advice := cmp.Or(held.Detail, fmt.Sprintf("%s shows which work fails; an operator can send them now with %s, but %s",
+		attentionCommand, hint.New("resume", "--operation %s", held.Operation), words.ResumeRisk))
 	sender := "operation " + string(held.Operation)
 	if held.OlderVersion {
 		sender = "an older version of " + sender

@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -45,7 +46,7 @@ func (q *QueueExpiries) Problems(now events.Instant) []Problem {
 		return nil
 	}
 	return []Problem{{Check: queueCheck, Warning: true, Message: fmt.Sprintf("a queued request expired before it was decided, most recently at %s, "+
-		"and had no effect; to list such requests, run effectd denials", formatTime(q.last.Time()))}}
+		"and had no effect; to list such requests, run %s", formatTime(q.last.Time()), hint.New("denials", ""))}}
 }
 
 // overflowFindings warns that the queue has been full. Only those who may know a producer learn its name.

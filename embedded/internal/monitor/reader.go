@@ -5,7 +5,6 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
-	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/events"
 )
 
@@ -62,12 +61,4 @@ func (r Reader) maySeeAll(s *aggregate.State, t events.Tenant, name events.Opera
 	return r.isOwner || r.oversees(t) && !slices.ContainsFunc(s.Operations(), func(o *aggregate.Operation) bool {
 		return o.Contract.Name == name && s.Observable(r.user, name, o.Contract.Version, "") != policy.CoversAll
 	})
-}
-
-// command returns the command line with which the reader acts on a tenant. A user's client adds its own flags.
-func (r Reader) command(t events.Tenant, line string) string {
-	if !r.isOwner {
-		return line
-	}
-	return attention.SelectTenant(t, line)
 }

@@ -38,9 +38,9 @@ func (c RecreatedConsumer) isVisibleTo(r Reader) bool {
 func (c RecreatedConsumer) toFinding() Finding {
 	lost := fmt.Sprintf("on %s was deleted, and was recreated at %s; it has lost its position", c.Stream, formatTime(c.At))
 	if c.User == (aggregate.Caller{}) {
-		return Finding{Alert: "EffectdWarning", Check: notifierConsumerCheck, Warning: true, Remedy: "effectd attention",
+		return Finding{Alert: "EffectdWarning", Check: notifierConsumerCheck, Warning: true, Remedy: attentionCommand.String(),
 			Message: fmt.Sprintf("the notifier's consumer %s %s, so notifications about effects from before that time may not "+
-				"have been sent; to see what still needs attention, run effectd attention", c.Name, lost)}
+				"have been sent; to see what still needs attention, run %s", c.Name, lost, attentionCommand)}
 	}
 	return Finding{Tenant: c.User.Tenant, Alert: "EffectdWarning", Check: consumerCheck, Warning: true,
 		Message: fmt.Sprintf("the consumer %s of %s %s, and begins again at the stream's oldest message; its reader must skip the "+

@@ -144,7 +144,7 @@ func (r *Refusals) Problems() (all []Problem) {
 	for _, cause := range slices.Sorted(maps.Keys(full)) {
 		s := full[cause]
 		all = append(all, Problem{Check: capacityCheck, Subject: cause, Message: fmt.Sprintf(
-			"a new request was refused with %s at %s: %s; to see which limit was reached, run effectd ledger usage", s.cause.Code, formatTime(s.last), s.cause.Message)})
+			"a new request was refused with %s at %s: %s; to see which limit was reached, run %s", s.cause.Code, formatTime(s.last), s.cause.Message, usageCommand)})
 	}
 	for _, verb := range slices.Sorted(maps.Keys(r.unserved)) {
 		if s := r.unserved[verb]; s.isCurrent() && s.count >= minUnservedRequests {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // The kinds of a [Store].
@@ -78,7 +79,8 @@ func (v *View) describeSpace(f Forecast) (string, *Finding) {
 	switch f.Kind {
 	case LogSpace:
 		title, summary, consequence = "The log is going to fill", "the log will be full ", refused
-		advice, remedy = "if the disk has room, raise limits.log_bytes in effectd.yaml and run effectd policy apply"+v.Space.adviseOnArchive(), "effectd policy apply"
+		remedy = applyCommand.String()
+		advice = "if the disk has room, raise limits.log_bytes in effectd.yaml and run " + remedy + v.Space.adviseOnArchive()
 	case PayloadSpace:
 		title, summary, consequence = "The payload store is going to fill", "the payload store will be full ", "; new effects with a protected payload are then refused"
 		advice = "raise payload_bytes or lower payload_keep in effectd.yaml, and restart the node"
@@ -111,7 +113,7 @@ func (v *View) describeLimitEnd(l Limit) string {
 func (s Space) adviseOnArchive() string {
 	switch {
 	case s.IsArchivable:
-		return "; or run effectd archive run --keep DURATION to free space at once, then lower archive.keep and restart the node"
+		return "; or run " + hint.New("archive run", "--keep DURATION").String() + " to free space at once, then lower archive.keep and restart the node"
 	case s.ArchiveRoom > 0:
 		return "; or " + s.howToArchive()
 	case s.ArchiveRoom < 0:

@@ -8,6 +8,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -55,8 +56,8 @@ func (v *View) describeTaskEnd(r Reader, t *aggregate.Task) (string, *Finding) {
 	}
 	return summary, &Finding{Alert: alertTaskExpires, Warning: true,
 		Message: fmt.Sprintf("task %s expires in %s, at %s; its requests are then refused, and it can no longer be extended; "+
-			"an extension does not extend work that is already waiting; close the task if its work is done, or run %s %s --expires %s", t.ID, formatDuration(t.ExpiresAt.Sub(v.Now)), when,
-			r.command(t.Tenant, "effectd task amend"), quoteArgument(t.ID), suggestTerm(t)),
+			"an extension does not extend work that is already waiting; close the task if its work is done, or run %s", t.ID, formatDuration(t.ExpiresAt.Sub(v.Now)), when,
+			r.command(t.Tenant, hint.New("task amend", "%s --expires %s", t.ID, suggestTerm(t)))),
 		Notice: &Notice{On: home.NotifyBudget, Subject: name + " expires " + when, Title: "A task expires soon", Path: "/tasks",
 			Text: "Task " + name + " expires at " + when + ", and its requests are then refused. Extend it before that time. " +
 				"Work that is already waiting keeps its expiry."}}

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -254,11 +253,11 @@ func (v *View) isStillRefused(x TaskRefusal) bool {
 func (v *View) describeRefusal(r Reader, x TaskRefusal, t *aggregate.Task) Finding {
 	cause := "it expired at " + formatTime(v.wallTime(t.ExpiresAt))
 	remedy := "the producer can repeat them in a new task; to give up the unfinished steps permanently, run " +
-		r.command(t.Tenant, "effectd task close "+quoteArgument(t.ID))
+		r.command(t.Tenant, hint.New("task close", "%s", t.ID))
 	if x.Unit != "" {
 		cause = "its budget has " + v.Units.Format(x.Unit, max(0, amountLeft(t, x.Unit))) + " left"
 		total := t.Accounts[x.Unit].Max - amountLeft(t, x.Unit) + x.Amount
-		remedy = "before you retry the latest, run " + r.command(t.Tenant, attention.BudgetCommand(v.Units, t.ID, x.Unit, total))
+		remedy = "before you retry the latest, run " + r.commandLine(t.Tenant, attention.BudgetCommand(v.Units, t.ID, x.Unit, total))
 	}
 	f := Finding{Tenant: t.Tenant, Alert: alertTaskRefuses, Warning: true,
 		Message: fmt.Sprintf("requests for task %s are being refused, because %s; %s", t.ID, cause, remedy)}
@@ -267,14 +266,4 @@ func (v *View) describeRefusal(r Reader, x TaskRefusal, t *aggregate.Task) Findi
 			Text: "Requests for task " + name + " are being refused, because " + cause + "."}
 	}
 	return f
-}
-
-var plainArgument = regexp.MustCompile(`^[\w.:/@+=,-]+$`)
-
-// quoteArgument returns a task's ID as one argument of a shell command.
-func quoteArgument(id events.TaskID) string {
-	if plainArgument.MatchString(string(id)) {
-		return string(id)
-	}
-	return "'" + strings.ReplaceAll(string(id), "'", `'\''`) + "'"
 }

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 )
 
 const (
@@ -41,7 +41,7 @@ func (v *View) userEnds(r Reader) (all []end) {
 		}
 		all = append(all, end{kind: "user", name: string(u.Principal), tenant: u.Tenant, at: at, notice: noticeFor(v.lifeOf(userKey(u), at)),
 			describe: func() (string, *Finding) {
-				const apply = "effectd policy apply"
+				apply := applyCommand.String()
 				summary := fmt.Sprintf("user %s expires at %s", u.Principal, formatTime(u.ExpiresAt.Time()))
 				return summary, newEndWarning("A user expires soon", summary+"; its requests are then refused, and its waiting effects are not sent",
 					"if it is still needed, set a later expires_at in users.yaml, and run "+apply, apply)
@@ -100,11 +100,11 @@ func (v *View) describeToken(t token, siblings []token) (string, *Finding) {
 	if life <= day || !isInUse || slices.ContainsFunc(siblings, isSuccessor) {
 		return summary, nil
 	}
-	issue := fmt.Sprintf("effectd user token --expires %dd ", (life+day/2)/day)
+	command := hint.New("user token", "--expires %sd", int64((life+day/2)/day))
 	if t.user.Tenant != home.DefaultTenant {
-		issue += "--tenant " + words.ShellWord(string(t.user.Tenant)) + " "
+		command = command.With("--tenant %s", t.user.Tenant)
 	}
-	issue += words.ShellWord(string(t.user.Principal))
+	issue := command.With("%s", t.user.Principal).String()
 	return summary, newEndWarning("A token expires soon", summary+"; it was last used at "+formatTime(v.wallTime(t.used))+", and its requests are then refused",
 		"give its program a new token, which you get by running "+issue, issue)
 }

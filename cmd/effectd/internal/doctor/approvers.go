@@ -8,10 +8,10 @@ import (
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -61,12 +61,12 @@ func (c approverCheck) checkQuorum(control string, tenant events.Tenant, q polic
 	if q == (policy.Quorum{}) || most >= max(q.Count, 1) {
 		return nil
 	}
-	group, add := "", "effectd user add NAME --role approver"
+	group, add := "", hint.New("user add", "NAME --role approver")
 	if q.Group != "" {
-		group, add = " in the group "+q.Group, add+" --group "+q.Group
+		group, add = " in the group "+q.Group, add.With("--group %s", q.Group)
 	}
 	if tenant != "" && tenant != home.DefaultTenant {
-		add += " --tenant " + string(tenant)
+		add = add.With("--tenant %s", tenant)
 	}
 	return []Diagnosis{newWarningDiagnosis("approvers", fmt.Sprintf("%s cannot be lifted, because there are too few approvers%s (%d required, %d available)",
 		control, group, max(q.Count, 1), most), add)}
@@ -128,14 +128,15 @@ func (c approverCheck) checkLimits(ctx context.Context, l *client.Client, t tena
 func (c approverCheck) checkLimit(t tenant, task events.TaskID, limit events.TaskLimit, operations []wire.Operation) []Diagnosis {
 	control, as := fmt.Sprintf("the soft limit %s of task %s", limit, task), ""
 	if t.hasPeers || t.name != home.DefaultTenant {
-		control, as = control+" in tenant "+string(t.name), " --as "+string(t.operator)
+		control, as = control+" in tenant "+string(t.name), string(t.operator)
 	}
 	found := c.checkQuorum(control, t.name, policy.Quorum{Group: limit.Approvers, Count: limit.Approvals})
 	for _, o := range operations {
 		isCounted := !o.Retired && (limit.Unit == operation.EffectsUnit || slices.Contains(o.Units, limit.Unit))
 		if q, isDemanded := c.demandedGroup(o.Name); isDemanded && isCounted && limit.Approvers == "" {
-			return append(found, newWarningDiagnosis("approvers", control+" "+describeMissingGroup(q, o.Name),
-				fmt.Sprintf("effectd task amend %s --approve-above %s --approvers %s --approvals %d%s", display.ShellWord(string(task)), limit, q.Group, max(q.Count, limit.Approvals), as)))
+			amend := hint.New("task amend", "%s --approve-above %s --approvers %s --approvals %s", task, limit, q.Group, max(q.Count, limit.Approvals))
+			amend.User = as
+			return append(found, newWarningDiagnosis("approvers", control+" "+describeMissingGroup(q, o.Name), amend))
 		}
 	}
 	return found

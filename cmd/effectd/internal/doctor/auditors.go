@@ -7,6 +7,7 @@ import (
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // checkAuditors warns about auditors who can read payloads from the log even though the policy
@@ -31,7 +32,7 @@ func checkAuditors(h *home.Home, contracts []*operation.Contract) []Diagnosis {
 		}
 		if unseen := findUnobservableOperations(p, u, contracts); len(unseen) > 0 {
 			out = append(out, newWarningDiagnosis("auditor", string(events.ActorOf(u.Tenant, u.Principal))+" can read every unprotected payload in the log, even though the policy does not let this user observe these operations: "+strings.Join(unseen, ", "),
-				"either set \"log: false\" for this user in "+h.UsersFile()+" or permit the \"observe\" action in the policy, then run effectd policy apply"))
+				"either set \"log: false\" for this user in "+h.UsersFile()+" or permit the \"observe\" action in the policy, then run ", hint.New("policy apply", "")))
 		}
 	}
 	return out

@@ -6,6 +6,7 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/projector"
 )
 
@@ -14,7 +15,7 @@ import (
 func (doc *Doctor) Bisect(log projector.Entries, otherDir string) Diagnosis {
 	const check = "projection"
 	broken := func(err error) Diagnosis {
-		return newFaultDiagnosis(check, err.Error(), "stop the node, then run effectd rebuild")
+		return newFaultDiagnosis(check, err.Error(), "stop the node, then run ", hint.New("rebuild", ""))
 	}
 	stored, err := datadir.OpenProjection(doc.Data)
 	if err != nil {
@@ -49,7 +50,7 @@ func (doc *Doctor) Bisect(log projector.Entries, otherDir string) Diagnosis {
 		return newOKDiagnosis(check, "matches "+with+" up to entry "+words.Number(int64(upTo)))
 	}
 	return newFaultDiagnosis(check, "diverges from "+with+" at entry "+words.Number(int64(diverged))+describeEntry(log, diverged), "the log is authoritative, so stop the node "+
-		"and run effectd rebuild; to see the current differences: effectd diff --projection")
+		"and run ", hint.New("rebuild", ""), "; to see the current differences: ", hint.New("diff", "--projection"))
 }
 
 // describeEntry lists the first few events in an entry. The result is meant to be appended to a

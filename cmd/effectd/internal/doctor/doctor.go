@@ -52,18 +52,24 @@ type Diagnosis struct {
 
 	// isCertificateWarning is set if the node's certificate expires soon. Two checks can find that.
 	isCertificateWarning bool
+	// next is set if Do was composed from commands. It is a pointer, so that diagnoses can be compared.
+	next *nextStep
 }
 
 func newOKDiagnosis(check, message string) Diagnosis {
 	return Diagnosis{Check: check, Verdict: OK, Says: message}
 }
 
-func newWarningDiagnosis(check, message, next string) Diagnosis {
-	return Diagnosis{Check: check, Verdict: Warning, Says: message, Do: next}
+func newWarningDiagnosis(check, message string, next ...any) Diagnosis {
+	d := Diagnosis{Check: check, Verdict: Warning, Says: message}
+	d.setNext(next...)
+	return d
 }
 
-func newFaultDiagnosis(check, message, next string) Diagnosis {
-	return Diagnosis{Check: check, Verdict: Fault, Says: message, Do: next}
+func newFaultDiagnosis(check, message string, next ...any) Diagnosis {
+	d := Diagnosis{Check: check, Verdict: Fault, Says: message}
+	d.setNext(next...)
+	return d
 }
 
 // Examine runs every check that applies to the directory, in order.
@@ -71,7 +77,7 @@ func (doc *Doctor) Examine(ctx context.Context) []Diagnosis {
 	all := doc.runChecks(ctx)
 	silent := slices.IndexFunc(all, func(d Diagnosis) bool { return d.Check == "node" && d.Unavailable })
 	if silent >= 0 && slices.ContainsFunc(all, func(d Diagnosis) bool { return d.Check == importsCheck }) {
-		all[silent].Do = "first see the fault of the imports below"
+		all[silent].setNext("first see the fault of the imports below")
 	}
 	all = dropRepeatedCertificateWarning(all)
 	verdict := slices.IndexFunc(all, func(d Diagnosis) bool { return d.Cause != "" })
@@ -80,7 +86,7 @@ func (doc *Doctor) Examine(ctx context.Context) []Diagnosis {
 		return all
 	}
 	// The verdict has more evidence than the check of the store's files, so only its remedy is shown.
-	all[store].Do = "see the fault of the ledger below"
+	all[store].setNext("see the fault of the ledger below")
 	if home.Unlocked(doc.Data) == nil { // scripts know a stopped node's missing files as an ordinary fault
 		all[verdict].Unavailable = false
 	}

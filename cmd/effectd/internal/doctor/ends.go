@@ -8,6 +8,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -49,7 +50,8 @@ func (doc *Doctor) checkSavedEnds(h *home.Home) (found []Diagnosis) {
 		}
 		d := newOKDiagnosis("ends", describeEnd(e, hasSeveralTenants)+" (as of the node's last run)")
 		if doc.isAnnounced(e) {
-			d.Verdict, d.Do = Warning, "for the remedy, start the node, and run effectd doctor again"
+			d.Verdict = Warning
+			d.setNext("for the remedy, start the node, and run ", hint.New("doctor", ""), " again")
 		}
 		found = append(found, d)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // importsCheck fails if users cannot reach the ledger through one of its servers.
@@ -32,25 +33,25 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 	if h.Joined() && !slices.ContainsFunc(users, func(u events.User) bool { return h.SeedFile(u) != "" }) {
 		return []Diagnosis{newOKDiagnosis(check, "not checked here, because this directory has no user's key")}
 	}
-	next := "regenerate the configuration with effectd nats-config, and load it on every NATS server"
+	next := nextStep{"regenerate the configuration with ", hint.New("nats-config", ""), ", and load it on every NATS server"}
 	if o.NATS.Creds != "" {
-		next = "revoke any JWT whose permissions differ from those defined by the ledger, run the script printed by \"effectd nats-config " +
-			"--nsc\", and then push both NATS accounts"
+		next = nextStep{"revoke any JWT whose permissions differ from those defined by the ledger, run the script printed by \"",
+			hint.New("nats-config", "--nsc"), "\", and then push both NATS accounts"}
 	}
 	r, err := embedded.CheckPermissions(ctx, o)
 	for _, excess := range r.Excess {
-		found = append(found, newFaultDiagnosis(check, "the NATS server does not enforce the ledger's permissions: "+excess, next))
+		found = append(found, newFaultDiagnosis(check, "the NATS server does not enforce the ledger's permissions: "+excess, next...))
 	}
 	for _, failure := range r.Failed {
-		found = append(found, newWarningDiagnosis(check, "not checked: "+failure, next))
+		found = append(found, newWarningDiagnosis(check, "not checked: "+failure, next...))
 	}
 	switch {
 	case errors.Is(err, nats.ErrNoResponders):
 		if o.NATS.Creds == "" {
-			next = "reload each such server once more, or restart it, because the reload that adds an account does not activate its imports; " +
-				"if that does not help, " + next
+			next = append(nextStep{"reload each such server once more, or restart it, because the reload that adds an account does not activate its imports; " +
+				"if that does not help, "}, next...)
 		}
-		return append(found, newFaultDiagnosis(importsCheck, err.Error(), next))
+		return append(found, newFaultDiagnosis(importsCheck, err.Error(), next...))
 	case err != nil:
 		return append(found, newWarningDiagnosis(check, "not checked: "+err.Error(), ""))
 	case len(r.Excess) > 0:
@@ -86,7 +87,7 @@ func (doc *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (
 		if store.isTemporary() {
 			found = append(found, newWarningDiagnosis("store", "the NATS server "+name+" stores its streams in the temporary directory "+store.Dir+", so a restart can lose the log",
 				"move that directory to a persistent disk while the server is stopped, and set store_dir; a second \"jetstream\" block replaces the first, "+
-					"so add effectd to an existing configuration with effectd nats-config --accounts-only"))
+					"so add effectd to an existing configuration with ", hint.New("nats-config", "--accounts-only")))
 		}
 		found = append(found, checkGlobalAccount(ctx, address, name)...)
 		seen = append(seen, name)

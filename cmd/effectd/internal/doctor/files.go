@@ -23,6 +23,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/projector/anchor"
 )
 
@@ -38,14 +39,14 @@ func (doc *Doctor) checkDirectory() (*home.Home, Diagnosis) {
 		h, err = home.Open(doc.Data, doc.Config)
 	}
 	if err != nil {
-		do := clierr.SpecifyDirectory + "; to create a new ledger: effectd init --data " + display.ShellWord(doc.Data)
+		do := nextStep{clierr.SpecifyDirectory + "; to create a new ledger: ", hint.New("init", "--data %s", doc.Data)}
 		if errors.Is(err, events.ErrNewer) {
-			do = clierr.StartNewer
+			do = nextStep{clierr.StartNewer}
 		}
 		if errors.Is(err, os.ErrPermission) {
-			do = "run this command as the user who owns the directory: sudo -u USER effectd doctor --data " + display.ShellWord(doc.Data)
+			do = nextStep{"run this command as the user who owns the directory: sudo -u USER ", hint.New("doctor", "--data %s", doc.Data)}
 		}
-		return nil, newFaultDiagnosis("directory", err.Error(), do)
+		return nil, newFaultDiagnosis("directory", err.Error(), do...)
 	}
 	return h, newOKDiagnosis("directory", h.Dir()+" contains ledger "+string(h.LedgerID()))
 }
@@ -65,7 +66,7 @@ func checkConfig(h *home.Home) (home.Config, Diagnosis) {
 func checkKeys(h *home.Home) Diagnosis {
 	files := h.SeedFiles()
 	if len(files) == 0 {
-		return newFaultDiagnosis("keys", "no keys in "+h.KeysDir(), "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
+		return newFaultDiagnosis("keys", "no keys in "+h.KeysDir(), addUserCommand(h))
 	}
 	creds, _ := filepath.Glob(filepath.Join(h.KeysDir(), "*.creds"))
 	for _, file := range creds {
@@ -80,7 +81,7 @@ func checkKeys(h *home.Home) Diagnosis {
 		if open, err := isAccessibleToOthers(file); err != nil {
 			return newFaultDiagnosis("keys", err.Error(), "make the file readable by the user that runs effectd")
 		} else if open {
-			return newFaultDiagnosis("keys", file+" is readable by other users", "run chmod 600 "+display.ShellWord(file)+"; if the key may have been exposed, rotate it")
+			return newFaultDiagnosis("keys", file+" is readable by other users", "run chmod 600 "+hint.Quote(file)+"; if the key may have been exposed, rotate it")
 		}
 		if file == h.HeadKeyFile() {
 			if _, err := h.HeadKey(); err != nil {
@@ -109,9 +110,9 @@ func (doc *Doctor) checkStore(h *home.Home) Diagnosis {
 	mark, err := anchor.Read(vfs.Default, dir)
 	if err != nil {
 		return newFaultDiagnosis("store", err.Error()+": "+dir, "if the anchor's disk is not mounted, mount it; an older copy of the anchor would "+
-			"hide lost entries, so if the anchor is lost, run: effectd recover --data "+display.ShellWord(h.Dir())+" --accept-loss")
+			"hide lost entries, so if the anchor is lost, run: ", hint.New("recover", "--data %s --accept-loss", h.Dir()))
 	}
-	return newOKDiagnosis("store", fmt.Sprintf("the anchor is at entry %d; to check the log against the anchor, run: effectd verify", mark.Seq))
+	return newOKDiagnosis("store", fmt.Sprintf("the anchor is at entry %d; to check the log against the anchor, run: %s", mark.Seq, hint.New("verify", "--data %s", h.Dir())))
 }
 
 // checkPlaceSetting warns if `place` turns off the detection of copies, and no mark outside of the
@@ -176,9 +177,9 @@ func checkUsers(h *home.Home) Diagnosis {
 	case err != nil:
 		return newFaultDiagnosis("users", err.Error(), "fix "+h.UsersFile())
 	case len(all) == 0 && h.Joined():
-		return newFaultDiagnosis("users", h.UsersFile()+" has no users", "effectd policy fetch --data "+display.ShellWord(h.Dir()))
+		return newFaultDiagnosis("users", h.UsersFile()+" has no users", hint.New("policy fetch", "--data %s", h.Dir()))
 	case len(all) == 0:
-		return newFaultDiagnosis("users", "there are no users, so no client can connect", "effectd user add --data "+display.ShellWord(h.Dir())+" --role ROLE NAME")
+		return newFaultDiagnosis("users", "there are no users, so no client can connect", addUserCommand(h))
 	}
 	return newOKDiagnosis("users", words.Count(len(all), "user", "users"))
 }
@@ -198,7 +199,7 @@ func (doc *Doctor) checkUserKeys(h *home.Home, cfg home.Config) (found []Diagnos
 		}
 		name := string(all[first].Principal)
 		d := newWarningDiagnosis("keys", "no "+string(role)+"'s key is in "+h.KeysDir()+", so commands in that role need --nats and --nkey",
-			"to run them here, copy the key of "+name+" there; if it is lost, run: effectd user rotate "+name+" --data "+display.ShellWord(h.Dir()))
+			"to run them here, copy the key of "+name+" there; if it is lost, run: ", hint.New("user rotate", "%s --data %s", name, h.Dir()))
 		if !cfg.IsRestored() {
 			d.Verdict = OK
 		}
@@ -268,7 +269,7 @@ func (doc *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contract
 	retired, _ := h.Retired() // checkVersions reports any error
 	versions, err := datadir.Versions(ctx, doc.Data, contracts)
 	if err != nil {
-		found = append(found, newWarningDiagnosis("unique", err.Error(), "effectd archive status"))
+		found = append(found, newWarningDiagnosis("unique", err.Error(), hint.New("archive status", "")))
 	}
 	versions = slices.DeleteFunc(versions, func(v datadir.Version) bool {
 		return slices.ContainsFunc(retired, func(r home.Retired) bool { return r.Operation == v.Name && r.Version == v.Number })
@@ -292,7 +293,7 @@ func checkReceivers(h *home.Home, cfg home.Config) (found []Diagnosis) {
 			isMember := func(u events.User) bool { return string(u.Tenant) == tenant && slices.Contains(u.Groups, group) }
 			if err == nil && !slices.ContainsFunc(users, isMember) { // checkUsers reports an error
 				found = append(found, newWarningDiagnosis("notify", "no user belongs to the group "+name+", so nothing is notified for it",
-					"correct notify.groups in "+h.ConfigFile()+"; to see the groups, run effectd user list"))
+					"correct notify.groups in "+h.ConfigFile()+"; to see the groups, run ", hint.New("user list", "")))
 			}
 		}
 	}
@@ -309,7 +310,7 @@ func (doc *Doctor) checkPolicyFile(h *home.Home, contracts []*operation.Contract
 	}
 	p, err := policy.Parse(text, nil)
 	if err != nil {
-		return []Diagnosis{newFaultDiagnosis("policy", strings.ReplaceAll(err.Error(), "\n", "; "), "fix "+h.PolicyFile()+", then run effectd policy check")}
+		return []Diagnosis{newFaultDiagnosis("policy", strings.ReplaceAll(err.Error(), "\n", "; "), "fix "+h.PolicyFile()+", then run ", hint.New("policy check", ""))}
 	}
 	found := []Diagnosis{newOKDiagnosis("policy", h.PolicyFile())}
 	for _, w := range datadir.AnnotationWarnings(h, h.PolicyFile(), p, doc.Now()) {
@@ -319,7 +320,7 @@ func (doc *Doctor) checkPolicyFile(h *home.Home, contracts []*operation.Contract
 	users, _ := h.Users() // checkUsers reports an error
 	if !strings.Contains(string(text), `"`+policy.ActionCorrect+`"`) && isPossible(p, policy.ActionSettle, users, contracts) && !isPossible(p, policy.ActionCorrect, users, contracts) {
 		found = append(found, newWarningDiagnosis("policy", "operators may settle effects, but none may correct a cost, for example after a payment was returned",
-			`add Action::"correct" next to Action::"settle" in `+h.PolicyFile()+", then run effectd policy apply"))
+			`add Action::"correct" next to Action::"settle" in `+h.PolicyFile()+", then run ", hint.New("policy apply", "")))
 	}
 	return found
 }
@@ -379,7 +380,7 @@ func checkPayloadKey(h *home.Home, op events.OperationName) Diagnosis {
 			"node; a newly generated key would not match the one that the log expects")
 	}
 	if open {
-		return newFaultDiagnosis("payloads", about+" is readable by other users", "chmod 600 "+display.ShellWord(file))
+		return newFaultDiagnosis("payloads", about+" is readable by other users", "chmod 600 "+hint.Quote(file))
 	}
 	if _, err := h.PayloadKey(); err != nil {
 		return newFaultDiagnosis("payloads", about+": "+err.Error(), "restore the key file from a backup, or copy it from another node")
@@ -392,7 +393,7 @@ func (doc *Doctor) checkSecret(h *home.Home, cfg home.Config, op events.Operatio
 	file := filepath.Join(h.SecretsDir(), name)
 	isInEnv := doc.Getenv(name) != "" && !cfg.ReservesVariable(name)
 	if open, err := isAccessibleToOthers(file); err == nil && open {
-		return newFaultDiagnosis("secret", about+": "+file+" is readable by other users", "chmod 600 "+display.ShellWord(file))
+		return newFaultDiagnosis("secret", about+": "+file+" is readable by other users", "chmod 600 "+hint.Quote(file))
 	} else if err == nil {
 		if _, err := home.ReadSecret(file); err != nil && !isInEnv {
 			return newFaultDiagnosis("secret", about+": "+err.Error(), "write the secret to the file; until then, "+consequence)
@@ -421,4 +422,8 @@ func isSystemdCredential(h *home.Home, name string) bool {
 	}
 	_, err = os.Stat(filepath.Join(node.Secrets, name))
 	return err == nil
+}
+
+func addUserCommand(h *home.Home) hint.Command {
+	return hint.New("user add", "--data %s --role ROLE NAME", h.Dir())
 }

@@ -8,15 +8,15 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/nodefile"
 )
 
 // checkJoinedNode checks a node that has joined an existing ledger. Its data directory has no
 // operator's key with which the doctor could query the ledger.
 func (doc *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.Config) []Diagnosis {
-	files := "the users, policy and operations are in the log; to change them on this node, first run: effectd policy fetch --data " + display.ShellWord(h.Dir())
+	files := "the users, policy and operations are in the log; to change them on this node, first run: " + hint.New("policy fetch", "--data %s", h.Dir()).String()
 	if h.HoldsRules() {
 		files = "the rules in " + h.ConfigDir() + " are checked only by the running node, because this directory has no operator's key"
 	}
@@ -51,7 +51,7 @@ func checkHeadKey(h *home.Home) Diagnosis {
 	case err != nil:
 		return newFaultDiagnosis("heads", err.Error(), "make the file readable by the user that runs effectd")
 	case open:
-		return newFaultDiagnosis("heads", file+" is readable by other users", "chmod 600 "+display.ShellWord(file))
+		return newFaultDiagnosis("heads", file+" is readable by other users", "chmod 600 "+hint.Quote(file))
 	}
 	if _, err := h.HeadKey(); err != nil {
 		return newFaultDiagnosis("heads", err.Error(), "copy the file again from the node where the ledger was created")

@@ -21,6 +21,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 )
@@ -104,11 +105,11 @@ func checkProgram(program string, isInBackground bool, dir string) []Diagnosis {
 	if !background.IsOlder(program) {
 		return nil
 	}
-	next := "restart the node with this program"
+	next := nextStep{"restart the node with this program"}
 	if isInBackground {
-		next = "restart your MCP clients, which start the node when they need it, and run: effectd stop --data " + display.ShellWord(dir)
+		next = nextStep{"restart your MCP clients, which start the node when they need it, and run: ", hint.New("stop", "--data %s", dir)}
 	}
-	return []Diagnosis{newWarningDiagnosis("program", "the node still runs "+cmp.Or(program, "an earlier version")+", but this program is "+embedded.Program, next)}
+	return []Diagnosis{newWarningDiagnosis("program", "the node still runs "+cmp.Or(program, "an earlier version")+", but this program is "+embedded.Program, next...)}
 }
 
 // maxStatusRequests makes it very unlikely that one of a few nodes is never chosen to reply.
@@ -152,10 +153,10 @@ func checkHistoryGap(all []wire.Operation, now events.Instant) (found []Diagnosi
 // the log.
 func checkLoadedConfig(h *home.Home, s *wire.Status) Diagnosis {
 	if node, err := connect.Node(h); err == nil && node.Refused != "" {
-		return newFaultDiagnosis("law", "the node rejected the configuration files: "+strings.ReplaceAll(node.Refused, "\n", "; "), "fix the files, then run effectd policy apply")
+		return newFaultDiagnosis("law", "the node rejected the configuration files: "+strings.ReplaceAll(node.Refused, "\n", "; "), "fix the files, then run ", hint.New("policy apply", ""))
 	}
 	if older := datadir.OutdatedFiles(h, s); len(older) > 0 {
-		return newWarningDiagnosis("law", strings.Join(older, "; "), "update the files from the log: effectd policy fetch")
+		return newWarningDiagnosis("law", strings.Join(older, "; "), "update the files from the log: ", hint.New("policy fetch", ""))
 	}
 	return newOKDiagnosis("law", "the configuration files match the log")
 }
@@ -183,7 +184,7 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 	found := []Diagnosis{newWarningDiagnosis("node", message, serveCommand(h))}
 	if cfg, _ := h.LoadConfig(); cfg.WithheldBackup() != "" { // checkConfig reports an error
 		found = append(found, newWarningDiagnosis("backup", "this copied or restored ledger has no backup, because it does not write to the original's",
-			"if it replaces the original, run effectd ledger confirm-place --take-backup; "+home.TakeBackupWarning))
+			"if it replaces the original, run ", hint.New("ledger confirm-place", "--take-backup"), "; "+home.TakeBackupWarning))
 	}
 	found = slices.Concat(found, doc.checkKeyring(h), checkStoppedProjection(h), doc.checkSavedEnds(h))
 	o := embedded.Options{Data: doc.Data, Config: cmp.Or(doc.Config, h.LoadedConfigDir()), Anchor: doc.Anchor, Backup: doc.Backup}
@@ -217,17 +218,21 @@ func checkStoppedProjection(h *home.Home) []Diagnosis {
 		return nil
 	}
 	cause, _, _ := strings.Cut(damage.Error(), "\n")
-	return []Diagnosis{newFaultDiagnosis("projection", cause, "to derive it from the log again, run: "+nodeCommand(h, "rebuild"))}
+	return []Diagnosis{newFaultDiagnosis("projection", cause, "to derive it from the log again, run: ", withNodeFlags(h, hint.New("rebuild", "")))}
 }
 
-func serveCommand(h *home.Home) string { return nodeCommand(h, "serve") }
+func serveCommand(h *home.Home) hint.Command { return withNodeFlags(h, hint.New("serve", "")) }
 
-func nodeCommand(h *home.Home, name string) string {
-	command := "effectd " + name + " --data " + display.ShellWord(h.Dir()) + connect.ConfigFlag(h.Dir())
-	if h.Elsewhere() {
-		command += " --nats URL --nkey FILE"
+// withNodeFlags adds the flags with which a command opens the node's directories and its log.
+func withNodeFlags(h *home.Home, c hint.Command) hint.Command {
+	c = c.With("--data %s", h.Dir())
+	if config := h.LoadedConfigDir(); config != "" {
+		c = c.With("--config %s", config)
 	}
-	return command
+	if h.Elsewhere() {
+		c = c.With("--nats URL --nkey FILE")
+	}
+	return c
 }
 
 // checkStoppedLog reads the whole log in an embedded store. It does not take the operation versions
@@ -252,13 +257,13 @@ func checkStoppedLog(ctx context.Context, h *home.Home, o embedded.Options, cont
 	}
 	switch {
 	case errors.Is(err, eventlog.ErrArchive) && embedded.IsArchiveForgotten(h.Dir()):
-		return append(found, newWarningDiagnosis("versions", "could not compare the operation versions with the log, because part of the archive was given up", "effectd archive status"))
+		return append(found, newWarningDiagnosis("versions", "could not compare the operation versions with the log, because part of the archive was given up", hint.New("archive status", "")))
 	case errors.Is(err, eventlog.ErrArchive):
 		return append(found, diagnoseArchiveDamage(err.Error()))
 	case len(contracts) == 0:
 		return found
 	case err != nil:
-		return append(found, newWarningDiagnosis("versions", "could not compare the operation versions with the log: "+err.Error(), "effectd verify"))
+		return append(found, newWarningDiagnosis("versions", "could not compare the operation versions with the log: "+err.Error(), hint.New("verify", "")))
 	}
 	return append(found, checkVersions(h, contracts, registered))
 }
@@ -320,7 +325,7 @@ func checkMoved(h *home.Home) (bool, Diagnosis) {
 		return true, newFaultDiagnosis("node", err.Error(), "")
 	}
 	if store != nil && !h.Elsewhere() {
-		return true, newWarningDiagnosis("node", "not running; the log was moved to "+store.To, "effectd serve --data "+display.ShellWord(h.Dir())+" --nats "+display.ShellWord(store.To)+" --nkey FILE")
+		return true, newWarningDiagnosis("node", "not running; the log was moved to "+store.To, hint.New("serve", "--data %s --nats %s --nkey FILE", h.Dir(), store.To))
 	}
 	return false, Diagnosis{}
 }
@@ -353,7 +358,7 @@ func checkClock(ledger events.Instant, now time.Time) Diagnosis {
 	off := ledger.Time().Sub(now)
 	if off.Abs() > tolerated {
 		return newWarningDiagnosis("clock", "ledger time differs from this machine's clock by "+words.Duration(off.Abs()), "synchronize the clocks; after a clock jump, "+
-			"run effectd ledger confirm-clock")
+			"run ", hint.New("ledger confirm-clock", ""))
 	}
 	return newOKDiagnosis("clock", "ledger time agrees with this machine's clock")
 }
@@ -366,7 +371,7 @@ func checkTrust(s *wire.Status) Diagnosis {
 	case !s.Trusted:
 		return diagnoseVerdict(embedded.Verdict{Cause: s.Cause, Reason: s.Reason, Remedy: s.Remedy})
 	case !s.ClockTrusted:
-		d := newFaultDiagnosis("ledger", "writes are blocked, because the system clock jumped", "check the system clock, then run effectd ledger confirm-clock")
+		d := newFaultDiagnosis("ledger", "writes are blocked, because the system clock jumped", "check the system clock, then run ", hint.New("ledger confirm-clock", ""))
 		d.Unavailable = true
 		return d
 	case !s.Dispatching && len(s.Troubles) > 0:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // outdatedExamples lists the faulty rules that released example contracts contained. Users rename
@@ -71,9 +72,8 @@ func checkOutdatedExamples(h *home.Home, contracts []*operation.Contract) (found
 			}
 			found = append(found, newWarningDiagnosis("operations",
 				fmt.Sprintf("%s version %d has rules from an outdated %s example, which %s", c.Name, c.Version, old.name, old.fault),
-				// The hint omits "effectd" before init, so that this ledger's --data is not added to it.
-				fmt.Sprintf(`run "init --example %s" in a scratch directory, apply its rules as a new version, and then run: effectd operation retire %s %d`,
-					old.name, c.Name, c.Version)))
+				"with a scratch directory as DIR, run ", unrelatedCommand{hint.New("init", "--example %s --data DIR", old.name)},
+				"; apply its rules as a new version, and then run: ", hint.New("operation retire", "%s %s", c.Name, c.Version)))
 		}
 	}
 	return found

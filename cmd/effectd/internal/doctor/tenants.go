@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -85,7 +86,7 @@ func (doc *Doctor) checkTenants(ctx context.Context, h *home.Home, tenants []ten
 		})
 		if failure != nil {
 			found = append(found, newWarningDiagnosis("ledger", "tenant "+string(t.name)+" was not checked: "+err.Error()+", and "+failure.Error(),
-				"run effectd ledger status as a user of that tenant"))
+				"run ", hint.New("ledger status", ""), " as a user of that tenant"))
 		}
 	}
 	return append(doc.diagnoseAll(all, len(tenants) > 1), found...)

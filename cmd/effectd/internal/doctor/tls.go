@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // certExpiryWarningPeriod determines when the doctor starts to warn that a certificate is about to
@@ -29,7 +29,7 @@ func checkTLS(h *home.Home, t home.TLSConfig, now time.Time) []Diagnosis {
 		return nil
 	}
 	if open, err := isAccessibleToOthers(t.Key); err == nil && open {
-		return []Diagnosis{newFaultDiagnosis("tls", t.Key+" is readable by other users", "chmod 600 "+display.ShellWord(t.Key)+"; if the key may have been exposed, replace it")}
+		return []Diagnosis{newFaultDiagnosis("tls", t.Key+" is readable by other users", "chmod 600 "+hint.Quote(t.Key)+"; if the key may have been exposed, replace it")}
 	}
 	var all []Diagnosis
 	c, err := t.LoadCertificate()

@@ -37,13 +37,7 @@ func (c *DoctorCmd) Run(e *cli.Env) error {
 	found := e.NewPage(e.Out)
 	for _, d := range c.runChecks(e) {
 		worst = max(worst, diagnosisExitCode(d))
-		isComplete := d.Cause != "" // a remedy has all of its flags
-		if !isComplete {
-			d.Do = e.AddInheritedFlags(d.Do)
-		}
-		if !isComplete && d.Verdict != doctor.OK {
-			d.Says = e.AddInheritedFlags(d.Says)
-		}
+		d = d.WithFlags(e)
 		if e.JSON {
 			e.PrintJSON(d)
 			continue
