@@ -14,8 +14,9 @@ import (
 
 // diagnoseAll returns a running node's findings, and then the dates that it does not warn about yet.
 // [checkTLS] has the date of the served certificate.
-func (doc *Doctor) diagnoseAll(f findings, hasSeveralTenants bool) []Diagnosis {
-	found := f.diagnose(hasSeveralTenants)
+func (doc *Doctor) diagnoseAll(f findings, tenants []tenant) []Diagnosis {
+	hasSeveralTenants := len(tenants) > 1
+	found := f.diagnose(tenants)
 	for _, e := range f.Ends {
 		if e.Kind != "certificate" && !doc.isAnnounced(e) {
 			found = append(found, newOKDiagnosis("ends", describeEnd(e, hasSeveralTenants)))

@@ -35,7 +35,7 @@ func (doc *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.C
 		isListed := func(d Diagnosis) bool {
 			return slices.ContainsFunc(all.Troubles, func(trouble string) bool { return strings.HasSuffix(trouble, d.Says) })
 		}
-		running = append(slices.DeleteFunc(running, isListed), doc.diagnoseAll(all, len(doc.listTenants(h)) > 1)...)
+		running = append(slices.DeleteFunc(running, isListed), doc.diagnoseAll(all, doc.listTenants(h))...)
 	}
 	return append(found, running...)
 }

@@ -97,10 +97,10 @@ func TestDiagnosesComeFromFields(t *testing.T) {
 		{Tenant: "acme", Message: "in tenant acme, a; b; c", Advice: "b; c"},
 		{ID: "equipment", Node: "x", Message: "d"},
 	}}
-	for hasSeveralTenants, first := range map[bool]string{false: "a; b", true: "in tenant main, a; b"} {
+	for tenants, first := range map[int]string{1: "a; b", 2: "in tenant main, a; b"} {
 		want := []Diagnosis{newFaultDiagnosis("ledger", first, "c"), newFaultDiagnosis("ledger", "in tenant acme, a", "b; c"),
 			newFaultDiagnosis("ledger", "nodes x, y: d", "")}
-		if got := f.diagnose(hasSeveralTenants); !slices.Equal(got, want) {
+		if got := f.diagnose(make([]tenant, tenants)); !slices.Equal(got, want) {
 			t.Errorf("diagnoses = %+v, want %+v", got, want)
 		}
 	}
@@ -113,10 +113,22 @@ func TestExpiringCertificateIsReportedOnce(t *testing.T) {
 	fromFile := judgeCertificate("the certificate", &x509.Certificate{NotAfter: now.Add(time.Hour)}, now, "renew it")
 	var f findings
 	f.Warnings, f.Findings = []string{warning}, []wire.Finding{{ID: "certificate_ends", Message: warning}}
-	if got := dropRepeatedCertificateWarning(append(f.diagnose(false), fromFile)); len(got) != 1 || got[0] != fromFile {
+	if got := dropRepeatedCertificateWarning(append(f.diagnose(nil), fromFile)); len(got) != 1 || got[0] != fromFile {
 		t.Errorf("diagnoses = %+v, want only %+v", got, fromFile)
 	}
-	if got := dropRepeatedCertificateWarning(f.diagnose(false)); len(got) != 1 {
+	if got := dropRepeatedCertificateWarning(f.diagnose(nil)); len(got) != 1 {
 		t.Errorf("diagnoses = %+v, want the node's warning", got)
+	}
+}
+
+func TestPauseNamesAnOperatorWhoExists(t *testing.T) {
+	t.Parallel()
+	tenants := []tenant{{name: "eu", operator: "eu/olga"}, {name: "us"}}
+	f := findings{Pauses: []wire.Pause{{Tenant: "eu"}, {Tenant: "us"}}}
+	got := f.diagnose(tenants)
+	for i, want := range []string{"effectd resume --as eu/olga", "effectd resume --as us/NAME"} {
+		if !strings.HasSuffix(got[i].Do, want) {
+			t.Errorf("next step = %q, want one that ends with %q", got[i].Do, want)
+		}
 	}
 }

@@ -63,12 +63,23 @@ func (doc *Doctor) listTenants(h *home.Home) (all []tenant) {
 	return all
 }
 
+// operatorOf returns the value of --as that selects an operator of a tenant. The name is a placeholder if
+// the data directory has no key of one.
+func operatorOf(all []tenant, name events.Tenant) events.Actor {
+	for _, t := range all {
+		if t.name == name && t.operator != "" {
+			return t.operator
+		}
+	}
+	return events.ActorOf(name, "NAME")
+}
+
 // checkTenants reports the findings of all tenants. `first` is the status of the first tenant. If
 // the node does not serve `/findings`, the findings of each other tenant come from its own status.
 func (doc *Doctor) checkTenants(ctx context.Context, h *home.Home, tenants []tenant, first *wire.Status) (found []Diagnosis) {
 	all, err := fetchFindings(ctx, h)
 	if err == nil {
-		return doc.diagnoseAll(all, len(tenants) > 1)
+		return doc.diagnoseAll(all, tenants)
 	}
 	all = findings{first.Troubles, first.Warnings, first.Pauses, first.Findings, first.Ends}
 	for _, t := range tenants[min(1, len(tenants)):] {
@@ -89,7 +100,7 @@ func (doc *Doctor) checkTenants(ctx context.Context, h *home.Home, tenants []ten
 				"run ", hint.New("ledger status", ""), " as a user of that tenant"))
 		}
 	}
-	return append(doc.diagnoseAll(all, len(tenants) > 1), found...)
+	return append(doc.diagnoseAll(all, tenants), found...)
 }
 
 // actAsOperator calls f with a connection of the tenant's operator.
@@ -168,7 +179,8 @@ func findingOf(line string, all []wire.Finding) wire.Finding {
 	return wire.Finding{}
 }
 
-func (f findings) diagnose(hasSeveralTenants bool) (found []Diagnosis) {
+func (f findings) diagnose(tenants []tenant) (found []Diagnosis) {
+	hasSeveralTenants := len(tenants) > 1
 	nameTenant := func(line string, of wire.Finding) string {
 		if hasSeveralTenants && of.Tenant == home.DefaultTenant { // the node names every other tenant
 			return "in tenant " + string(of.Tenant) + ", " + line
@@ -182,7 +194,7 @@ func (f findings) diagnose(hasSeveralTenants bool) (found []Diagnosis) {
 	for _, p := range f.Pauses {
 		where, as := "", ""
 		if hasSeveralTenants || p.Tenant != home.DefaultTenant {
-			where, as = "in tenant "+string(p.Tenant)+", ", " --as "+string(p.Tenant)+"/operator"
+			where, as = "in tenant "+string(p.Tenant)+", ", " --as "+string(operatorOf(tenants, p.Tenant))
 		}
 		found = append(found, newWarningDiagnosis("pause", where+p.Describe()+" was paused by "+string(p.By)+" at "+display.Time(p.Since)+": "+p.Reason,
 			"to lift the pause: "+words.ResumeCommand(p.PauseScope)+as))

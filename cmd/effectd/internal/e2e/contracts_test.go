@@ -218,6 +218,11 @@ func TestDoctorReportsOutdatedExamples(t *testing.T) {
 	if strings.Count(out, warning) != 1 || !containsInOrder(out, "purge version 1", "delete-object", "operation retire", "purge 1") {
 		t.Errorf("doctor printed %s\nwant one warning, about purge", out)
 	}
+	// Only the second command acts on this ledger.
+	out = effectd(t, "doctor", "--data", dir, "--config", dir).out
+	if !containsInOrder(out, "effectd init --example delete-object --data DIR;", "effectd operation retire --data "+dir) {
+		t.Errorf("doctor printed %s\nwant this ledger's flags in operation retire, but not in init", out)
+	}
 	writeFileInDir(t, dir, "retired.yaml", "retired: [{operation: purge, version: 1}]\n")
 	if out := effectd(t, "doctor", "--data", dir).out; strings.Contains(out, warning) {
 		t.Errorf("doctor printed %s\nwant no warning about a retired version", out)
