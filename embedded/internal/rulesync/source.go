@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aymanbagabas/go-udiff/lcs"
+
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 )
@@ -70,7 +72,7 @@ func (s source) checkBase() error {
 	}
 	return baseError{
 		summary: fmt.Errorf("%s: %w: the log has revision %d, but the file is based on %s", s.file, cause, s.revision, from),
-		diff:    formatDiff(s.lines()),
+		diff:    shortenDiff(formatDiff(s.lines())),
 		fetch:   s.fetch,
 	}
 }
@@ -236,30 +238,27 @@ func formatLimitLines(l events.Limits) []string {
 	return append(out, "permit_ttl: "+(time.Duration(l.PermitTTLMS)*time.Millisecond).String())
 }
 
-// maxDiffLines limits the lines that an error shows for each side of a diff.
-const maxDiffLines = 12
-
-// formatDiff formats a simple diff of two lists of lines. It omits the leading and trailing lines
-// that the lists have in common, and shows the lines in between.
+// formatDiff returns every line that was removed from the log's text or added to it, and no other.
 func formatDiff(logged, file []string) string {
-	for len(logged) > 0 && len(file) > 0 && logged[0] == file[0] {
-		logged, file = logged[1:], file[1:]
-	}
-	for len(logged) > 0 && len(file) > 0 && logged[len(logged)-1] == file[len(file)-1] {
-		logged, file = logged[:len(logged)-1], file[:len(file)-1]
-	}
 	var out []string
-	for _, side := range []struct {
-		sign  string
-		lines []string
-	}{{"- ", logged}, {"+ ", file}} {
-		for i, line := range side.lines {
-			if i == maxDiffLines {
-				out = append(out, fmt.Sprintf("%s… and %d more lines", side.sign, len(side.lines)-i))
-				break
-			}
-			out = append(out, side.sign+strings.TrimRight(line, "\r"))
+	for _, d := range lcs.DiffLines(logged, file) {
+		for _, line := range logged[d.Start:d.End] {
+			out = append(out, "- "+strings.TrimRight(line, "\r"))
+		}
+		for _, line := range file[d.ReplStart:d.ReplEnd] {
+			out = append(out, "+ "+strings.TrimRight(line, "\r"))
 		}
 	}
 	return strings.Join(out, "\n")
+}
+
+// maxDiffLines limits the diff in an error, which a node repeats in its status.
+const maxDiffLines = 200
+
+func shortenDiff(diff string) string {
+	lines := strings.Split(diff, "\n")
+	if len(lines) <= maxDiffLines {
+		return diff
+	}
+	return fmt.Sprintf("%s\n… and %d more changed lines", strings.Join(lines[:maxDiffLines], "\n"), len(lines)-maxDiffLines)
 }

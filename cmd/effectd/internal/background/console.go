@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/nodefile"
 )
 
@@ -51,8 +52,8 @@ func (n Node) KeepConsole(info nodefile.Info) error {
 	case recorded == "":
 		return recordConsole(n.Home.Dir(), "127.0.0.1:"+at.Port())
 	case !strings.HasSuffix(recorded, ":"+at.Port()):
-		n.Warn("warning: the console is at %s, where passkeys from its usual address %s do not work; when that address is free, restart the node with effectd stop",
-			info.LocalURL, recorded)
+		n.Warn("warning: the console is at %s, where passkeys from its usual address %s do not work; when that address is free, restart the node with %s",
+			info.LocalURL, recorded, hint.New("stop", "--data %s", n.Home.Dir()))
 	}
 	return nil
 }

@@ -15,7 +15,10 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/dev"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -139,6 +142,8 @@ func (e *Env) PrintErrorWithHint(err error, refusal *wire.Error) {
 		next = adviceForAbsenceInCopy(err, refusal, e.copyFlag())
 	case remote != "" && next == n.Expand(adviceByCode[refusal.Code]) && e.isRemote():
 		next = remote
+	case refusal.Code == wire.LedgerUnavailable && next == string(adviceByCode[refusal.Code]) && e.isNodeRunning():
+		next = "the node is running; if the error persists, find the cause: " + e.Suggest(hint.New("doctor", ""))
 	case refusal.Code == wire.Forbidden && next == string(adviceByCode[wire.Forbidden]) && e.natsContext.InboxPrefix != "":
 		next = "pass --nats-context with the context of a user whose role allows this command"
 	case short.Kind == events.ShortfallParent:
@@ -176,6 +181,17 @@ func (e *Env) isRemote() bool {
 	}
 	t, ok := e.Command.Target.Addr().Interface().(interface{ Resolver() connect.Target })
 	return ok && t.Resolver().IsRemote()
+}
+
+// isNodeRunning reports whether a node holds the lock of the command's data directory. A command that
+// works on a stopped node's files takes the lock too, but publishes no address.
+func (e *Env) isNodeRunning() bool {
+	if e.Command == nil || e.findFlag("data") == nil {
+		return false
+	}
+	dir := e.findFlag("data").Target.String()
+	_, err := nodefile.Read(dir)
+	return err == nil && errors.Is(home.Unlocked(dir), home.ErrLocked)
 }
 
 // rememberProducer records the requesting producer for use in hints.

@@ -55,10 +55,10 @@ func (e *Env) writePage(w io.Writer, write func(*Page)) {
 // [ErrorRecordingWriter] that wraps standard output records them.
 func (e *Env) Printf(format string, args ...any) { _, _ = fmt.Fprintf(e.Out, format+"\n", args...) }
 
-// Note prints a human-readable message to standard error (invariant M3). If the message suggests an
-// effectd command, note adds the current command's connection flags to the suggestion.
+// Note prints a human-readable message to standard error (invariant M3). It adds the connection flags
+// to each argument that is a hint.Command, and to the commands in other text.
 func (e *Env) Note(format string, args ...any) {
-	text := e.AddInheritedFlags(fmt.Sprintf(format, args...))
+	text := e.AddInheritedFlags(e.Sprintf(format, args...))
 	if e.hasColor(e.Err) {
 		text = colorNote(text)
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -64,6 +65,20 @@ func (e *Env) Suggest(c hint.Command) string {
 		e.completeHints.Store(line, nil)
 	}
 	return line
+}
+
+// Sprintf is like [fmt.Sprintf], but formats each [hint.Command] with [Env.Suggest].
+func (e *Env) Sprintf(format string, args ...any) string {
+	if false {
+		_ = fmt.Sprintf(format, args...) // makes vet check the callers' formats
+	}
+	values := slices.Clone(args)
+	for i, arg := range args {
+		if c, isCommand := arg.(hint.Command); isCommand {
+			values[i] = e.Suggest(c)
+		}
+	}
+	return fmt.Sprintf(format, values...)
 }
 
 // Suggest is like [Env.Suggest]. A page without an [Env] adds no flags.

@@ -1,12 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // tenantCommands give a total of one tenant, or can find nothing in it. So do the commands that read rows with --from.
@@ -88,11 +89,9 @@ func (e *Env) selectRoleInTenant(command string, role events.Role, currentUser s
 	case e.Tenant() == "":
 		return ""
 	case e.role == role:
-		return " --as " + display.ShellWord(currentUser)
+		return " --as " + hint.Quote(currentUser)
 	case role == events.RoleAuditor && e.tenancy.LogReader != "" && command != "export": // export finds a step in its user's tenant
 		return " --as " + string(e.tenancy.LogReader)
-	case e.isRemote(): // only a data directory can find a user by role
-		return " --as " + string(e.Tenant()) + "/NAME"
 	}
-	return " --as " + string(e.Tenant()) + "/" + string(role)
+	return " --as " + string(events.ActorOf(e.Tenant(), cmp.Or(e.tenancy.Users[role], "NAME")))
 }

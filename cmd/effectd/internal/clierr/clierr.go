@@ -30,13 +30,25 @@ func Usage(what, next string) error { return &UsageError{What: what, Next: next}
 // A HintError wraps an error with a hint that tells the user what to do next.
 type HintError struct {
 	Err  error
-	Next string
+	Next string // without the caller's flags
+
+	format string
+	args   []any
 }
 
 func (h *HintError) Error() string { return h.Err.Error() }
 func (h *HintError) Unwrap() error { return h.Err }
 
-// Hint wraps err in a [HintError]. The hint is formatted with [fmt.Sprintf].
+// FormatNext returns the hint as formatted by sprintf, which can add the caller's flags to its commands.
+func (h *HintError) FormatNext(sprintf func(format string, args ...any) string) string {
+	if len(h.args) == 0 {
+		return h.Next
+	}
+	return sprintf(h.format, h.args...)
+}
+
+// Hint wraps err in a [HintError]. The hint is formatted with [fmt.Sprintf]. Pass a suggested command
+// as a hint.Command.
 func Hint(err error, format string, args ...any) error {
-	return &HintError{Err: err, Next: fmt.Sprintf(format, args...)}
+	return &HintError{Err: err, Next: fmt.Sprintf(format, args...), format: format, args: args}
 }

@@ -47,7 +47,7 @@ func (i Identity) Dial() (*client.Client, error) {
 	case err == nil:
 		return c, nil
 	case i.Dir != "" && home.Unlocked(i.Dir) == nil:
-		return nil, clierr.Hint(fmt.Errorf("%w: the previous node process was killed", ErrNotRunning), "restart the node: effectd serve%s", ConfigFlag(i.Dir)+serverFlags(i.Dir))
+		return nil, clierr.Hint(fmt.Errorf("%w: the previous node process was killed", ErrNotRunning), "restart the node: effectd serve%s", ConfigFlag(i.Dir)+serverFlags(i.Dir)+apiFlag(i.Dir))
 	}
 	return nil, fmt.Errorf("connect to %s as %s: %w", i.URL, events.ActorOf(i.Tenant, i.Principal), err)
 }

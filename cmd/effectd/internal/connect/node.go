@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net"
 	"os"
+	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/nodefile"
 )
@@ -30,7 +33,26 @@ func Node(h *home.Home) (nodefile.Info, error) {
 
 // ServeCommand returns the command that starts the node of a data directory.
 func ServeCommand(h *home.Home) string {
-	return "effectd serve --data " + display.ShellWord(h.Dir()) + ConfigFlag(h.Dir()) + serverFlags(h.Dir())
+	return "effectd serve --data " + display.ShellWord(h.Dir()) + ConfigFlag(h.Dir()) + serverFlags(h.Dir()) + apiFlag(h.Dir())
+}
+
+// apiFlag returns " --api HOST:PORT" if a killed node served the HTTP API on an address of its own,
+// where its clients still expect it. The node's file has only the public URL, so the address is a
+// placeholder unless that URL is a local one.
+func apiFlag(data string) string {
+	node, err := nodefile.Read(data)
+	if err != nil || node.APIURL == "" {
+		return ""
+	}
+	address, isLocal := strings.CutPrefix(node.APIURL, "http://")
+	_, port, _ := net.SplitHostPort(address)
+	switch {
+	case isLocal && !strings.HasSuffix(node.LocalURL, ":"+port) && node.APIURL != node.Console:
+		return " --api " + hint.Quote(address)
+	case node.Console == "":
+		return " --api HOST:PORT"
+	}
+	return ""
 }
 
 // serverFlags returns the flags with which a directory's node connects to an external server, or ""

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
@@ -172,11 +173,19 @@ func (t Target) ExplainDenial(role events.Role, err error) error {
 		return clierr.Hint(err, "this command requires the %s role; also make sure that --as TENANT/NAME specifies the owner of the key, "+
 			"and that an external server has the permissions from this version's effectd nats-config", role)
 	}
-	user := string(role)
-	if tenant, _, isQualified := strings.Cut(t.As, "/"); isQualified && events.Tenant(tenant) != home.DefaultTenant {
-		user = tenant + "/" + user
+	return clierr.Hint(err, "this command requires the %s role; pass --as %s", role, t.nameUserWithRole(role))
+}
+
+// nameUserWithRole returns the value of --as for a user with the role in the tenant of the target's
+// user. The name is a placeholder if the data directory has no key of such a user.
+func (t Target) nameUserWithRole(role events.Role) string {
+	who, _ := t.resolveLocalIdentity(role) // the user has already connected
+	tenancy := t.Tenancy(who.Tenant, role, events.InstantOf(time.Now()))
+	name := cmp.Or(tenancy.Users[role], "NAME")
+	if tenancy.Own == "" {
+		return string(name)
 	}
-	return clierr.Hint(err, "this command requires the %s role; pass --as %s", role, display.ShellWord(user))
+	return string(events.ActorOf(tenancy.Own, name))
 }
 
 // OpenLog opens the log through the NATS server or the running node. If no node is running, it
@@ -316,15 +325,7 @@ func findUser(h *home.Home, name string, tenant events.Tenant) (events.User, err
 	if err != nil {
 		return events.User{}, err
 	}
-	of := func(match func(events.User) bool) []events.User {
-		return slices.DeleteFunc(slices.Clone(users), func(u events.User) bool {
-			return tenant != "" && u.Tenant != tenant || !match(u)
-		})
-	}
-	found := of(func(u events.User) bool { return string(u.Principal) == name })
-	if len(found) == 0 {
-		found = of(func(u events.User) bool { return string(u.Role) == name })
-	}
+	found := matchUsers(users, name, tenant)
 	switch len(found) {
 	case 1:
 		return found[0], nil
@@ -336,6 +337,20 @@ func findUser(h *home.Home, name string, tenant events.Tenant) (events.User, err
 		return events.User{}, clierr.Usage("no user "+name+" in "+h.Dir(), "effectd user list --data "+display.ShellWord(h.Dir()))
 	}
 	return events.User{}, clierr.Usage("more than one user matches "+name, "specify one with --as TENANT/NAME"+describeCandidates(h, found))
+}
+
+// matchUsers returns the users with the name or, if there are none, with the role of that name.
+func matchUsers(users []events.User, name string, tenant events.Tenant) []events.User {
+	of := func(match func(events.User) bool) []events.User {
+		return slices.DeleteFunc(slices.Clone(users), func(u events.User) bool {
+			return tenant != "" && u.Tenant != tenant || !match(u)
+		})
+	}
+	found := of(func(u events.User) bool { return string(u.Principal) == name })
+	if len(found) == 0 {
+		found = of(func(u events.User) bool { return string(u.Role) == name })
+	}
+	return found
 }
 
 // describeCandidates names only the users whose key is in the directory, so that it reveals no other tenant.

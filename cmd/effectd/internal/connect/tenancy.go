@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 )
@@ -15,6 +16,9 @@ type Tenancy struct {
 	// LogReader is an auditor who may read the log and has a key in the data directory, or "". Tenants share the
 	// log, so it belongs to another tenant if the user's has none.
 	LogReader events.Actor
+	// Users has the name that selects a user of each role in the user's tenant. A role is absent if no
+	// such user has a key in the data directory.
+	Users map[events.Role]events.Principal
 }
 
 // Tenancy never asks the node, so it reveals no tenant whose key the user lacks.
@@ -29,6 +33,7 @@ func (t Target) Tenancy(own events.Tenant, role events.Role, now events.Instant)
 		return found
 	}
 	users, _ := h.Users() // selecting the user reports the error
+	found.Users = selectUsers(h, users, own, now)
 	for _, u := range users {
 		isPreferred := found.LogReader == "" || u.Tenant == own
 		if isPreferred && u.Role == events.RoleAuditor && u.ReadsLog() && !u.Expired(now) && h.SeedFile(u) != "" {
@@ -47,4 +52,20 @@ func (t Target) Tenancy(own events.Tenant, role events.Role, now events.Instant)
 		}
 	}
 	return found
+}
+
+// selectUsers returns [Tenancy.Users]. It prefers the role's own name, if [findUser] resolves that to a
+// user who can act.
+func selectUsers(h *home.Home, users []events.User, tenant events.Tenant, now events.Instant) map[events.Role]events.Principal {
+	names := map[events.Role]events.Principal{}
+	for _, u := range users {
+		if u.Tenant != tenant || u.Expired(now) || h.SeedFile(u) == "" {
+			continue
+		}
+		if found := matchUsers(users, string(u.Role), tenant); len(found) == 1 && found[0].Principal == u.Principal {
+			names[u.Role] = events.Principal(u.Role)
+		}
+		names[u.Role] = cmp.Or(names[u.Role], u.Principal)
+	}
+	return names
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -113,7 +114,9 @@ func explainUncorrectable(refusal *wire.Error, x *wire.Effect) error {
 	case x.Operation == "":
 		return clierr.Hint(refusal, "to see what was recorded, run: effectd history %s", x.EffectID)
 	case x.State == wire.StateUnknown:
-		return clierr.Hint(refusal, "record the proven outcome and its cost: effectd settle %s --outcome OUTCOME --cost UNIT=N --source TEXT --reference TEXT", x.EffectID)
+		// With a cost of zero in the settlement, a returned payment would count as done.
+		return clierr.Hint(refusal, "first record the proven outcome, without --cost (a payment that was later returned has succeeded): %s; "+
+			"then repeat this command, unless the outcome is no_effect", hint.New("settle", "%s --outcome OUTCOME --source TEXT --reference TEXT", x.EffectID))
 	case refusal.Code == wire.RevisionMismatch:
 		return clierr.Hint(refusal, "review the effect with effectd get %s; to record this cost again, pass a new --reference", x.EffectID)
 	}

@@ -99,7 +99,7 @@ func toUsageError(err error) error {
 	// Validate methods return a UsageError. Unwrap it to drop the command path that kong prepends.
 	var bad *clierr.UsageError
 	if errors.As(err, &bad) {
-		what = bad.What
+		what, next = bad.What, cmp.Or(bad.Next, next)
 	}
 	if is := events.Lookalike(what); is != "" {
 		what += "; " + is
