@@ -60,7 +60,7 @@ func (l *Ledger) checkPolicyIsApplied(c aggregate.Command, s *aggregate.State) *
 		return nil
 	}
 	refusal := wire.NewError(wire.IllegalTransition, "the policy was not changed, because the waiting effects are still being checked "+
-		"against the current one; apply it again once effectd ledger status no longer warns of that; to stop sending meanwhile, run effectd pause")
+		"against the current one; apply it again once effectd ledger status no longer warns of that; to stop sending meanwhile, run effectd pause --reason TEXT")
 	refusal.RetryAfterMS = 1000 // a standby then waits for the check
 	return refusal
 }

@@ -129,7 +129,7 @@ func (hn *harness) newReport(began time.Time) Report {
 // tests only how effectd handles faults. It does not exercise the service's own guarantees, because
 // it sends each idempotency key only once, and always uses the same payload.
 func untestedGuarantees(c *operation.Contract) []string {
-	const probe = "; to test this, run effectd operation probe"
+	const probe = "; to test this, see effectd operation probe --help"
 	supports := c.Supports()
 	all := []string{"idempotency: whether the service acts only once when it receives the same key twice" + probe}
 	if supports["resubmit_same_key"] {

@@ -5,12 +5,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strings"
 
 	"github.com/goccy/go-yaml"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/nodefile"
 )
@@ -46,7 +45,7 @@ func readNodeInfo(dir string) (nodefile.Info, error) {
 	case errors.As(err, &copied):
 		return info, fmt.Errorf("%w: no node is running on %s, which is a copy of %s", ErrUnreachable, dir, copied.Original)
 	case errors.Is(err, os.ErrNotExist):
-		return info, fmt.Errorf("%w: no node is running on %s; start one with effectd serve --data %s", ErrUnreachable, dir, quoteForShell(dir))
+		return info, fmt.Errorf("%w: no node is running on %s; start one with %s", ErrUnreachable, dir, hint.New("serve", "--data %s", dir))
 	}
 	return info, err
 }
@@ -96,14 +95,4 @@ func lookupPublicKey(dir string, tenant events.Tenant, name events.Principal) (s
 		}
 	}
 	return "", fmt.Errorf("the ledger in %s has no user %s/%s; to list its users, run effectd user list", dir, tenant, name)
-}
-
-var plainPathPattern = regexp.MustCompile(`^[\w./-]+$`)
-
-// quoteForShell quotes a path, if necessary, so that a shell reads it as one word.
-func quoteForShell(path string) string {
-	if plainPathPattern.MatchString(path) {
-		return path
-	}
-	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 }

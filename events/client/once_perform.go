@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -153,7 +154,7 @@ func (o *onceCall) report(ctx context.Context, r wire.FinishRequest) {
 			outcome = events.OutcomeNoEffect
 		}
 		o.warn("the ledger has not confirmed the outcome (%v); if the effect becomes unknown, run: "+
-			"effectd settle %s --outcome %s --source caller --reference %s", err, id, outcome, quoteForShell(o.request.Key))
+			"effectd settle %s --outcome %s --source caller --reference %s", err, id, outcome, hint.Quote(o.request.Key))
 	case len(o.effect.Contradicted) > 0:
 		o.warn("the outcome %s contradicts the recorded one; ask an operator to review it: effectd history %s", r.Outcome, id)
 	}

@@ -41,6 +41,9 @@ func (c Command) With(format string, values ...any) Command {
 		switch {
 		case len(parts) == 1:
 			c.args = append(c.args, word)
+		case strings.HasPrefix(word, "--") && strings.Contains(word, "="):
+			flag, value, _ := strings.Cut(text, "=")
+			c.args = append(c.args, Quote(flag)+"="+Quote(value))
 		case !strings.HasPrefix(text, "-"), strings.HasPrefix(word, "--"):
 			c.args = append(c.args, Quote(text))
 		case followsFlag:

@@ -16,6 +16,7 @@ func TestCommandQuotesItsValues(t *testing.T) {
 		"effectd attention": hint.New("attention", ""),
 		"effectd task amend 'a b' --budget usd=5":    hint.New("task amend", "%s --budget %s=%s", "a b", "usd", 5),
 		"effectd list --field 'to=%s; ls'":           hint.New("list", "--field to=%s", "%s; ls"),
+		"effectd list --search='a=b c'":              hint.New("list", "--%s=%s", "search", "a=b c"),
 		"effectd list --search ''":                   hint.New("list", "--search %s", ""),
 		"effectd list --run-id='-a b' --step=--as":   hint.New("list", "--run-id %s --step %s", "-a b", "--as"),
 		"effectd task close --reason TEXT -- -a":     hint.New("task close", "%s", "-a").With("--reason TEXT"),

@@ -12,10 +12,10 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/dev"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/workstation"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // DefaultDataDir is the default data directory.
@@ -78,7 +78,7 @@ func (e *Env) shareStateLedger(dir string) {
 	env := workstation.Env(e.Getenv)
 	_, _ = env.RecordLedger(dir), env.RecordDesktop(dir) // a guard's set-up reports these errors
 	if other := env.OtherLedger(dir); other != "" {
-		e.Note("note: guards that start without XDG_STATE_HOME use another ledger; to see their calls, pass --data %s", display.ShellWord(other))
+		e.Note("note: guards that start without XDG_STATE_HOME use another ledger; to see their calls, pass --data %s", hint.Quote(other))
 	}
 }
 
@@ -125,7 +125,7 @@ func LookupUser(h *home.Home, tenant events.Tenant, name events.Principal) (even
 // ExplainUnknownUser adds a hint to the error of a command that takes a user's name and --tenant.
 func ExplainUnknownUser(err error, name string) error {
 	if tenant, user, hasTenant := strings.Cut(name, "/"); hasTenant {
-		return clierr.Hint(err, "specify the tenant separately: --tenant %s %s", display.ShellWord(tenant), display.ShellWord(user))
+		return clierr.Hint(err, "specify the tenant separately: --tenant %s %s", hint.Quote(tenant), hint.Quote(user))
 	}
-	return clierr.Hint(err, "check the name and --tenant; to list the users, run: effectd user list")
+	return clierr.Hint(err, "check the name and --tenant; to list the users, run: %s", hint.New("user list", ""))
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -137,7 +137,7 @@ func (c *EffectChoice) NotFound(end *aggregate.State, isTrusted bool) error {
 		return clierr.Hint(err, "check the name; a request has no events while it is in the queue, or if it was refused without creating an effect")
 	}
 	return clierr.Hint(err, "only tenant %s was searched; another tenant has a run of this name, so try --tenant %s",
-		Sanitize(string(c.Tenant)), Sanitize(display.ShellWord(string(c.otherTenant))))
+		Sanitize(string(c.Tenant)), Sanitize(hint.Quote(string(c.otherTenant))))
 }
 
 // checkUnambiguous is like the check in [GetUnambiguous], for a past state.

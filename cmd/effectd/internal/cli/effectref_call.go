@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -26,7 +26,7 @@ func RivalKeyRequest(r wire.GetRequest) (_ wire.GetRequest, ok bool) {
 // NewAmbiguousStepError reports that the step in r may also mean the rival effect.
 func NewAmbiguousStepError(r wire.GetRequest, rival events.EffectID) error {
 	return clierr.Hint(fmt.Errorf("--step %q is ambiguous: it can mean the key %[1]q (effect %s), or an attempt of the key %q", r.CausalID, rival, wire.KeyOfStep(r.CausalID)),
-		"pass the effect ID instead of --run-id and --step; to find it, run: effectd list --run-id %s", display.ShellWord(string(r.RunID)))
+		"pass the effect ID instead of --run-id and --step; to find it, run: %s", hint.New("list", "--run-id %s", r.RunID))
 }
 
 // GetUnambiguous is like [client.Client.Get], but refuses a step that is also the key of another call.

@@ -144,7 +144,7 @@ func (e *Env) printError(refusal *wire.Error, isLocal bool, next string) {
 	if next != "" {
 		e.Note("  → %s", next)
 	}
-	if hint := notReplacedHint(refusal); hint != "" {
+	if hint := e.notReplacedHint(refusal); hint != "" {
 		e.Note("  → %s", Sanitize(hint))
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/dev"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/hint"
@@ -73,7 +72,7 @@ func (p Placeholders) setFromArg(v *kong.Value) {
 // set shell-quotes value and stores it for the given placeholder. Empty values are ignored.
 func (p Placeholders) set(word, value string) {
 	if value != "" {
-		p[word] = display.ShellWord(value)
+		p[word] = hint.Quote(value)
 	}
 }
 
@@ -136,7 +135,7 @@ func (e *Env) PrintErrorWithHint(err error, refusal *wire.Error) {
 		n.set("UNIT", refusal.Field)
 	}
 	n.set("UNIT", string(short.Unit))
-	next := n.adviceForError(err, refusal)
+	next := n.adviceForError(e, err, refusal)
 	switch remote := remoteAdviceByCode[refusal.Code]; {
 	case e.copyFlag() != "" && isAbsence(refusal.Code):
 		next = adviceForAbsenceInCopy(err, refusal, e.copyFlag())
@@ -159,7 +158,7 @@ func (e *Env) PrintErrorWithHint(err error, refusal *wire.Error) {
 	// probably mistyped, and creating a new ledger there would hide the mistake.
 	if next == clierr.SpecifyDirectory && !e.HasDataFlag() {
 		if dir := e.findStateLedger(); dir != "" {
-			next = "to use the ledger of effectd guard or effectd wrap, pass --data " + display.ShellWord(dir) + "; for another ledger, " + next
+			next = "to use the ledger of effectd guard or effectd wrap, pass --data " + hint.Quote(dir) + "; for another ledger, " + next
 		} else if dev.IsClone(DefaultDataDir) { // its ledger may be elsewhere, and a second one would run every key again
 			next = DefaultDataDir + " has only rules; " + next + ", or start a ledger for development: effectd dev"
 		} else {

@@ -6,8 +6,8 @@ import (
 	"regexp"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -28,9 +28,9 @@ func (e *Env) copyFlag() string {
 func (s *LogSourceFlags) formatCopyFlag() string {
 	switch {
 	case s.Export != "":
-		return " --export " + display.ShellWord(s.Export)
+		return " --export " + hint.Quote(s.Export)
 	case s.Backup != "":
-		return " --backup " + display.ShellWord(s.Backup)
+		return " --backup " + hint.Quote(s.Backup)
 	}
 	return ""
 }
@@ -68,6 +68,6 @@ func (e *Env) RefuseCopyAsArgument(argument string) error {
 	if logsource.KindOf(e.ResolvePath(argument)) == logsource.Unrecognized && !exportNamePattern.MatchString(argument) {
 		return nil
 	}
-	name := Sanitize(display.ShellWord(argument))
+	name := Sanitize(hint.Quote(argument))
 	return clierr.Usage(name+" is not an effect or a point in the log", "to read a copy of the log, pass "+flag+name)
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -23,7 +23,7 @@ func (e *Env) PrintEffectHints(x *wire.Effect) {
 		return
 	}
 	if x.AdviceOrFallback() != wire.AdviceDone || x.LatestAttempt != "" {
-		e.Note("  → %s", Sanitize(describeAdvice(e.restateBlocker(x))))
+		e.Note("  → %s", Sanitize(e.describeAdvice(e.restateBlocker(x))))
 	}
 	if x.NotDone != nil && x.NotDone.BeforeGap {
 		e.Note("warning: the step is %s", words.GapWarning)
@@ -32,13 +32,19 @@ func (e *Env) PrintEffectHints(x *wire.Effect) {
 	switch {
 	case e.JSON, x.Outcome == events.OutcomeSucceeded, x.Evidence == nil:
 	case !x.Guarded && x.Evidence.Status != 0:
-		e.Note("  → an operator can read the service's response, if it was stored: effectd response%s%s", asOperator, x.EffectID)
+		e.Note("  → an operator can read the service's response, if it was stored: %s", forOperator(hint.New("response", "%s", x.EffectID)))
 	}
 }
 
+// forOperator marks a command that several roles may run, but whose result only an operator gets.
+func forOperator(c hint.Command) hint.Command {
+	c.Role = events.RoleOperator
+	return c
+}
+
 // EffectHint returns the advice and the remedies for an effect, as the hint of an error.
-func EffectHint(x *wire.Effect) string {
-	lines := append([]string{describeAdvice(x)}, describeRemedies(x)...)
+func (e *Env) EffectHint(x *wire.Effect) string {
+	lines := append([]string{e.describeAdvice(x)}, describeRemedies(x)...)
 	for i, line := range lines {
 		lines[i] = Sanitize(line)
 	}
@@ -46,25 +52,25 @@ func EffectHint(x *wire.Effect) string {
 }
 
 // describeAdvice explains where an effect stands, including any caveat.
-func describeAdvice(x *wire.Effect) string {
+func (e *Env) describeAdvice(x *wire.Effect) string {
 	var text string
 	switch advice := x.AdviceOrFallback(); {
 	case x.LatestAttempt != "":
-		text = describeLaterAttempt(x)
+		text = e.describeLaterAttempt(x)
 	case x.ByCaller && x.State == wire.StateDispatched:
-		return x.Next() + "; " + CallDeadlineHint(x)
+		return x.Next() + "; " + e.CallDeadlineHint(x)
 	case x.ByCaller && x.AlreadySent:
 		return x.Next()
-	case x.Guarded && describeGuardedAdvice(x) != "":
-		text = describeGuardedAdvice(x)
+	case x.Guarded && e.describeGuardedAdvice(x) != "":
+		text = e.describeGuardedAdvice(x)
 	case advice == wire.AdviceRepeat:
-		text = describeAdmission(x)
+		text = e.describeAdmission(x)
 	case x.ByCaller && advice == wire.AdviceStop:
-		return addressProducer(x) + x.Next() + stopDetail(x)
+		return addressProducer(x) + x.Next() + e.stopDetail(x)
 	case advice == wire.AdviceStop:
-		text = addressProducer(x) + advice.Meaning() + stopDetail(x)
+		text = addressProducer(x) + advice.Meaning() + e.stopDetail(x)
 	case advice == wire.AdviceWait && !x.ByCaller:
-		text = describeWait(x)
+		text = e.describeWait(x)
 	case x.Verdict == nil && x.ByCaller:
 		return x.Next()
 	case x.Verdict == nil:
@@ -87,7 +93,7 @@ func addressProducer(x *wire.Effect) string {
 	return "advice for the producer: "
 }
 
-func describeLaterAttempt(x *wire.Effect) string {
+func (e *Env) describeLaterAttempt(x *wire.Effect) string {
 	text := "this step has been retried"
 	if x.ReplacedBy != "" {
 		text = "this attempt has been replaced"
@@ -95,19 +101,19 @@ func describeLaterAttempt(x *wire.Effect) string {
 	if advice := x.AdviceOrFallback(); advice == wire.AdviceAskOperator {
 		text = advice.Meaning() + "; " + text
 	}
-	return text + "; to see the latest attempt, run: effectd get " + display.ShellWord(string(x.LatestAttempt))
+	return text + "; to see the latest attempt, run: " + e.Suggest(hint.New("get", "%s", x.LatestAttempt))
 }
 
-func describeWait(x *wire.Effect) string {
-	id := display.ShellWord(string(x.EffectID))
+func (e *Env) describeWait(x *wire.Effect) string {
+	get := hint.New("get", "%s", x.EffectID)
 	if x.BlockedBy != nil {
-		return "an approval alone would not send the effect now (" + x.BlockedBy.Message + "); to see its state, run: effectd get " + id
+		return "an approval alone would not send the effect now (" + x.BlockedBy.Message + "); to see its state, run: " + e.Suggest(get)
 	}
-	return "wait for the effect's outcome: effectd get " + id + " --wait terminal"
+	return "wait for the effect's outcome: " + e.Suggest(get.With("--wait terminal"))
 }
 
 // describeAdmission explains why a permitted effect has not been admitted.
-func describeAdmission(x *wire.Effect) string {
+func (e *Env) describeAdmission(x *wire.Effect) string {
 	switch refusal := x.AdmitError; {
 	case refusal == nil && x.ByCaller:
 		return "the action has not begun, and begins only when its producer calls again with the same key"
@@ -119,7 +125,7 @@ func describeAdmission(x *wire.Effect) string {
 	case refusal.Code == wire.RunFinished:
 		return "the effect will never be sent, because its run has finished"
 	default:
-		return "the effect will not be sent automatically; " + admissionRemedy(refusal)
+		return "the effect will not be sent automatically; " + e.admissionRemedy(refusal)
 	}
 }
 
@@ -135,7 +141,7 @@ func describeEnd(x *wire.Effect) string {
 		return advice.Meaning()
 	case x.Fate == wire.FateSuperseded && x.Replaceable:
 		text = "a correction has stopped this request; only its producer can go back to these or earlier values, with --replaces " +
-			display.ShellWord(string(x.EffectID)) + " (log format 8)"
+			hint.Quote(string(x.EffectID)) + " (log format 8)"
 	case x.Fate == wire.FateSuperseded:
 		text = "a correction has stopped this request, which is not sent unless its producer returns to it"
 	case x.Undone:
@@ -183,7 +189,7 @@ func describeRetryable(x *wire.Effect) string {
 }
 
 // describeGuardedAdvice returns "" if the usual words apply. Only the agent can send or repeat a guarded call.
-func describeGuardedAdvice(x *wire.Effect) string {
+func (e *Env) describeGuardedAdvice(x *wire.Effect) string {
 	switch x.Advice {
 	case wire.AdviceCheckFirst:
 		return "the tool returned an error, and may have changed something; check what happened before the agent repeats the call"
@@ -193,7 +199,7 @@ func describeGuardedAdvice(x *wire.Effect) string {
 		}
 	case wire.AdviceRepeat:
 		if x.AdmitError != nil {
-			return "the call has not started; " + admissionRemedy(x.AdmitError) + "; then tell the agent to continue"
+			return "the call has not started; " + e.admissionRemedy(x.AdmitError) + "; then tell the agent to continue"
 		}
 		return "the call has not started; tell the agent to continue, unless it is still waiting for an earlier call"
 	case wire.AdviceRetry, wire.AdviceNewStep:
@@ -209,9 +215,9 @@ func describeGuardedAdvice(x *wire.Effect) string {
 func FormatStepFlags(run, step string) string {
 	flag := func(name, value string) string {
 		if strings.HasPrefix(value, "-") { // as a separate word, the value would be parsed as a flag
-			return name + "=" + display.ShellWord(value)
+			return name + "=" + hint.Quote(value)
 		}
-		return name + " " + display.ShellWord(value)
+		return name + " " + hint.Quote(value)
 	}
 	return flag("--run-id", run) + " " + flag("--step", step)
 }
@@ -219,23 +225,23 @@ func FormatStepFlags(run, step string) string {
 const alreadySentHint = "the ledger's owner has recorded this request's key as already sent; the service's records have the outcome"
 
 // stopDetail returns the clause that tells the user where to find out why an effect was stopped.
-func stopDetail(x *wire.Effect) string {
+func (e *Env) stopDetail(x *wire.Effect) string {
 	const duplicate = "; the effect was not sent, because another effect held its business key at the time, or was waiting for approval with it; "
 	switch {
 	case x.AlreadySent:
 		return "; " + alreadySentHint
 	case x.Reason == events.ReasonDuplicate && x.DuplicateOf != "":
-		return duplicate + "to see the outcome of the earlier effect, run: effectd get " + display.ShellWord(string(x.DuplicateOf))
+		return duplicate + "to see the outcome of the earlier effect, run: " + e.Suggest(hint.New("get", "%s", x.DuplicateOf))
 	case x.Reason == events.ReasonDuplicate:
-		return duplicate + "an operator can find the earlier effect by running: effectd get" + asOperator + display.ShellWord(string(x.EffectID))
+		return duplicate + "an operator can find the earlier effect by running: " + e.Suggest(forOperator(hint.New("get", "%s", x.EffectID)))
 	case x.Undone && x.BusinessKey != "":
-		return "; another effect may have replaced it; to list the effects with its business key, run: effectd list --search " + display.ShellWord(x.BusinessKey)
+		return "; another effect may have replaced it; to list the effects with its business key, run: " + e.Suggest(hint.New("list", "--search %s", x.BusinessKey))
 	case x.Reason == events.ReasonPolicyDenied:
 		return "; " + string(adviceByCode[wire.PolicyDenied])
 	case x.Advice == "":
 		return "; the node is too old to give advice, so this is the most cautious advice"
 	}
-	return "; to see what happened to the effect, run: effectd history " + display.ShellWord(string(x.EffectID))
+	return "; to see what happened to the effect, run: " + e.Suggest(hint.New("history", "%s", x.EffectID))
 }
 
 // OriginalCausalID returns the causal ID under which the effect's step was first submitted, without

@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -28,7 +28,7 @@ var adviceByCode = map[wire.Code]HintTemplate{
 		"operation list",
 	wire.ApprovalInvalid: "the signature must cover the exact approval statement provided by the ledger; run effectd pending, " +
 		"then effectd approve EFFECT",
-	wire.PolicyDenied: "review the policy with effectd policy show; to test a change to the policy, run: effectd policy test",
+	wire.PolicyDenied: "review the policy with effectd policy show; to test a change to the policy, run: effectd policy test FILE",
 	wire.EffectContextMismatch: "use the same user, kind of credential (key or token), run, step, service, session, process, " +
 		"host and subject that were used to prepare the effect",
 	wire.Forbidden: "use --as NAME to select a user whose role allows this command; to list the users, run: " +
@@ -116,11 +116,11 @@ var remoteAdviceByCode = map[wire.Code]string{
 
 // adviceForRefusal returns the next step for a refusal. If the refusal includes an effect, the
 // advice is tailored to that effect.
-func (p Placeholders) adviceForRefusal(refusal *wire.Error) string {
+func (p Placeholders) adviceForRefusal(e *Env, refusal *wire.Error) string {
 	x := refusal.Effect
 	switch {
 	case refusal.Mismatch != nil:
-		return adviceForMismatch(refusal.Mismatch)
+		return e.adviceForMismatch(refusal.Mismatch)
 	case refusal.Code == wire.BindingMismatch && refusal.Field == "replaces":
 		return p.Expand("keep the run and step of the original request; to see this step's latest attempt, run: effectd get --run-id RUN --step STEP")
 	case refusal.DueTo == wire.CauseGap:
@@ -129,7 +129,7 @@ func (p Placeholders) adviceForRefusal(refusal *wire.Error) string {
 	case refusal.Code == wire.UnknownRun && p.createsEffect():
 		return p.adviceForForeignRun()
 	case refusal.Limit != nil:
-		return adviceForLimit(refusal.Limit, x)
+		return e.adviceForLimit(refusal.Limit, x)
 	case refusal.Code == wire.BudgetExceeded && strings.HasPrefix(refusal.Field, "max_cost."):
 		return "raise or omit --max-cost"
 	case x == nil:
@@ -143,9 +143,9 @@ func (p Placeholders) adviceForRefusal(refusal *wire.Error) string {
 	case code == wire.WaitTimeout && x.Permit != nil && x.Permit.State == wire.PermitPendingState:
 		return p.Expand(adviceByCode[wire.PermitRequired])
 	case code == wire.EffectContextMismatch && x.State == wire.StateRefused:
-		return EffectHint(x) + "\n  → to admit an effect, " + p.Expand(adviceByCode[code])
+		return e.EffectHint(x) + "\n  → to admit an effect, " + p.Expand(adviceByCode[code])
 	case EffectStateCodes[code], IsStoredRefusal(refusal):
-		return EffectHint(x)
+		return e.EffectHint(x)
 	}
 	return p.Expand(adviceByCode[refusal.Code])
 }
@@ -183,27 +183,27 @@ func IsStoredRefusal(refusal *wire.Error) bool {
 
 // adviceForLimit returns the next step to suggest when a request exceeds a limit. The limit may
 // have been set on an ancestor of the effect's task.
-func adviceForLimit(l *wire.LimitStatus, x *wire.Effect) string {
-	flag := "--limit "
+func (e *Env) adviceForLimit(l *wire.LimitStatus, x *wire.Effect) string {
+	flag := "limit"
 	if l.IsSoft() {
-		flag = "--approve-above "
+		flag = "approve-above"
 	}
 	_, window, _ := strings.Cut(l.TaskLimit.String(), "/")
-	raise := "ask an operator to raise the limit: effectd task amend " + display.ShellWord(string(l.TaskID)) + " " + flag + string(l.Unit) + "=N/" + window
+	raise := "ask an operator to raise the limit: " + e.Suggest(hint.New("task amend", "%s --%s %s=N/%s", l.TaskID, flag, l.Unit, window))
 	if x != nil && x.MaxCost[l.Unit] > l.Max { // waiting cannot help
 		return raise + "; then repeat the command with the same IDs"
 	}
 	return "repeat the command later with the same IDs, or " + raise
 }
 
-func (p Placeholders) adviceForError(err error, refusal *wire.Error) string {
+func (p Placeholders) adviceForError(e *Env, err error, refusal *wire.Error) string {
 	// Return early, because the hint below for a rejected user applies only to NATS.
 	if refusal.Code == wire.Unauthenticated {
 		return p.Expand(adviceByCode[refusal.Code])
 	}
 	var h *clierr.HintError
 	if errors.As(err, &h) {
-		return h.Next
+		return h.FormatNext(e.Sprintf)
 	}
 	if refusal.Request != nil {
 		return AdviceForRequest(refusal.Request)
@@ -218,7 +218,7 @@ func (p Placeholders) adviceForError(err error, refusal *wire.Error) string {
 	}
 	switch {
 	case errors.Is(err, home.ErrNotFetched):
-		return "copy them from the log, then repeat the command: effectd policy fetch"
+		return "copy them from the log, then repeat the command: " + e.Suggest(hint.New("policy fetch", ""))
 	case errors.Is(err, home.ErrNoLedgerKey):
 		return "pass the key that the nodes use with --nkey FILE"
 	case errors.Is(err, home.ErrUsersInConfig):
@@ -257,7 +257,7 @@ func (p Placeholders) adviceForError(err error, refusal *wire.Error) string {
 	if cause == wire.CauseNewer {
 		return clierr.StartNewer
 	}
-	return p.adviceForRefusal(refusal)
+	return p.adviceForRefusal(e, refusal)
 }
 
 // causeOfOlderError derives the cause from the message of a node before 0.8.0.

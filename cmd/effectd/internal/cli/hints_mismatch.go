@@ -3,15 +3,15 @@ package cli
 import (
 	"slices"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // This file puts into words what the ledger reports about a request that has not become its step's next attempt.
 
 // adviceForMismatch describes a request that differs from its step's.
-func adviceForMismatch(m *wire.Mismatch) string {
-	return describeMismatch(m) + "; to see the step's current request, run: effectd get " + display.ShellWord(string(m.LatestAttempt))
+func (e *Env) adviceForMismatch(m *wire.Mismatch) string {
+	return describeMismatch(m) + "; to see the step's current request, run: " + e.Suggest(hint.New("get", "%s", m.LatestAttempt))
 }
 
 func describeMismatch(m *wire.Mismatch) string {
@@ -20,7 +20,7 @@ func describeMismatch(m *wire.Mismatch) string {
 		return "check --operation; a different action needs its own --step"
 	case m.Superseded && m.Replaceable:
 		return "this request is out of date; use the corrected values with --replace, or --replaces " +
-			display.ShellWord(string(m.LatestAttempt)) + " only to undo the correction"
+			hint.Quote(string(m.LatestAttempt)) + " only to undo the correction"
 	case m.Superseded:
 		return "this request is out of date, so do not submit it under another step"
 	case m.Advice == wire.AdviceWait, m.Advice == wire.AdviceRepeat:
@@ -34,17 +34,16 @@ func describeMismatch(m *wire.Mismatch) string {
 }
 
 // AdviceForOutdatedID describes a correction that names an attempt from before the step's current request.
-func AdviceForOutdatedID(m wire.Mismatch) string {
+func (e *Env) AdviceForOutdatedID(m wire.Mismatch) string {
 	text := "nothing was corrected; repeat this command with --replace instead of --replaces"
 	if !m.Replaceable || m.Stopped {
 		return text
 	}
-	return text + "\n  → the step's current request can still be sent; to prevent that, run now: effectd withdraw " +
-		Sanitize(display.ShellWord(string(m.LatestAttempt)))
+	return text + "\n  → the step's current request can still be sent; to prevent that, run now: " + e.Suggest(hint.New("withdraw", "%s", m.LatestAttempt))
 }
 
 // AdviceForNewestRequest is like [AdviceForRequest], for a request whose step already has the effect x.
-func AdviceForNewestRequest(x *wire.Effect) string {
+func (e *Env) AdviceForNewestRequest(x *wire.Effect) string {
 	r := x.Request
 	switch {
 	case r.State != wire.RequestDenied, r.Advice != "", isRunRefusal(r.Code):
@@ -52,11 +51,11 @@ func AdviceForNewestRequest(x *wire.Effect) string {
 	case isCorrectedTooLate(x):
 		return "this request had no effect"
 	case x.LatestAttempt != "":
-		return "this request had no effect; to see the step's current request, run: effectd get " + display.ShellWord(string(x.LatestAttempt))
+		return "this request had no effect; to see the step's current request, run: " + e.Suggest(hint.New("get", "%s", x.LatestAttempt))
 	case !x.Replaceable && x.State.Terminal() && !x.Retryable:
 		return "this request had no effect, and the step cannot be replaced now; use a new --step only for a different action"
 	case r.Code == wire.BindingMismatch && x.Verdict != nil: // --replace would refuse an earlier payload
-		return "this request had no effect; if it has the latest values, submit it with --queue --replaces " + display.ShellWord(string(x.EffectID))
+		return "this request had no effect; if it has the latest values, submit it with --queue --replaces " + hint.Quote(string(x.EffectID))
 	case r.Code == wire.BindingMismatch:
 		return AdviceForRequest(r)
 	}
@@ -69,10 +68,10 @@ func AdviceForNewestRequest(x *wire.Effect) string {
 }
 
 // notReplacedHint follows the hint for a refusal that has left an open attempt as it was.
-func notReplacedHint(refusal *wire.Error) string {
+func (e *Env) notReplacedHint(refusal *wire.Error) string {
 	if refusal.NotReplaced == "" {
 		return ""
 	}
-	return "the earlier request can still be sent; to prevent that, run now: effectd withdraw " + display.ShellWord(string(refusal.NotReplaced)) +
+	return "the earlier request can still be sent; to prevent that, run now: " + e.Suggest(hint.New("withdraw", "%s", refusal.NotReplaced)) +
 		"; once the cause is fixed, submit the correction with --replace"
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/words"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -62,7 +62,7 @@ func describeRemedies(x *wire.Effect) (lines []string) {
 
 // DescribeRemedy describes a remedy for x, with a command that names x or its step.
 func DescribeRemedy(x *wire.Effect, r wire.Remedy) string {
-	id := display.ShellWord(string(cmp.Or(r.EffectID, x.EffectID)))
+	id := hint.Quote(string(cmp.Or(r.EffectID, x.EffectID)))
 	return describeRemedy(x, r, id, FormatStepFlags(string(x.RunID), OriginalCausalID(x)))
 }
 
@@ -96,13 +96,13 @@ func (e *Env) PrintUnknownListingHint(effects ...wire.Effect) {
 	}
 	text := "effects in the unknown state may have happened, so do not submit them as new requests; "
 	if CanReconcile(events.MethodQuery, effects) {
-		text += "an operator can query the services: effectd reconcile --all"
+		text += "an operator can query the services: " + e.Suggest(hint.New("reconcile", "--all"))
 	} else {
-		text += "an operator can record the proven outcome: effectd settle EFFECT --outcome OUTCOME --source TEXT --reference TEXT"
+		text += "an operator can record the proven outcome: " + e.Suggest(hint.New("settle", "EFFECT --outcome OUTCOME --source TEXT --reference TEXT"))
 	}
 	if CanReconcile(events.MethodResubmitSameKey, effects) {
-		text += "; or resend the requests with the same keys, if their contracts allow it: effectd reconcile --all --method " +
-			"resubmit_same_key"
+		text += "; or resend the requests with the same keys, if their contracts allow it: " +
+			e.Suggest(hint.New("reconcile", "--all --method resubmit_same_key"))
 	}
 	e.Note("  → %s", text)
 	if slices.ContainsFunc(effects, func(x wire.Effect) bool { return x.ByCaller }) {

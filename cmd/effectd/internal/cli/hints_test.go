@@ -25,7 +25,7 @@ func TestHintsNeverSuggestDuplicatingAnEffect(t *testing.T) {
 			{State: wire.StateRefused}, // collected
 		} {
 			x.EffectID, x.TaskID = "E", "shop"
-			says := Placeholders{}.adviceForRefusal(&wire.Error{Code: code, Effect: &x})
+			says := Placeholders{}.adviceForRefusal(new(Env), &wire.Error{Code: code, Effect: &x})
 			for _, leads := range []string{"another --", "another run", "new step", "open another", "open a new", "new --"} {
 				if strings.Contains(says, leads) {
 					t.Errorf("%s for an effect that is %s %s: %s", code, x.State, x.Outcome, says)
@@ -40,7 +40,7 @@ func TestNewStepHintWarnsAgainstARetry(t *testing.T) {
 	t.Parallel()
 	for _, reason := range []events.Reason{events.ReasonExpired, events.ReasonNotSent, events.ReasonClassified} {
 		x := wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Reason: reason, Advice: wire.AdviceNewStep}
-		if got := EffectHint(&x); !strings.Contains(got, "do not also retry") {
+		if got := new(Env).EffectHint(&x); !strings.Contains(got, "do not also retry") {
 			t.Errorf("hint after %s = %q, want a warning against a retry", reason, got)
 		}
 	}
@@ -58,7 +58,7 @@ func TestHintDependsOnAttemptOutcome(t *testing.T) {
 	} {
 		x.RunID = "r"
 		for code := range EffectStateCodes {
-			if got := (Placeholders{}).adviceForRefusal(&wire.Error{Code: code, Effect: &x}); !strings.Contains(got, want) || strings.Contains(got, "new --step") {
+			if got := (Placeholders{}).adviceForRefusal(new(Env), &wire.Error{Code: code, Effect: &x}); !strings.Contains(got, want) || strings.Contains(got, "new --step") {
 				t.Errorf("%s: got %q, want %q", code, got, want)
 			}
 		}
@@ -70,7 +70,7 @@ func TestHintOffersAReissueOnlyIfItDiffersFromARetry(t *testing.T) {
 	for version, want := range map[int64]bool{0: false, 2: true} {
 		x := wire.Effect{EffectID: "E", Advice: wire.AdviceRetry, Verdict: &wire.StepVerdict{Latest: "E", Remedies: []wire.Remedy{
 			{Who: events.RoleOperator, Verb: wire.EffectRetry}, {Who: events.RoleOperator, Verb: wire.EffectRetry, Replace: true, Version: version}}}}
-		if got := EffectHint(&x); strings.Contains(got, "effectd retry E --replace") != want {
+		if got := new(Env).EffectHint(&x); strings.Contains(got, "effectd retry E --replace") != want {
 			t.Errorf("hint with version %d = %q, want --replace: %t", version, got, want)
 		}
 	}
@@ -80,12 +80,12 @@ func TestHintNamesOnlyTheCommandsOfTheVerdict(t *testing.T) {
 	t.Parallel()
 	x := wire.Effect{EffectID: "E", State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Advice: wire.AdviceRetry, Retryable: true, Replaceable: true}
 	for _, x.Verdict = range []*wire.StepVerdict{nil, {Latest: "E"}} {
-		if got := EffectHint(&x); strings.Contains(got, "effectd retry") || strings.Contains(got, "effectd submit") {
+		if got := new(Env).EffectHint(&x); strings.Contains(got, "effectd retry") || strings.Contains(got, "effectd submit") {
 			t.Errorf("hint = %q, want no command", got)
 		}
 	}
 	x.ByCaller, x.Verdict.Remedies = true, []wire.Remedy{{Who: events.RoleOperator, Verb: wire.EffectRetry, Replace: true}}
-	if got, want := EffectHint(&x), words.FreesKey+": effectd retry E --replace"; !strings.Contains(got, want) {
+	if got, want := new(Env).EffectHint(&x), words.FreesKey+": effectd retry E --replace"; !strings.Contains(got, want) {
 		t.Errorf("hint = %q, want it to contain %q", got, want)
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/natscontext"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 )
 
 const natsContextFlag = "nats-context"
@@ -97,7 +97,7 @@ func (e *Env) selectContextForRole(role events.Role) string {
 	own := e.natsContext
 	tenant, user := own.User()
 	if user == "" && own.NKey == "" && own.Creds == "" { // flags select the user
-		return display.ShellWord(own.Name)
+		return hint.Quote(own.Name)
 	}
 	other, err := natscontext.Load(e, natscontext.NameOf(tenant, events.Principal(role)))
 	if otherTenant, name := other.User(); err != nil || other.URL != own.URL || otherTenant != tenant || string(name) != string(role) {

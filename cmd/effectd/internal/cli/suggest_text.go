@@ -3,8 +3,6 @@ package cli
 import (
 	"regexp"
 	"strings"
-
-	"github.com/effectd/effectd/events"
 )
 
 // This file is the fallback for suggested commands that arrive as text, such as those in the log
@@ -12,7 +10,7 @@ import (
 
 var effectdCommandPattern = regexp.MustCompile(`\beffectd(?: [a-z][a-z-]*)+`)
 
-// quotedValuePattern matches a value that [display.ShellWord] has quoted. Unlike an apostrophe, the
+// quotedValuePattern matches a value that [hint.Quote] has quoted. Unlike an apostrophe, the
 // opening quote does not follow a letter.
 var quotedValuePattern = regexp.MustCompile(`\B'[^'\n]*'(?:\\''[^'\n]*')*\B`)
 
@@ -21,14 +19,10 @@ func maskQuotedValues(text string) string {
 	return quotedValuePattern.ReplaceAllStringFunc(text, func(value string) string { return strings.Repeat("'", len(value)) })
 }
 
-// asOperator follows the name of a suggested command that several roles may run, if only an operator gets the
-// result. [Env.AddInheritedFlags] replaces it with the flags that select an operator of the current tenant.
-const asOperator = " --as operator "
-
 // AddInheritedFlags adds the inherited flags to each command in text. It skips quoted values, which
 // belong to the user, and lines that start with + or -, because they may belong to a diff.
 func (e *Env) AddInheritedFlags(text string) string {
-	if len(e.ConnectionFlags) == 0 && !strings.Contains(text, asOperator) {
+	if len(e.ConnectionFlags) == 0 {
 		return text
 	}
 	var out strings.Builder
@@ -43,11 +37,7 @@ func (e *Env) AddInheritedFlags(text string) string {
 		}
 		end := at[0] + length
 		out.WriteString(text[done:end])
-		role := RoleByCommand[command.Path()]
-		if strings.HasPrefix(text[end:], asOperator) {
-			role, end = events.RoleOperator, end+len(asOperator)-len(" ")
-		}
-		out.WriteString(e.formatInheritedFlags(command, role, findFlagsInText(masked[end:])))
+		out.WriteString(e.formatInheritedFlags(command, RoleByCommand[command.Path()], findFlagsInText(masked[end:])))
 		done = end
 	}
 	return out.String() + text[done:]

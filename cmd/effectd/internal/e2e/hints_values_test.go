@@ -32,17 +32,7 @@ func splitLikeShell(t *testing.T, text string) []string {
 // printedHint returns what `effectd submit --data /d` prints after err.
 func printedHint(t *testing.T, err error) string {
 	t.Helper()
-	parser, parseErr := root.NewParser(root.RestrictToCommand("submit"))
-	if parseErr != nil {
-		t.Fatal(parseErr)
-	}
-	chosen, parseErr := parser.Parse(strings.Fields("submit --data /d -t shop -o pay --run-id r --step s {}"))
-	if parseErr != nil {
-		t.Fatal(parseErr)
-	}
-	var printed strings.Builder
-	e := &cli.Env{Process: testProcess{}, FindCommand: root.ParseCommand, Out: &printed, Err: &printed}
-	e.SetCommand(chosen)
+	e, printed := newEnvOf(t, strings.Fields("submit --data /d -t shop -o pay --run-id r --step s {}")...)
 	e.ReportError(err)
 	_, hint, _ := strings.Cut(printed.String(), "→ ")
 	return hint

@@ -19,6 +19,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -95,7 +96,7 @@ func (f *decisionFlags) decide(e *cli.Env, decision string, offered func(wire.Pe
 			// Before log format 4, the ledger accepts a statement that names only the first holder.
 			if lifts := o.statement.Lifts.OrZero(); lifts.DuplicateOf != "" && len(lifts.Holders) == 0 && slices.ContainsFunc(offers[:i], o.sharesKey) {
 				errs = append(errs, clierr.Hint(fmt.Errorf("effect %s was not approved, because an earlier effect of this command has the same "+
-					"business key", o.effect.EffectID), "only if the action must happen once more, run: effectd approve %s", o.effect.EffectID))
+					"business key", o.effect.EffectID), "only if the action must happen once more, run: %s", hint.New("approve", "%s", o.effect.EffectID)))
 				continue
 			}
 			signed, err := who.Sign(o.statement.Text())
@@ -117,7 +118,8 @@ func (f *decisionFlags) decide(e *cli.Env, decision string, offered func(wire.Pe
 		}
 		results.flush()
 		if unadmitted > 0 && len(offers) > 1 {
-			e.Note("warning: the ledger did not admit %d of these %d effects, for the reasons above; to list them, run: effectd list --state permitted", unadmitted, len(offers))
+			e.Note("warning: the ledger did not admit %d of these %d effects, for the reasons above; to list them, run: %s", unadmitted, len(offers),
+				hint.New("list", "--state permitted"))
 		}
 		return e.ReportErrors(append(errs, showApprovedCalls(e, l, guarded)...))
 	})
@@ -143,7 +145,7 @@ func fetchOffer(e *cli.Env, ref *cli.EffectRef, l *client.Client, results *decis
 	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver || !matchesShownDuplicate(s.Lifts.OrZero(), &list.Pending[0]) {
 		return nil, clierr.Hint(fmt.Errorf("nothing was signed, because the approval statement returned by the ledger does "+
 			"not match the decision made by %s", approver), "to check that this program and the node have the same "+
-			"version, run effectd ledger status")
+			"version, run %s", hint.New("ledger status", ""))
 	}
 	return &approvalOffer{list.Pending[0], s, describeOtherHolders(e, l, &list.Pending[0])}, nil
 }
@@ -160,7 +162,8 @@ func (o *approvalOffer) explainOutdated(e *cli.Env, l *client.Client, err error)
 	for _, x := range list.Pending {
 		if unseen := slices.DeleteFunc(keyHolders(&x), o.statement.Lifts.OrZero().Names); len(unseen) > 0 {
 			return clierr.Hint(err, "effect %s was not approved, because %s acquired the same business key after you were shown the statement; "+
-				"only if the action must happen once more, review it again with effectd approve %[1]s; otherwise, run: effectd deny %[1]s", x.EffectID, joinIDs(unseen))
+				"only if the action must happen once more, review it again with %s; otherwise, run: %s",
+				x.EffectID, joinIDs(unseen), hint.New("approve", "%s", x.EffectID), hint.New("deny", "%s", x.EffectID))
 		}
 	}
 	return err
@@ -319,7 +322,7 @@ func reportAlreadyDecided(e *cli.Env, l *client.Client, results *decisionResults
 		refusal = wire.NotEligible(*x.Permit.Quorums)
 		refusal.Effect = &x
 		return clierr.Hint(refusal, "ask a member of the required group to approve or deny the effect; to list the users and "+
-			"their groups, run effectd user list")
+			"their groups, run %s", hint.New("user list", ""))
 	}
 	refusal.Effect = &x
 	return refusal

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -43,7 +44,7 @@ func (c *AttentionCmd) Run(e *cli.Env) error {
 			e.Note("warning: %s", cli.Sanitize(text))
 		}
 		if len(refusals) > 0 {
-			e.Note("  → a refusal takes a minute to become an item; to list the effects, run: effectd list --state permitted")
+			e.Note("  → a refusal takes a minute to become an item; to list the effects, run: %s", hint.New("list", "--state permitted"))
 		} else if len(a.Items) == 0 && !e.JSON {
 			e.Note("note: work that is held, retried or queried can take a minute to appear, and a retried call of once a few minutes")
 		}

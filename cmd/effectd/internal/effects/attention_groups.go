@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -49,8 +49,8 @@ func printGroups(p *cli.Page, item wire.AttentionItem, groups exceptionGroups) {
 		case item.Count > 1:
 			grouped += g.Count
 			for _, part := range g.parts() {
-				p.Choice("export the "+part.String()+" to a file", fmt.Sprintf("effectd list --operation %s --cause unknown --exception %s --csv > unknown.csv",
-					display.ShellWord(string(g.Operation)), display.ShellWord(part.name)))
+				p.Choice("export the "+part.String()+" to a file",
+					p.Suggest(hint.New("list", "--operation %s --cause unknown --exception %s --csv", g.Operation, part.name))+" > unknown.csv")
 			}
 		case g.Type != "untyped":
 			p.Fact("exception: " + g.parts()[0].String())
@@ -63,5 +63,5 @@ func printGroups(p *cli.Page, item wire.AttentionItem, groups exceptionGroups) {
 		p.Fact(fmt.Sprintf("the exceptions of %d more were not read, so a file can have more calls than its group", item.Count-grouped))
 	}
 	p.Choice("a group proves nothing, so settle its file once the service's records show the outcome",
-		"effectd settle --from unknown.csv --outcome OUTCOME --source TEXT --reference TEXT")
+		p.Suggest(hint.New("settle", "--from unknown.csv --outcome OUTCOME --source TEXT --reference TEXT")))
 }

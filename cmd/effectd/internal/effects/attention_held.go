@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -40,8 +41,8 @@ func showHolds(ctx context.Context, e *cli.Env, l *client.Client) error {
 		}
 	})
 	if slices.ContainsFunc(holds, func(h wire.Hold) bool { return h.TaskID != "" }) {
-		e.Note("  → to set a task aside, and stop its tests: effectd pause --task TASK --reason TEXT")
-		e.Note("  → to end one task's hold (%s): effectd resume --task TASK", words.ResumeRisk)
+		e.Note("  → to set a task aside, and stop its tests: %s", hint.New("pause", "--task TASK --reason TEXT"))
+		e.Note("  → to end one task's hold (%s): %s", words.ResumeRisk, hint.New("resume", "--task TASK"))
 	}
 	return nil
 }
@@ -50,7 +51,8 @@ func listHolds(ctx context.Context, l *client.Client) (all []wire.Hold, _ error)
 	for r := (wire.AttentionRequest{Held: true}); ; {
 		page, err := client.Call[wire.AttentionRequest, wire.Attention](ctx, l, wire.LedgerAttention, r)
 		if refusal, isRefused := errors.AsType[*wire.Error](err); isRefused && refusal.Code == wire.InvalidRequest && r.Cursor == "" {
-			return nil, clierr.Hint(err, "--held requires nodes of version 0.9.0 or later; to list the waiting effects, run: effectd list --state admitted")
+			return nil, clierr.Hint(err, "--held requires nodes of version 0.9.0 or later; to list the waiting effects, run: %s",
+				hint.New("list", "--state admitted"))
 		}
 		if err != nil {
 			return nil, err

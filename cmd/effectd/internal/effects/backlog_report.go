@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // A BacklogResult is the output of `retry` and `dismiss`.
@@ -77,7 +78,7 @@ func (b backlog) report(e *cli.Env, label string, err error) error {
 	case err != nil:
 		return clierr.Hint(err, "once the cause is fixed, run the same command again; it never performs an action twice")
 	case len(r.Skipped) > 0:
-		e.Note("  → to see what to do about a skipped step, run: effectd get EFFECT")
+		e.Note("  → to see what to do about a skipped step, run: %s", hint.New("get", "EFFECT"))
 		if len(done) == 0 || slices.ContainsFunc(r.Skipped, func(s *backlogStep) bool { return s.isRequested }) {
 			return cli.ExitRefused
 		}

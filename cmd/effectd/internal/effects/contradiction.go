@@ -7,8 +7,8 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -55,7 +55,6 @@ func describeContradiction(p *cli.Page, c *events.Contradicted) string {
 
 // printAlarmHints explains the effect's open alarms. The remedies that close them must follow.
 func printAlarmHints(e *cli.Env, x *wire.Effect) {
-	id := display.ShellWord(string(x.EffectID))
 	switch {
 	case e.JSON:
 	case x.ContradictionsOpen > 0:
@@ -63,13 +62,13 @@ func printAlarmHints(e *cli.Env, x *wire.Effect) {
 			"changes the cost, and effectd acknowledge keeps it")
 		e.Note("  → if the action was undone, such as a returned payment, correct the cost to 0 and add --release-key, so that it can be requested again")
 		if same := cmp.Or(x.BusinessKey, x.Resource); same != "" {
-			e.Note("  → another step may have performed the same action; to check, run: effectd list --search %s", cli.Sanitize(display.ShellWord(same)))
+			e.Note("  → another step may have performed the same action; to check, run: %s", hint.New("list", "--search %s", same))
 		}
 	case x.Unapplied != nil:
 		e.Note("  → the recorded outcome may be wrong; an operator must check the service's records, and then acknowledge the warning")
 	case x.LateJob:
 		e.Note("  → the job can still perform the action; if its result does not arrive, an operator can check that it has finished, "+
-			"and record that: effectd correct %s --job-finished --source TEXT --reference TEXT", id)
+			"and record that: %s", hint.New("correct", "%s --job-finished --source TEXT --reference TEXT", x.EffectID))
 	}
 }
 

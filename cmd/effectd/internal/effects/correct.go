@@ -57,7 +57,7 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 	}
 	if status.Format < 4 {
 		return clierr.Hint(wire.NewError(wire.Unsupported, "cost corrections require log format 4"), "once every node is running this "+
-			"version, run effectd ledger upgrade")
+			"version, run %s", hint.New("ledger upgrade", ""))
 	}
 	operator := events.ActorOf(who.Tenant, who.Principal)
 	evidence := wire.OperatorEvidence{Who: cmp.Or(c.Who, string(operator)), Source: c.Source, Reference: c.Reference}.Document()
@@ -112,13 +112,13 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 func explainUncorrectable(refusal *wire.Error, x *wire.Effect) error {
 	switch {
 	case x.Operation == "":
-		return clierr.Hint(refusal, "to see what was recorded, run: effectd history %s", x.EffectID)
+		return clierr.Hint(refusal, "to see what was recorded, run: %s", hint.New("history", "%s", x.EffectID))
 	case x.State == wire.StateUnknown:
 		// With a cost of zero in the settlement, a returned payment would count as done.
 		return clierr.Hint(refusal, "first record the proven outcome, without --cost (a payment that was later returned has succeeded): %s; "+
 			"then repeat this command, unless the outcome is no_effect", hint.New("settle", "%s --outcome OUTCOME --source TEXT --reference TEXT", x.EffectID))
 	case refusal.Code == wire.RevisionMismatch:
-		return clierr.Hint(refusal, "review the effect with effectd get %s; to record this cost again, pass a new --reference", x.EffectID)
+		return clierr.Hint(refusal, "review the effect with %s; to record this cost again, pass a new --reference", hint.New("get", "%s", x.EffectID))
 	}
 	return refusal
 }
@@ -129,16 +129,16 @@ func explainCorrection(err error, id events.EffectID) error {
 	if !errors.As(err, &refusal) {
 		return err
 	}
-	next := map[wire.Code]string{
-		wire.PolicyDenied: `a policy that was created before 0.4.0 lacks this action; the owner can add Action::"correct" to the ` +
-			`actions of "operators-oversee" in policy.cedar, and then run: effectd policy apply`,
-		wire.RevisionMismatch: "review the effect with effectd get " + string(id) + ", and run this command again if the correction is still right",
-		wire.ApprovalInvalid:  "check that the key belongs to this operator and that this machine's clock is right",
-	}[refusal.Code]
-	if next == "" {
-		return err
+	switch refusal.Code {
+	case wire.PolicyDenied:
+		return clierr.Hint(err, `a policy that was created before 0.4.0 lacks this action; the owner can add Action::"correct" to the `+
+			`actions of "operators-oversee" in policy.cedar, and then run: %s`, hint.New("policy apply", ""))
+	case wire.RevisionMismatch:
+		return clierr.Hint(err, "review the effect with %s, and run this command again if the correction is still right", hint.New("get", "%s", id))
+	case wire.ApprovalInvalid:
+		return clierr.Hint(err, "check that the key belongs to this operator and that this machine's clock is right")
 	}
-	return clierr.Hint(err, "%s", next)
+	return err
 }
 
 // printCorrection prints the statement to sign, and what it changes.

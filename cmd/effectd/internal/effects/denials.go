@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -38,8 +39,10 @@ func (f denialFilter) matches(d *wire.Denial) bool {
 		(f.User == "" || f.User == string(d.Principal))
 }
 
-func (f denialFilter) format() string {
-	return formatFlag("operation", f.Operation) + formatFlag("run-id", f.RunID) + formatFlag("user", f.User)
+func (f denialFilter) addTo(c hint.Command) hint.Command {
+	c = addFlag(c, "operation", f.Operation)
+	c = addFlag(c, "run-id", f.RunID)
+	return addFlag(c, "user", f.User)
 }
 
 var tokenIDPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)

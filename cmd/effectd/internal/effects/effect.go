@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -28,7 +29,7 @@ func Print(p *cli.Page, x *wire.Effect, now time.Time) {
 	p.Field("effect", string(x.EffectID))
 	p.Field("state", words.State(x))
 	if x.Collected {
-		p.Field("collected", p.AddConnectionFlags("only a summary remains; for the request and the evidence, run: effectd history "+string(x.EffectID)))
+		p.Field("collected", "only a summary remains; for the request and the evidence, run: "+p.Suggest(hint.New("history", "%s", x.EffectID)))
 	}
 	if x.Outcome == events.OutcomeNoEffect && x.Reason != events.ReasonClassified {
 		p.Field("reason", string(x.Reason))

@@ -11,9 +11,9 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -61,7 +61,7 @@ func (c *GetCmd) Run(e *cli.Env) error {
 		err = showEffect(e, &x, err, isAwaited)
 		printWayPastGap(e, l, &x)
 		if slices.ContainsFunc(cli.Remedies(&x), func(r wire.Remedy) bool { return r.Retry }) { // the ledger does not record whether a request came from the queue
-			e.Note("  → with --queue, use --retry-of %s instead of --retry", cli.Sanitize(display.ShellWord(string(x.EffectID))))
+			e.Note("  → with --queue, use --retry-of %s instead of --retry", cli.Sanitize(hint.Quote(string(x.EffectID))))
 		}
 		return err
 	})
@@ -83,14 +83,14 @@ func printFirstAttempt(e *cli.Env, x *wire.Effect) {
 }
 
 func printAllAttemptsHint(e *cli.Env, x *wire.Effect) {
-	e.Note("  → to see all attempts, run: effectd history %s", cli.Sanitize(cli.FormatStepFlags(string(x.RunID), cli.OriginalCausalID(x))))
+	e.Note("  → to see all attempts, run: %s", hint.New("history", "--run-id %s --step %s", x.RunID, cli.OriginalCausalID(x)))
 }
 
 // showEarlierEffect shows the effect of a step whose newest queued request is undecided or was denied.
 // The hint and the exit code describe that request.
 func (c *GetCmd) showEarlierEffect(e *cli.Env, x *wire.Effect) error {
 	e.Show(x, func(p *cli.Page) { Print(p, x, e.Now()) })
-	e.Note("  → the step's newest request %s; %s", cli.Sanitize(describeNewestRequest(x)), cli.AdviceForNewestRequest(x))
+	e.Note("  → the step's newest request %s; %s", cli.Sanitize(describeNewestRequest(x)), e.AdviceForNewestRequest(x))
 	printAlarmHints(e, x)
 	if x.Verdict != nil && x.Verdict.Attention != "" { // otherwise they would continue a request that the producer has given up
 		e.PrintRemedies(x)

@@ -5,29 +5,28 @@ import (
 
 	"github.com/effectd/effectd/aggregate/spelling"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // printWayPastGap explains how the work of a step can still be done if a gap in the history, or a key
 // that was listed as sent during one, keeps both its producer and an operator from continuing it.
 func printWayPastGap(e *cli.Env, l *client.Client, x *wire.Effect) {
-	word := func(text string) string { return cli.Sanitize(display.ShellWord(text)) }
 	const condition = "first check the service's records, and go on only if no step has performed the action:"
 	switch {
 	case isDeadEnd(x) && isOlderThanGap(e, l, x):
 		e.Note("  → the step is older than a gap in the ledger's history, and cannot be continued; " + condition)
-		e.Note("    an operator closes the step: effectd revoke %s", word(string(x.EffectID)))
+		e.Note("    an operator closes the step: %s", hint.New("revoke", "%s", x.EffectID))
 	case x.AlreadySent && x.Fate == wire.FateStopped && x.LatestAttempt == "":
 		e.Note("  → if the key was listed by mistake, such as that of a declined request, " + condition)
 	default:
 		return
 	}
 	if x.BusinessKey != "" {
-		e.Note("    if its key was listed as already sent, the owner removes it: effectd ledger confirm-place --not-sent %s",
-			word(string(x.Tenant)+"/"+string(x.Operation)+"="+x.BusinessKey))
+		e.Note("    if its key was listed as already sent, the owner removes it: %s",
+			hint.New("ledger confirm-place", "--not-sent %s/%s=%s", x.Tenant, x.Operation, x.BusinessKey))
 		if mayHaveOtherReadings(e, l, x) {
 			e.Note("      that can also free other readings of the key, in which a separator belongs to another value; " +
 				"add --show to list them first, and check them too")
@@ -37,8 +36,8 @@ func printWayPastGap(e *cli.Env, l *client.Client, x *wire.Effect) {
 		e.Note("    its producer calls the function with a new key")
 		return
 	}
-	e.Note("    its producer submits the right values under a new step: effectd submit --task %s --operation %s --run-id %s --step NEW_STEP PAYLOAD",
-		word(string(x.TaskID)), word(string(x.Operation)), word(string(x.RunID)))
+	e.Note("    its producer submits the right values under a new step: %s",
+		hint.New("submit", "--task %s --operation %s --run-id %s --step NEW_STEP PAYLOAD", x.TaskID, x.Operation, x.RunID))
 }
 
 // mayHaveOtherReadings reports whether other values could form the text of x's business key.

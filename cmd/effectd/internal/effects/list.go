@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -104,7 +105,7 @@ func (c *ListCmd) Run(e *cli.Env) error {
 		if outcome.isEmpty {
 			explainEmptyList(e, r, c.Tenant(), c.lookUpFacts(ctx, l, r))
 			if c.Exception != nil {
-				e.Note("note: --exception matches only a whole type, with or without its /STATUS; to see the types, run: effectd list --state unknown")
+				e.Note("note: --exception matches only a whole type, with or without its /STATUS; to see the types, run: %s", hint.New("list", "--state unknown"))
 			}
 		}
 		noteOmittedSubtasks(e, l, r)
@@ -118,7 +119,7 @@ func (c *ListCmd) Run(e *cli.Env) error {
 			e.PrintUnknownListingHint(unknown...)
 		}
 		if contradicted && !c.CSV && !e.JSON {
-			e.Note("  → to see the evidence of an open contradiction and how to close it, run: effectd get EFFECT")
+			e.Note("  → to see the evidence of an open contradiction and how to close it, run: %s", hint.New("get", "EFFECT"))
 		}
 		return nil
 	})

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -67,5 +67,5 @@ func explainFields(fields wire.FieldFilter, registered []wire.Operation) string 
 }
 
 func suggestField(search string) string {
-	return "--search does not look at exposed fields; to find this value in one, run: effectd list --field " + display.ShellWord(wire.AnyField+"="+search)
+	return "--search does not look at exposed fields; to find this value in one, run: " + hint.New("list", "--field %s=%s", wire.AnyField, search).String()
 }

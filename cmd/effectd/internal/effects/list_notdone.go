@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -116,13 +117,13 @@ func (n *stepsFooter) printHints(e *cli.Env) {
 		e.Note("  → %s", cli.Sanitize(text))
 	}
 	if n.hasExpiring {
-		e.Note("  → expiring work may never be sent if you only wait; for its deadline and your choices, run: effectd attention")
+		e.Note("  → expiring work may never be sent if you only wait; for its deadline and your choices, run: %s", hint.New("attention", ""))
 	}
 	if n.hasCollected {
 		e.Note("  → a collected step cannot be retried or replaced, and its advice is stop; %s", cli.CheckBeforeNewStep)
 	}
 	if n.totals.count > 0 {
-		e.Note("  → to see a step's details and which commands apply to it, run: effectd get EFFECT")
+		e.Note("  → to see a step's details and which commands apply to it, run: %s", hint.New("get", "EFFECT"))
 	}
 }
 

@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -55,26 +54,25 @@ func (c *ListCmd) noteOmittedSteps(e *cli.Env, r wire.ListRequest, list func(wir
 		if cmp.Or(r.State, state) != state || cmp.Or(r.Outcome, other.outcome) != other.outcome {
 			continue
 		}
-		lookup, flags := r, formatFlag("state", state)+formatFlag("outcome", string(other.outcome))+c.formatFilters()
+		lookup, command := r, c.addFilters(addFlag(hint.New("list", "--state %s", state), "outcome", string(other.outcome)))
 		lookup.NotDone, lookup.State, lookup.Outcome, lookup.Cursor, lookup.Limit = false, state, other.outcome, "", view.DefaultPageRows
 		if other.state == wire.StateSettled { // --min-cost would compare the cost, and not the amount requested
 			lookup.MinCost = nil
 		} else {
-			flags += formatFlag("min-cost", c.MinCost...)
+			command = addFlag(command, "min-cost", c.MinCost...)
 		}
 		page, err := list(lookup)
 		hasCollected = hasCollected || slices.Contains(page.MayOmit, wire.OmitsCollected)
 		if err != nil || page.Cursor != "" || slices.ContainsFunc(page.Items, isOmitted) {
-			e.Note("note: this list omits %s, run: effectd list%s --all", other.text, cli.Sanitize(flags))
+			e.Note("note: this list omits %s, run: %s", other.text, command.With("--all"))
 		}
 	}
 	if hasCollected {
-		flags := formatFlag("operation", c.Operation)
+		history := addFlag(hint.New("history", "--type refused,settled"), "operation", c.Operation)
 		if !c.Subtasks {
-			flags += formatFlag("task", c.Task)
+			history = addFlag(history, "task", c.Task)
 		}
-		e.Note("note: this list omits collected steps that a person or a rule ended; to see how each effect ended, run: "+
-			"effectd history --type refused,settled%s", cli.Sanitize(flags))
+		e.Note("note: this list omits collected steps that a person or a rule ended; to see how each effect ended, run: %s", history)
 	}
 }
 
@@ -82,8 +80,8 @@ func (c *ListCmd) noteOmittedSteps(e *cli.Env, r wire.ListRequest, list func(wir
 // none.
 func (c *ListCmd) noteOmittedRequests(ctx context.Context, e *cli.Env, l *client.Client, r wire.ListRequest) {
 	if e.IsForbidden(wire.DenialsRead) {
-		e.Note("note: this list omits requests that are still in the queue or were denied there; their producer can look one up: " +
-			"effectd get --run-id RUN --step STEP")
+		e.Note("note: this list omits requests that are still in the queue or were denied there; their producer can look one up: %s",
+			hint.New("get", "--run-id RUN --step STEP"))
 		return
 	}
 	if status, err := l.Status(ctx); err != nil || !status.Intake.Serving || status.Intake.Waiting > 0 {
@@ -96,45 +94,50 @@ func (c *ListCmd) noteOmittedRequests(ctx context.Context, e *cli.Env, l *client
 	if err == nil && page.Cursor == "" && !slices.ContainsFunc(page.Items, isOmitted) {
 		return
 	}
-	caveat := ""
-	if c.formatFilters() != filter.format() || len(c.MinCost) > 0 {
+	caveat, denials := "", hint.New("denials", "")
+	if c.addFilters(denials).String() != filter.addTo(denials).String() || len(c.MinCost) > 0 {
 		caveat = " (it filters only by operation, run and user)"
 	}
 	e.Note("note: this list omits requests that were denied in the queue, because they have no effect; to find them in the list of denials%s, "+
-		"run: effectd denials%s --all", caveat, cli.Sanitize(filter.format()))
+		"run: %s", caveat, filter.addTo(denials).With("--all"))
 }
 
-// formatFilters returns the flags that select effects, apart from their state, outcome and cost.
-func (c *ListCmd) formatFilters() string {
-	flags := formatFlag("operation", c.Operation) + formatFlag("run-id", c.RunID) + formatFlag("user", string(c.PrincipalOf(c.User))) +
-		formatFlag("task", c.Task) + formatSwitch("subtasks", c.Subtasks) + formatFlag("resource", c.Resource) + formatFlag("search", c.Search) +
-		formatFlag("field", c.Field...) + formatFlag("reason", c.Reason) + formatFlag("subject", c.Subject) +
-		formatFlag("since", c.Since) + formatFlag("until", c.Until) + formatFlag("timezone", c.Timezone) +
-		formatSwitch("contradicted", c.Contradicted) + formatFlag("as-of", c.AsOf)
+// addFilters adds the flags that select effects, apart from their state, outcome and cost.
+func (c *ListCmd) addFilters(list hint.Command) hint.Command {
+	list = addFlag(list, "operation", c.Operation)
+	list = addFlag(list, "run-id", c.RunID)
+	list = addFlag(list, "user", string(c.PrincipalOf(c.User)))
+	list = addFlag(list, "task", c.Task)
+	if c.Subtasks {
+		list = list.With("--subtasks")
+	}
+	list = addFlag(list, "resource", c.Resource)
+	list = addFlag(list, "search", c.Search)
+	list = addFlag(list, "field", c.Field...)
+	list = addFlag(list, "reason", c.Reason)
+	list = addFlag(list, "subject", c.Subject)
+	list = addFlag(list, "since", c.Since)
+	list = addFlag(list, "until", c.Until)
+	list = addFlag(list, "timezone", c.Timezone)
+	if c.Contradicted {
+		list = list.With("--contradicted")
+	}
+	list = addFlag(list, "as-of", c.AsOf)
 	if c.ApprovedBy != nil {
-		flags += formatFlag("approved-by", *c.ApprovedBy)
+		list = addFlag(list, "approved-by", *c.ApprovedBy)
 	}
 	if c.Token != nil {
-		flags += formatFlag("token", *c.Token)
+		list = addFlag(list, "token", *c.Token)
 	}
-	return flags
+	return list
 }
 
-// formatFlag formats a flag once for each value that is not empty.
-func formatFlag(name string, values ...string) (text string) {
+// addFlag adds a flag once for each value that is not empty.
+func addFlag(c hint.Command, name string, values ...string) hint.Command {
 	for _, value := range values {
-		if strings.HasPrefix(value, "-") {
-			text += " --" + name + "=" + display.ShellWord(value)
-		} else if value != "" {
-			text += " --" + name + " " + display.ShellWord(value)
+		if value != "" {
+			c = c.With("--%s %s", name, value)
 		}
 	}
-	return text
-}
-
-func formatSwitch(name string, isSet bool) string {
-	if !isSet {
-		return ""
-	}
-	return " --" + name
+	return c
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -42,8 +43,8 @@ func (c *ListCmd) noteOmissions(e *cli.Env, r wire.ListRequest, o listOutcome) {
 		e.Note("note: %s%s", cli.Sanitize(words.Omission(omission)), c.remedyFor(omission, r))
 	}
 	if o.hasCollected && r.LosesCollected() {
-		e.Note("note: some of these effects have been collected, so they lack their references, business key, approvers, " +
-			"corrections and later times; to see those, run: effectd history EFFECT")
+		e.Note("note: some of these effects have been collected, so they lack their references, business key, approvers, "+
+			"corrections and later times; to see those, run: %s", hint.New("history", "EFFECT"))
 	}
 }
 

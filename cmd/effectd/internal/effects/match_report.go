@@ -9,8 +9,8 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/match"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // maxShownFindings is the number of findings of each class that the table shows.
@@ -170,8 +170,8 @@ func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int, hasUnknown
 		if c.WriteUnknown == "" {
 			e.Note("  → to list the effects that are still unknown for the service, add --write-unknown FILE")
 		}
-		e.Note("  → a missing row proves nothing; only if the service confirms that they did not happen, run: effectd settle --from %s "+
-			"--outcome no_effect --source TEXT --reference TEXT", display.ShellWord(cmp.Or(c.WriteUnknown, "FILE")))
+		e.Note("  → a missing row proves nothing; only if the service confirms that they did not happen, run: %s",
+			hint.New("settle", "--from %s --outcome no_effect --source TEXT --reference TEXT", cmp.Or(c.WriteUnknown, "FILE")))
 	}
 	if hasUnknownCall {
 		e.Note("  → %s", words.ConfirmCallEnded)
@@ -180,7 +180,8 @@ func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int, hasUnknown
 		e.Note("  → check each difference with the service; effectd settle records an unknown outcome, and effectd correct changes a cost")
 	}
 	if counts[match.Differs] > 0 {
-		e.Note("  → if a payment with a business key was returned in full, run: effectd correct EFFECT --cost UNIT=0 --release-key --source TEXT --reference TEXT")
+		e.Note("  → if a payment with a business key was returned in full, run: %s",
+			hint.New("correct", "EFFECT --cost UNIT=0 --release-key --source TEXT --reference TEXT"))
 	}
 	if counts[match.OnlyInLedger] > 0 && c.Since+c.Until == "" {
 		e.Note("  → to expect only the effects of the statement's period, add --since and --until")

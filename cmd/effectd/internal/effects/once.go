@@ -21,6 +21,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -194,7 +195,7 @@ func (c *OnceCmd) noteFailure(e *cli.Env, failure error, x *wire.Effect) {
 	case x.Replaceable:
 		e.Note("  → to try again, use the same key")
 	case x.State == wire.StateUnknown:
-		e.Note("  → the outcome is unknown, so do not use another key; %s", cli.SettleCallHint(x))
+		e.Note("  → the outcome is unknown, so do not use another key; %s", e.SettleCallHint(x))
 	}
 }
 
@@ -216,7 +217,7 @@ func describeSurvivor(x *wire.Effect) string {
 func explainMismatch(err error, refusal *wire.Error) error {
 	switch m := cmp.Or(refusal.Mismatch, &wire.Mismatch{}); {
 	case !m.Replaceable && slices.Contains([]wire.Advice{wire.AdviceStop, wire.AdviceNewStep, wire.AdviceRetry}, m.Advice):
-		return clierr.Hint(err, "the key is stopped whatever the command line; for the next step, run: effectd get %s", m.LatestAttempt)
+		return clierr.Hint(err, "the key is stopped whatever the command line; for the next step, run: %s", hint.New("get", "%s", m.LatestAttempt))
 	case slices.Equal(m.Members, []string{"task_id"}):
 		return clierr.Hint(err, "repeat the command with the same --task")
 	}
@@ -237,10 +238,10 @@ func (c *OnceCmd) explainNotRun(e *cli.Env, err error, x *wire.Effect) error {
 	case errors.Is(err, client.ErrNeedsApproval):
 		code, status = wire.PermitRequired, cli.ExitRefused
 	case errors.Is(err, client.ErrInProgress):
-		code, next = wire.WaitTimeout, cli.CallDeadlineHint(x)
+		code, next = wire.WaitTimeout, e.CallDeadlineHint(x)
 	case errors.Is(err, client.ErrOutcomeUnknown) && x.State == wire.StateUnknown:
 		err = fmt.Errorf("%s %q: %w: the action may have happened, so do not use another key%s", c.Name, c.Key, client.ErrOutcomeUnknown, describeSurvivor(x))
-		next = cli.SettleCallHint(x)
+		next = e.SettleCallHint(x)
 	case errors.Is(err, client.ErrOutcomeUnknown): // the error has the next step
 	case isRefusal && refusal.Code == wire.UnknownOperation && !e.JSON:
 		for line := range strings.Lines("effectd: " + string(refusal.Code) + ": " + refusal.Message) { // includes the file to add
@@ -250,7 +251,7 @@ func (c *OnceCmd) explainNotRun(e *cli.Env, err error, x *wire.Effect) error {
 	case errors.Is(err, client.ErrNoAnswer):
 		code = wire.CommitUnknown
 	case isRefusal && refusal.Effect != nil && cli.EffectStateCodes[refusal.Code], isRefusal && cli.IsStoredRefusal(refusal):
-		return clierr.Hint(err, "the program was not run; for details, run: effectd history %s", refusal.Effect.EffectID)
+		return clierr.Hint(err, "the program was not run; for details, run: %s", hint.New("history", "%s", refusal.Effect.EffectID))
 	default:
 		return c.Resolver().ExplainDenial(events.RoleProducer, err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -41,8 +42,8 @@ func (c *PendingCmd) Run(e *cli.Env) error {
 			if err == nil {
 				e.Show(list, func(p *cli.Page) { PrintPending(p, list.Pending, e.Now()) })
 				if len(list.Pending) == 0 && cursor == "" && !e.JSON {
-					e.Note("  → effects waiting for a different group or approver are not listed; to check as another " +
-						"approver, run effectd pending --as NAME; to list all prepared effects visible to you, run: effectd list --state prepared")
+					e.Note("  → effects waiting for a different group or approver are not listed; to check as another "+
+						"approver, run effectd pending --as NAME; to list all prepared effects visible to you, run: %s", hint.New("list", "--state prepared"))
 				}
 			}
 			return list.Cursor, err

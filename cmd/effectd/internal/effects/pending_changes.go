@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -63,5 +64,5 @@ func checkBulkApproval(x *wire.Pending) error {
 		return nil
 	}
 	return clierr.Hint(fmt.Errorf("effect %s was skipped, because effect %s is waiting with the same business key and other values", x.EffectID, x.Rivals[i].EffectID),
-		"approve the right one on its own, and deny the other; to compare them, run: effectd pending")
+		"approve the right one on its own, and deny the other; to compare them, run: %s", hint.New("pending", ""))
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // PrepareCmd prepares an effect without admitting it.
@@ -25,7 +26,7 @@ func (c *PrepareCmd) Run(e *cli.Env) error {
 		x, err := l.Prepare(ctx, r)
 		err = batch.ExplainMissingTask(ctx, l, r, err)
 		if err = showEffect(e, &x, cli.MarkOutcomeUnknown(err), false); err == nil && !e.JSON && !x.State.Terminal() {
-			e.Note("to admit and send the effect, run: effectd admit %s%s", x.EffectID, cli.Sanitize(c.formatOptionalFlags()))
+			e.Note("to admit and send the effect, run: %s", c.addOptionalFlags(hint.New("admit", "%s", x.EffectID)))
 		}
 		return err
 	})

@@ -8,6 +8,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -53,5 +54,6 @@ func printReceipt(out *cli.Page, p *wire.Passport, file string) {
 		out.Line("To save the receipt as a file that anyone can verify, pass --out FILE.")
 		return
 	}
-	out.Line("Anyone can verify the receipt with effectd verify --passport " + display.ShellWord(file) + " --key KEY; to print the ledger's public key, run: " + out.AddConnectionFlags("effectd keys"))
+	out.Line("Anyone can verify the receipt with " + hint.New("verify", "--passport %s --key KEY", file).String() +
+		"; to print the ledger's public key, run: " + out.Suggest(hint.New("keys", "")))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -55,7 +56,7 @@ func (c *ReconcileCmd) Run(e *cli.Env) error {
 		x, err := l.Reconcile(ctx, c.newRequest(id))
 		var refusal *wire.Error
 		if errors.As(err, &refusal) && refusal.Code == wire.ReconciliationUnsupported && refusal.Effect != nil && refusal.Effect.State == wire.StateUnknown {
-			return clierr.Hint(err, "%s", cli.EffectHint(refusal.Effect))
+			return clierr.Hint(err, "%s", e.EffectHint(refusal.Effect))
 		}
 		return showEffect(e, &x, cli.MarkOutcomeUnknown(err), true)
 	})
@@ -138,10 +139,10 @@ func (c *ReconcileCmd) printHintForUnknownEffects(e *cli.Env, items []reconcileR
 		}
 	}
 	text := "effects that are still unknown may have happened; check the service's records, then record the proven outcome: " +
-		"effectd settle EFFECT --outcome OUTCOME --source TEXT --reference TEXT"
+		e.Suggest(hint.New("settle", "EFFECT --outcome OUTCOME --source TEXT --reference TEXT"))
 	if events.Method(c.Method) == events.MethodQuery && cli.CanReconcile(events.MethodResubmitSameKey, remaining) {
-		text += "; or resend the request with the same key, if the contract allows it: effectd reconcile EFFECT --method " +
-			"resubmit_same_key"
+		text += "; or resend the request with the same key, if the contract allows it: " +
+			e.Suggest(hint.New("reconcile", "EFFECT --method resubmit_same_key"))
 	}
 	e.Note("  → %s", text)
 }

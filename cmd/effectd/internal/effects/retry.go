@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -103,7 +104,7 @@ func (c *RetryCmd) checkSupport(ctx context.Context, l *client.Client) error {
 		return err
 	}
 	return clierr.Hint(wire.NewError(wire.Unsupported, "retry --replace requires log format 7"),
-		"once every node is running version 0.7.0 or later, an operator can run: effectd ledger upgrade")
+		"once every node is running version 0.7.0 or later, an operator can run: %s", hint.New("ledger upgrade", ""))
 }
 
 // findObstacle returns why the ledger would refuse the step, or why its flags must not select it, or "".

@@ -5,10 +5,10 @@ import (
 	"fmt"
 
 	"github.com/effectd/effectd/aggregate/spelling"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -35,20 +35,20 @@ func (c *RetryCmd) checkSpellings(ctx context.Context, l *client.Client, b backl
 	for i, s := range ended {
 		s.respelling = reasons[i]
 		if s.respelling != "" && !c.Again {
-			s.skip(fmt.Sprintf("%s; if the two are different work, run: %s; otherwise close it permanently: effectd revoke %s",
-				s.respelling, c.formatCommandFor(s), s.EffectID))
+			s.skip(fmt.Sprintf("%s; if the two are different work, run: %s; otherwise close it permanently: %s",
+				s.respelling, c.suggestAgain(s), hint.New("revoke", "%s", s.EffectID)))
 		}
 	}
 	return nil
 }
 
-func (c *RetryCmd) formatCommandFor(s *backlogStep) string {
-	command := "effectd retry " + string(s.EffectID) + " --again"
+func (c *RetryCmd) suggestAgain(s *backlogStep) hint.Command {
+	command := hint.New("retry", "%s --again", s.EffectID)
 	if c.Replace {
-		command += " --replace"
+		command = command.With("--replace")
 	}
 	if c.ToTask != "" {
-		command += " --to-task " + display.ShellWord(c.ToTask)
+		command = command.With("--to-task %s", c.ToTask)
 	}
 	return command
 }

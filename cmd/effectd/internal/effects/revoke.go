@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -105,8 +106,8 @@ func explainLateRevocation(err error) error {
 	if x.StepEnded == nil || x.StepEnded.Reason != events.ReasonRevoked {
 		return err
 	}
-	return clierr.Hint(err, "%s; but this attempt cannot be recalled, so check its outcome before you do the work in another way: effectd get %s",
-		closedPermanently, x.EffectID)
+	return clierr.Hint(err, "%s; but this attempt cannot be recalled, so check its outcome before you do the work in another way: %s",
+		closedPermanently, hint.New("get", "%s", x.EffectID))
 }
 
 // A revokeSummary is the output of "revoke --dropped" and "revoke --state".

@@ -8,10 +8,10 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -90,7 +90,7 @@ func (c *runGetCmd) Run(e *cli.Env) error {
 			e.PrintUnknownListingHint(unknown.Items...)
 		}
 		if r.Contradicted > 0 && !e.JSON {
-			e.Note("  → to see what differs and the cost that is now charged, run: effectd list --run-id %s", display.ShellWord(string(r.RunID)))
+			e.Note("  → to see what differs and the cost that is now charged, run: %s", hint.New("list", "--run-id %s", r.RunID))
 		}
 		return nil
 	})

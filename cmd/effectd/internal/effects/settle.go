@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -159,12 +160,12 @@ func (c *SettleCmd) warnAboutDefaultCost(e *cli.Env, x *wire.Effect) {
 	if len(c.Cost) > 0 || x.Repeat || !isFailureWithCost(x) {
 		return
 	}
-	key, flag := "", ""
+	key, correct := "", hint.New("correct", "%s --cost UNIT=0", x.EffectID)
 	if x.BusinessKey != "" {
-		key, flag = " and keeps its business key", " --release-key"
+		key, correct = " and keeps its business key", correct.With("--release-key")
 	}
-	e.Note("warning: without --cost, the failed effect is charged %s%s; if it cost nothing, run: effectd correct %s --cost UNIT=0%s "+
-		"--source TEXT --reference TEXT", e.Units().FormatAll(words.Charged(x)), key, x.EffectID, flag)
+	e.Note("warning: without --cost, the failed effect is charged %s%s; if it cost nothing, run: %s",
+		e.Units().FormatAll(words.Charged(x)), key, correct.With("--source TEXT --reference TEXT"))
 }
 
 // sign shows the statement, prompts for confirmation, and adds the signature to r.

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/match"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -75,7 +76,7 @@ func (c *SettleCmd) settleFrom(e *cli.Env, who connect.Identity, l *client.Clien
 		e.Note("  → if the actions are still needed, the producer can submit the requests or their file with the same --run-id, and with --replace; a program that uses once calls again")
 	}
 	if counts.Skipped > 0 {
-		e.Note("  → before you decide about a skipped effect, see what has happened to it: effectd history EFFECT")
+		e.Note("  → before you decide about a skipped effect, see what has happened to it: %s", hint.New("history", "EFFECT"))
 		return cli.ExitRefused
 	}
 	return nil

@@ -12,9 +12,9 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/batch"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -35,17 +35,17 @@ func (p *provenance) sealedContext() wire.SealedContext {
 	return wire.SealedContext{RunID: &run, CausalID: &causal, Service: p.Service, Session: p.Session, Process: p.Process, HostBinding: p.HostBinding, Subject: p.Subject}
 }
 
-// formatOptionalFlags returns the flags that `admit` must repeat, because it cannot look them up.
-func (p *provenance) formatOptionalFlags() (flags string) {
+// addOptionalFlags adds the flags that `admit` must repeat, because it cannot look them up.
+func (p *provenance) addOptionalFlags(c hint.Command) hint.Command {
 	for _, f := range []struct {
 		name  string
 		value *string
 	}{{"service", p.Service}, {"session", p.Session}, {"process", p.Process}, {"host-binding", p.HostBinding}, {"subject", p.Subject}} {
 		if f.value != nil {
-			flags += " --" + f.name + "=" + display.ShellWord(*f.value)
+			c = c.With("--%s=%s", f.name, *f.value)
 		}
 	}
-	return flags
+	return c
 }
 
 // effectFlags holds the flags that are common to the `submit` and `prepare` commands.
@@ -159,7 +159,7 @@ func (c *SubmitCmd) Run(e *cli.Env) error {
 	err := c.submit(e)
 	if err != nil && c.isReplacing() && !c.hasSubmitted && !c.isMisnamed && !c.DryRun {
 		e.Note("warning: no correction has reached the ledger, so nothing was stopped; an earlier request that is waiting can still be sent, "+
-			"unless you run: effectd withdraw %s", cli.Sanitize(cli.FormatStepFlags(c.RunID, cmp.Or(c.CausalID, "STEP"))))
+			"unless you run: %s", hint.New("withdraw", "--run-id %s --step %s", c.RunID, cmp.Or(c.CausalID, "STEP")))
 	}
 	return err
 }
@@ -198,7 +198,7 @@ func (c *SubmitCmd) submitAndWait(ctx context.Context, e *cli.Env, l *client.Cli
 		return x, err
 	}
 	if x.Permit != nil && x.Permit.State == wire.PermitPendingState {
-		e.Note("the effect is waiting for approval; run \"effectd pending\" to review it, then approve it with: effectd approve %s", x.EffectID)
+		e.Note("the effect is waiting for approval; run \"effectd pending\" to review it, then approve it with: %s", hint.New("approve", "%s", x.EffectID))
 	}
 	id, repeat := x.EffectID, x.Repeat
 	// The second request is sent only to wait for the result. It sets neither Retry nor Replaces,

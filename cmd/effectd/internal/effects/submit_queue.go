@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -18,7 +19,7 @@ func (c *SubmitCmd) enqueue(ctx context.Context, e *cli.Env, l *client.Client, r
 	q, err := c.queueWithBackPressure(ctx, l, r)
 	c.hasSubmitted = err == nil || errors.Is(err, client.ErrNoAnswer)
 	if errors.Is(err, client.ErrNoIntake) {
-		return clierr.Hint(err, "submit without --queue, or diagnose the problem by running: effectd doctor")
+		return clierr.Hint(err, "submit without --queue, or diagnose the problem by running: %s", hint.New("doctor", ""))
 	}
 	if err != nil {
 		return cli.MarkOutcomeUnknown(err)
@@ -28,7 +29,8 @@ func (c *SubmitCmd) enqueue(ctx context.Context, e *cli.Env, l *client.Client, r
 		return nil
 	}
 	// Only the producer is told about a request whose step has no effect.
-	e.Note("the request is not checked yet; to wait for the result, run effectd get --as %s %s --wait terminal", e.Producer, cli.FormatStepFlags(string(*r.RunID), string(*r.CausalID)))
+	e.Note("the request is not checked yet; to wait for the result, run %s",
+		hint.New("get", "--as %s --run-id %s --step %s --wait terminal", e.Producer, *r.RunID, *r.CausalID))
 	return nil
 }
 
@@ -45,7 +47,7 @@ func (c *SubmitCmd) queueWithBackPressure(ctx context.Context, l *client.Client,
 		}
 		if !wait.For(waiting, time.Duration(full.RetryAfterMS)*time.Millisecond) {
 			return q, clierr.Hint(err, "repeat the command, with a longer --timeout to wait for space; if the queue does not "+
-				"shrink, check for a pause or a full ledger: effectd ledger status")
+				"shrink, check for a pause or a full ledger: %s", hint.New("ledger status", ""))
 		}
 	}
 }

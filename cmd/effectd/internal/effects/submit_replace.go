@@ -13,9 +13,9 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -31,13 +31,13 @@ func (c *SubmitCmd) checkReplaceSupport(ctx context.Context, l *client.Client) (
 	c.format = status.Format
 	if err == nil && c.Revert && status.Format < 8 {
 		return false, clierr.Hint(wire.NewError(wire.Unsupported, "--revert requires log format 8, so nothing was submitted"),
-			"once every node is running version 0.8.0 or later, an operator can run: effectd ledger upgrade")
+			"once every node is running version 0.8.0 or later, an operator can run: %s", hint.New("ledger upgrade", ""))
 	}
 	if err != nil || status.Format >= 6 {
 		return status.Format >= 7, err
 	}
 	return false, clierr.Hint(wire.NewError(wire.Unsupported, "replacements require log format 6, so nothing was submitted"),
-		"once every node is running version 0.6.0 or later, an operator can run: effectd ledger upgrade")
+		"once every node is running version 0.6.0 or later, an operator can run: %s", hint.New("ledger upgrade", ""))
 }
 
 // buildSubmission adds to r the attempt that it retries or replaces.
@@ -60,7 +60,8 @@ func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.C
 	canOvertake := canStop && x.EffectID != ""
 	if isBehindRequest && !canOvertake { // that request would be decided first, and this one denied
 		return request, clierr.Hint(errors.New("nothing was queued, because an earlier request for the step is still in the queue, and can be sent"),
-			"repeat this command without --queue, or after that request has been decided: effectd get --as %s %s", e.Producer, cli.FormatStepFlags(c.RunID, c.CausalID))
+			"repeat this command without --queue, or after that request has been decided: %s",
+			hint.New("get", "--as %s --run-id %s --step %s", e.Producer, c.RunID, c.CausalID))
 	}
 	if x.LatestAttempt != "" {
 		x, err = l.Get(ctx, wire.GetRequest{EffectID: x.LatestAttempt})
@@ -105,10 +106,10 @@ func (c *SubmitCmd) checkStepName(ctx context.Context, e *cli.Env, l *client.Cli
 	if len(x.MaxCost) > 0 {
 		message += ", for " + e.Units().FormatCost(x.MaxCost) + ","
 	}
-	command := c.formatCorrection(r, cli.FormatStepFlags(string(x.RunID), holder.Step), "--replace")
-	hints := []string{"if this request corrects that step, run: " + cli.Sanitize(command)}
+	command := c.addRequest(hint.New("submit", "--run-id %s --step %s --replace", x.RunID, holder.Step), r)
+	hints := []string{"if this request corrects that step, run: " + e.Suggest(command)}
 	if holder.CanBeWithdrawn {
-		hints = append(hints, "that step can still be sent with its old values, unless you correct it or run: effectd withdraw "+string(x.EffectID))
+		hints = append(hints, "that step can still be sent with its old values, unless you correct it or run: "+e.Suggest(hint.New("withdraw", "%s", x.EffectID)))
 	}
 	switch {
 	case holder.Respelling != "":
@@ -155,7 +156,7 @@ func (c *SubmitCmd) submitOnce(ctx context.Context, e *cli.Env, l *client.Client
 	}
 	x, err := connect.SubmitCorrection(ctx, l, r, cmp.Or(c.Timeout, cli.TerminalWaitTimeout))
 	if m := mismatchOf(err); c.namesOutdatedAttempt(m) {
-		return x, clierr.Hint(err, "%s", cli.AdviceForOutdatedID(m))
+		return x, clierr.Hint(err, "%s", e.AdviceForOutdatedID(m))
 	}
 	if refusal, isRefusal := errors.AsType[*wire.Error](err); isRefusal && r.NoRevert && mismatchOf(err).Superseded {
 		if latest, lookup := l.Get(ctx, wire.GetRequest{EffectID: refusal.Mismatch.LatestAttempt}); lookup == nil {
@@ -172,39 +173,40 @@ func (c *SubmitCmd) describeReturn(e *cli.Env, r wire.PrepareRequest, latest *wi
 
 // formatReplacement returns the command that submits r in place of an attempt, with this command's terms.
 func (c *SubmitCmd) formatReplacement(r wire.PrepareRequest, replaces events.EffectID) string {
-	return c.formatCorrection(r, cli.FormatStepFlags(c.RunID, string(*r.CausalID)), "--replaces "+string(replaces))
+	return c.addRequest(hint.New("submit", "--run-id %s --step %s --replaces %s", c.RunID, *r.CausalID, replaces), r).String()
 }
 
-func (c *SubmitCmd) formatCorrection(r wire.PrepareRequest, stepFlags, replaceFlag string) string {
-	parts := append([]string{"effectd submit", stepFlags, replaceFlag}, c.formatTerms(r)...)
+// addRequest completes a correction with this command's terms and the payload of r.
+func (c *SubmitCmd) addRequest(submit hint.Command, r wire.PrepareRequest) hint.Command {
+	submit = c.addTerms(submit, r)
 	if c.Queue {
-		parts = append(parts, "--queue")
+		submit = submit.With("--queue")
 	} else if c.From != "" || c.Wait == wire.WaitNone { // a file does not wait for approvals either
-		parts = append(parts, "--wait=none")
+		submit = submit.With("--wait=none")
 	}
 	if strings.HasPrefix(c.Payload, "@") {
-		return strings.Join(append(parts, display.ShellWord(c.Payload)), " ")
+		return submit.With("%s", c.Payload)
 	}
-	return strings.Join(append(parts, display.ShellWord(string(r.Payload))), " ")
+	return submit.With("%s", string(r.Payload))
 }
 
-// formatTerms returns the flags that give another command the terms of r.
-func (c *SubmitCmd) formatTerms(r wire.PrepareRequest) (parts []string) {
+// addTerms adds the flags that give another command the terms of r.
+func (c *SubmitCmd) addTerms(submit hint.Command, r wire.PrepareRequest) hint.Command {
 	flags := map[string]*string{"task": &c.Task, "operation": &c.Operation, "expires": &c.Expires, "service": c.Service, "session": c.Session,
 		"process": c.Process, "host-binding": c.HostBinding, "subject": c.Subject, "require": new(strings.Join(c.Require, ",")),
 		"precondition": new(string(r.Precondition))}
 	for _, name := range slices.Sorted(maps.Keys(flags)) {
 		if value := flags[name]; value != nil && *value != "" {
-			parts = append(parts, "--"+name+"="+display.ShellWord(*value))
+			submit = submit.With("--%s=%s", name, *value)
 		}
 	}
 	if r.Version != 0 {
-		parts = append(parts, fmt.Sprintf("--version=%d", r.Version))
+		submit = submit.With("--version=%s", r.Version)
 	}
 	for _, unit := range slices.Sorted(maps.Keys(r.MaxCost)) {
-		parts = append(parts, fmt.Sprintf("--max-cost %s=%d", unit, r.MaxCost[unit]))
+		submit = submit.With("--max-cost %s=%s", unit, r.MaxCost[unit])
 	}
-	return parts
+	return submit
 }
 
 // namesOutdatedAttempt reports whether --replaces has missed a later request, which can still be sent.
@@ -251,5 +253,5 @@ func explainUnapplied(e *cli.Env, l *client.Client, named events.EffectID, err e
 	if amounts := describeSuperseded(e.NewPage(e.Err), &x); amounts != "" {
 		text += " (" + amounts + ")"
 	}
-	return clierr.Hint(err, "%s; to see the step, run: effectd get %s", cli.Sanitize(text), m.LatestAttempt)
+	return clierr.Hint(err, "%s; to see the step, run: %s", cli.Sanitize(text), hint.New("get", "%s", m.LatestAttempt))
 }

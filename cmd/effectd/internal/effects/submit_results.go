@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/batch"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -92,10 +93,10 @@ func showRowResults(e *cli.Env, plan *batch.Plan, t batch.Tally) {
 		}
 	})
 	if t.Counts[wire.AdviceNewStep] > 0 {
-		e.Note("  → to see why a step was not done, run: effectd get --run-id RUN --step STEP")
+		e.Note("  → to see why a step was not done, run: %s", hint.New("get", "--run-id RUN --step STEP"))
 	}
 	if t.NeedApproval > 0 {
-		e.Note("%s waiting for approval; an approver can run: effectd pending", words.Count(t.NeedApproval, "row is", "rows are"))
+		e.Note("%s waiting for approval; an approver can run: %s", words.Count(t.NeedApproval, "row is", "rows are"), hint.New("pending", ""))
 	}
 }
 

@@ -3,12 +3,12 @@ package effects
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/batch"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -17,10 +17,10 @@ func (c *SubmitCmd) suggestRevert(e *cli.Env, terms wire.PrepareRequest, rows in
 	if rows == 0 {
 		return
 	}
-	parts := []string{"effectd submit --replace --revert"}
+	submit := hint.New("submit", "--replace --revert")
 	add := func(name, value string) {
 		if value != "" {
-			parts = append(parts, "--"+name+"="+display.ShellWord(value))
+			submit = submit.With("--%s=%s", name, value)
 		}
 	}
 	add("from", c.From)
@@ -33,7 +33,7 @@ func (c *SubmitCmd) suggestRevert(e *cli.Env, terms wire.PrepareRequest, rows in
 		add("money", field+"="+c.Money[field])
 	}
 	add("decimal", c.Decimal)
-	parts = append(parts, c.formatTerms(terms)...)
+	submit = c.addTerms(submit, terms)
 	if c.Wait != wire.WaitAdmitted {
 		add("wait", c.Wait)
 	}
@@ -43,7 +43,7 @@ func (c *SubmitCmd) suggestRevert(e *cli.Env, terms wire.PrepareRequest, rows in
 	add("out", c.Out)
 	e.Note("%s the values from before a correction that was not applied; if that correction was right, fix the file instead",
 		words.Count(rows, "row has", "rows have"))
-	e.Note("  → to list these values, and then go back to them, run: %s", cli.Sanitize(strings.Join(parts, " ")))
+	e.Note("  → to list these values, and then go back to them, run: %s", submit)
 }
 
 func describeReversion(p *cli.Page, r batch.Reversion) (label, text string) {

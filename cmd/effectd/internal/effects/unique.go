@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -120,8 +121,8 @@ func explainDuplicate(e *cli.Env, err error) error {
 	if caveat != "" {
 		caveat += "; "
 	}
-	return clierr.Hint(err, "%sthis effect was not sent, because an earlier effect holds its business key (see effectd get %s); %s",
-		caveat, first.EffectID, cli.DescribeRemedy(&first, remedies[i]))
+	return clierr.Hint(err, "%sthis effect was not sent, because an earlier effect holds its business key (see %s); %s",
+		caveat, hint.New("get", "%s", first.EffectID), cli.DescribeRemedy(&first, remedies[i]))
 }
 
 // isFailureWithCost reports whether an effect or its job failed but still incurred a cost. It

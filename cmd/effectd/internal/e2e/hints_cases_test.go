@@ -1,0 +1,148 @@
+package e2e
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/root"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// newEnvOf returns the environment of a parsed command line, and its output.
+func newEnvOf(t *testing.T, args ...string) (*cli.Env, *strings.Builder) {
+	t.Helper()
+	parser, err := root.NewParser(root.RestrictToCommand(args[0]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	chosen, err := parser.Parse(args)
+	if err != nil {
+		t.Fatal(err)
+	}
+	printed := new(strings.Builder)
+	e := &cli.Env{Process: testProcess{}, FindCommand: root.ParseCommand, Out: printed, Err: printed}
+	e.SetCommand(chosen)
+	return e, printed
+}
+
+func TestSuggestedCommandGetsTheCallersFlagsOnce(t *testing.T) {
+	t.Parallel()
+	byOperator, byUser := hint.New("get", "E"), hint.New("get", "E")
+	byOperator.Role, byUser.User = events.RoleOperator, "eu/olga"
+	for want, c := range map[string]hint.Command{
+		"effectd get --data /d --as producer E":                    hint.New("get", "E"),
+		"effectd get --data /d E":                                  byOperator,
+		"effectd get --data /d --as eu/olga E":                     byUser,
+		"effectd reconcile --data /d E":                            hint.New("reconcile", "E"),
+		"effectd serve --data /e":                                  hint.New("serve", "--data %s", "/e"),
+		"effectd get --help":                                       hint.New("get", "--help"),
+		"effectd list --data /d --as producer --search=--data":     hint.New("list", "--search %s", "--data"),
+		"effectd task get --data /d --as producer 'effectd list;'": hint.New("task get", "%s", "effectd list;"),
+	} {
+		e, printed := newEnvOf(t, "list", "--data", "/d", "--as", "producer")
+		e.Note("%s", c)
+		e.Note("%s; effectd doctor", e.Suggest(c))
+		e.PrintPage(func(p *cli.Page) { p.Fact(p.Suggest(c)) })
+		e.ReportError(clierr.Hint(errors.New("failed"), "%s", c))
+		all := want + "\n" + want + "; effectd doctor --data /d\n  " + want + "\neffectd: failed\n  → " + want + "\n"
+		if got := printed.String(); got != all {
+			t.Errorf("printed %q, want %q", got, all)
+		}
+	}
+}
+
+// A settlement with a cost of zero would leave the invoice of a returned payment done and unpaid.
+func TestCorrectingAnUnknownPaymentLeadsToPayingItAgain(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, uniqueInvoice, "")
+	id := b.pay("a", "A", http.StatusBadGateway)
+	correct := withEvidence("return 1", "correct", id, "--cost", "USD=0", "--release-key", "--yes")
+	r := b.do(correct...).wantStderr(t, "returned has succeeded", "then repeat this command")
+	settle := findHint(t, r, `effectd (settle [^;]*)`)
+	if slices.Contains(settle, "--cost") {
+		t.Fatalf("hint = %q, want no --cost", settle)
+	}
+	effectd(t, strings.Fields(strings.NewReplacer("OUTCOME", "succeeded", "TEXT", "bank").Replace(strings.Join(settle, " ")))...).want(t, 0)
+	b.do(correct...).want(t, 0)
+	b.do("list", "--not-done").want(t, 0).wantStdout(t, id)
+}
+
+func TestHintsNameAUserWhoExists(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "")
+	add := func(name, role string) { b.do("user", "add", name, "--role", role, "--tenant", "eu").want(t, 0) }
+	wantUser := func(want string) {
+		t.Helper()
+		b.do("task", "open", "x", "--as", "till").want(t, 1).wantStderr(t, "pass --as "+want+"\n")
+		b.do(payArgs("a", "A", "--as", "till")...).want(t, 1).wantStderr(t, "effectd task open --as "+want+" ")
+	}
+	add("till", "producer")
+	wantUser("eu/NAME")
+	add("anna", "operator")
+	wantUser("eu/operator")
+	add("bert", "operator")
+	wantUser("eu/anna")
+}
+
+func TestUnavailableLedgerSuggestsNoSecondNode(t *testing.T) {
+	t.Parallel()
+	dir := newLedgerDir(t)
+	wantStart := func(want bool) {
+		t.Helper()
+		for _, err := range []error{wire.NewError(wire.LedgerUnavailable, "no leader"), client.ErrUnreachable} {
+			e, printed := newEnvOf(t, "list", "--data", dir)
+			e.ReportError(err)
+			if got := printed.String(); strings.Contains(got, "effectd serve") != want || !strings.Contains(got, "effectd doctor --data") {
+				t.Errorf("printed %q, want effectd doctor, and effectd serve: %t", got, want)
+			}
+		}
+	}
+	wantStart(true)
+	serve(t, dir)
+	wantStart(false)
+}
+
+func TestRestartHintKeepsTheAddressOfTheAPI(t *testing.T) {
+	t.Parallel()
+	const console = "http://localhost:8222"
+	dir := newLedgerDir(t)
+	h, err := home.Open(dir, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ console, api, want string }{
+		{console, "http://127.0.0.1:8222", ""},
+		{console, "http://127.0.0.1:9000", " --api 127.0.0.1:9000"},
+		{"", "http://127.0.0.1:9000", " --api 127.0.0.1:9000"},
+		{"", "https://pay.example", " --api HOST:PORT"},
+		{"", "", ""},
+	} {
+		left, err := json.Marshal(nodefile.Info{Data: h.Dir(), Console: c.console, LocalURL: c.console, APIURL: c.api})
+		if err != nil {
+			t.Fatal(err)
+		}
+		writeFileInDir(t, dir, nodefile.Name, string(left))
+		if got, want := connect.ServeCommand(h), "effectd serve --data "+h.Dir()+c.want; got != want {
+			t.Errorf("%+v: command = %s, want %s", c, got, want)
+		}
+	}
+}
+
+func TestUsageErrorKeepsItsHint(t *testing.T) {
+	t.Parallel()
+	effectd(t, "dismiss", "--reason", "x").want(t, 2).wantStderr(t, "run: effectd attention")
+	effectd(t, "correct", "x", "--source", "x", "--reference", "x").want(t, 2).wantStderr(t, "effectd correct --help")
+}
