@@ -86,7 +86,7 @@ func TestHintsNameAUserWhoExists(t *testing.T) {
 	add := func(name, role string) { b.do("user", "add", name, "--role", role, "--tenant", "eu").want(t, 0) }
 	wantUser := func(want string) {
 		t.Helper()
-		b.do("task", "open", "x", "--as", "till").want(t, 1).wantStderr(t, "pass --as "+want+"\n")
+		b.do("resume", "--as", "till").want(t, 1).wantStderr(t, "pass --as "+want+"\n")
 		b.do(payArgs("a", "A", "--as", "till")...).want(t, 1).wantStderr(t, "effectd task open --as "+want+" ")
 	}
 	add("till", "producer")

@@ -19,11 +19,14 @@ import (
 // Every command that the source suggests, as a value or in a string, is accepted by the parser.
 func TestSuggestedCommandsParse(t *testing.T) {
 	t.Parallel()
-	count := 0
+	count, results := 0, map[suggestion]error{}
 	for _, source := range collectSourceTexts(t) {
 		for _, s := range findSuggestions(source) {
 			count++
-			if err := s.check(); err != nil {
+			if _, isChecked := results[s]; !isChecked {
+				results[s] = s.check()
+			}
+			if err := results[s]; err != nil {
 				t.Errorf("%s: effectd %.90q: error = %v, want none", source.place, s.text, err)
 			}
 		}
@@ -78,7 +81,7 @@ var (
 	// unknownCommandPattern tells a misspelled command from a sentence about effectd, by its arguments.
 	unknownCommandPattern = regexp.MustCompile(`^[a-z-]+( [a-z-]+)? (--|[A-Z]{3,}\b)`)
 	// endPattern matches the punctuation or shell syntax that ends a command.
-	endPattern         = regexp.MustCompile("[;\n)`<|\\\\]|[.,:?](\\s|$|" + computed + ")| [(>#[]| \"\\$|\"([ .,']|$)")
+	endPattern         = regexp.MustCompile("[;\n)`<|\\\\]|[.,:?](\\s|$|" + computed + ")| [(>#[]| \"\\$|\"([ .,;'`]|$)")
 	argumentPattern    = regexp.MustCompile(`'[^']*'|"[^"]*"|\S+`)
 	placeholderPattern = regexp.MustCompile(`\b[A-Z][A-Z_]*\b|…|` + computed)
 	// furtherArgumentsPattern matches a word that computed arguments follow, with their own spaces.
@@ -105,7 +108,7 @@ func findSuggestions(source sourceText) (all []suggestion) {
 }
 
 // sentenceWords follow "effectd" in sentences that look like instructions, or in a container's command.
-var sentenceWords = []string{"and", "did", "has", "in", "effectd"}
+var sentenceWords = []string{"and", "did", "has", "in", "on", "displays", "effectd"}
 
 // otherTexts are not suggestions.
 var otherTexts = []string{"payload digest"} // labels a derived key
