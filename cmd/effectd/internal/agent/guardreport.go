@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/entries"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // A guardRun is the result for all files of one command, and the JSON output of --all.
@@ -239,13 +239,13 @@ func (run *guardRun) printSteps(p *cli.Page) {
 	}
 	target := "--all"
 	if !run.isAll {
-		target = display.ShellWord(files[0].File)
+		target = hint.Quote(files[0].File)
 	}
 	if slices.ContainsFunc(files, (*guardReport).hasChanged) {
 		p.Line("To remove the guards, run: effectd guard " + target + " --undo")
 	}
 	for _, dir := range run.ledgers() {
-		p.Line("A node is running. To stop it, run: effectd stop --data " + display.ShellWord(dir))
+		p.Line("A node is running. To stop it, run: effectd stop --data " + hint.Quote(dir))
 	}
 	for _, r := range files {
 		if r.Invitation != "" {

@@ -10,10 +10,10 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // findLedger returns the identity to connect with. With --start, it starts the data directory's node
@@ -75,7 +75,7 @@ func (c *MCPCmd) checkEntry(e *cli.Env, h *home.Home) error {
 	}
 	if file, wrappedIn := records.FindOtherCheckout(c.Entry, dir, e.Getenv("HOME")); file != "" {
 		return clierr.Hint(fmt.Errorf("this entry is in %s, but was wrapped in %s, so its server would read and change that folder", file, wrappedIn),
-			"run effectd wrap %s --write, and restart your MCP client; if the file is a symbolic link, replace it with a copy first", display.ShellWord(file))
+			"run effectd wrap %s --write, and restart your MCP client; if the file is a symbolic link, replace it with a copy first", hint.Quote(file))
 	}
 	return nil
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // UnwrapCmd restores the entries that WrapCmd has replaced.
@@ -66,7 +66,7 @@ func printUnwrapped(p *cli.Page, h *home.Home, path string, u wrap.Unwrapped) {
 	for _, w := range u.Warnings {
 		p.Line("warning: " + w)
 	}
-	p.Line("The ledger keeps its log, its waiting calls and the servers' secrets. To stop its node, run: effectd stop --data " + display.ShellWord(h.Dir()))
+	p.Line("The ledger keeps its log, its waiting calls and the servers' secrets. To stop its node, run: effectd stop --data " + hint.Quote(h.Dir()))
 	if others := findWrappedFiles(h); len(others) > 0 {
 		p.Line("The ledger is still used by " + strings.Join(others, ", ") + ".")
 	} else {

@@ -16,10 +16,10 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // stateDirFlag holds the --data flag of the commands whose ledger is in the user's state directory.
@@ -266,7 +266,7 @@ func printWrapReport(e *cli.Env, r *wrapReport) {
 	p.Field("original", r.Original)
 	p.Line("")
 	if r.Written {
-		p.Line("Updated " + r.File + ". Restart your MCP client. To undo this, run: effectd unwrap " + display.ShellWord(r.File))
+		p.Line("Updated " + r.File + ". Restart your MCP client. To undo this, run: effectd unwrap " + hint.Quote(r.File))
 	} else {
 		p.Line("The ledger now has these servers' tools, secrets and policies, but " + r.File + " was not changed.")
 		p.Line("To replace the file, run this command again with --write.")
@@ -275,8 +275,8 @@ func printWrapReport(e *cli.Env, r *wrapReport) {
 		p.Line("The writes of the wrapped servers need your approval. To register a passkey for that, open this link within an hour:")
 		p.Line("  " + r.Invitation)
 	}
-	p.Line("To see the waiting writes in a terminal, run: effectd pending --data " + display.ShellWord(r.Data))
-	p.Line("A node is running in the background. To stop it, run: effectd stop --data " + display.ShellWord(r.Data))
+	p.Line("To see the waiting writes in a terminal, run: effectd pending --data " + hint.Quote(r.Data))
+	p.Line("A node is running in the background. To stop it, run: effectd stop --data " + hint.Quote(r.Data))
 	if len(r.Unprotected) > 0 {
 		p.Line("")
 		p.Line("Not protected: " + strings.Join(r.Unprotected, ", ") + ". If your client uses these servers, their writes run without approval, and are not logged.")

@@ -15,7 +15,6 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
 	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
@@ -23,6 +22,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -73,7 +73,7 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 	}
 	if text, err := home.ReadPolicy(h.PolicyFile()); err != nil || events.DigestBytes(events.SavedAnew(text)) != basis.Policy.SHA256 {
 		return existing, clierr.Hint(errors.Join(err, fmt.Errorf("%s differs from the policy in force, and this command would apply it", h.PolicyFile())),
-			"apply the file with effectd policy apply --data %s, or undo your changes", display.ShellWord(l.dir))
+			"apply the file with effectd policy apply --data %s, or undo your changes", hint.Quote(l.dir))
 	}
 	l.home = h
 	if existing.Records, err = wrap.ReadRecords(h); err != nil {
@@ -88,7 +88,7 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 			return err
 		}
 		if err := wrap.CheckApplied(h, all.Items); err != nil {
-			return clierr.Hint(err, "apply the files with effectd policy apply --data %s, or undo your changes", display.ShellWord(l.dir))
+			return clierr.Hint(err, "apply the files with effectd policy apply --data %s, or undo your changes", hint.Quote(l.dir))
 		}
 		existing.Calls, err = readCalls(ctx, c, all.Items)
 		return err

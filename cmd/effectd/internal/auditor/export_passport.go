@@ -11,10 +11,10 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -50,7 +50,7 @@ func (c *ExportCmd) exportEffect(ctx context.Context, e *cli.Env, l *client.Clie
 			step = step[:strings.LastIndex(string(step), "#")]
 		}
 		e.Note("note: this step has a later attempt, %s, which the passport does not cover; to export every attempt, run: effectd export --run-id %s --step %s --out DIR",
-			x.LatestAttempt, display.ShellWord(string(x.RunID)), display.ShellWord(string(step)))
+			x.LatestAttempt, hint.Quote(string(x.RunID)), hint.Quote(string(step)))
 	}
 	if c.Out == "" {
 		e.Printf("%s", events.CanonicalOf(p)) // the same bytes that --out would write to a file
@@ -60,7 +60,7 @@ func (c *ExportCmd) exportEffect(ctx context.Context, e *cli.Env, l *client.Clie
 		return err
 	}
 	e.Show(exportResult{File: c.Out, Events: len(p.Events)}, func(out *cli.Page) {
-		out.Line(words.Count(len(p.Events), "event", "events") + " written to " + c.Out + ". Anyone can verify the file with effectd verify --passport " + display.ShellWord(c.Out) + " --key KEY; to print the ledger's public key, run: " + out.AddConnectionFlags("effectd keys"))
+		out.Line(words.Count(len(p.Events), "event", "events") + " written to " + c.Out + ". Anyone can verify the file with effectd verify --passport " + hint.Quote(c.Out) + " --key KEY; to print the ledger's public key, run: " + out.AddConnectionFlags("effectd keys"))
 	})
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -123,7 +124,7 @@ func (c *WitnessCmd) saveContradiction(e *cli.Env, found WitnessResult, signed s
 		return fmt.Errorf("save the conflicting head: %w", err)
 	}
 	e.Note("  → %s was not changed, and the rejected head was saved to %s.refused. Verify the log against the last accepted head, then repeat "+
-		"with --backup or --export to verify a backup: effectd verify --head %s", c.State, c.State, display.ShellWord(c.State))
+		"with --backup or --export to verify a backup: effectd verify --head %s", c.State, c.State, hint.Quote(c.State))
 	return cli.ExitRefused
 }
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -83,7 +83,7 @@ func (c *comparison) addObserved(x *wire.Effect) {
 func (c *comparison) refuseForeignRun(a *attempt) error {
 	return fmt.Errorf("a run belongs to its first user, and the run %q belongs to %s; if that user may have requested the same actions, ask an "+
 		"operator to check that first, because a new run would repeat them; for different work, use a run of your own, such as --run-id %s",
-		a.run, a.producer, display.ShellWord(string(c.ownPrincipal())+"-"+string(a.run)))
+		a.run, a.producer, hint.Quote(string(c.ownPrincipal())+"-"+string(a.run)))
 }
 
 func (c *comparison) ownPrincipal() events.Principal {

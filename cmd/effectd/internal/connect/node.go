@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/natsconn"
@@ -33,7 +32,7 @@ func Node(h *home.Home) (nodefile.Info, error) {
 
 // ServeCommand returns the command that starts the node of a data directory.
 func ServeCommand(h *home.Home) string {
-	return "effectd serve --data " + display.ShellWord(h.Dir()) + ConfigFlag(h.Dir()) + serverFlags(h.Dir()) + apiFlag(h.Dir())
+	return "effectd serve --data " + hint.Quote(h.Dir()) + ConfigFlag(h.Dir()) + serverFlags(h.Dir()) + apiFlag(h.Dir())
 }
 
 // apiFlag returns " --api HOST:PORT" if a killed node served the HTTP API on an address of its own,
@@ -80,7 +79,7 @@ func FormatServerFlags(url, nkey string, s natsconn.Settings) (text string) {
 	}
 	for _, flag := range [][2]string{{"nats", url}, {"nkey", nkey}, {"creds", s.Creds}, {"tls-ca", s.CA}, {"tls-cert", s.Cert}, {"tls-key", s.Key}, {"js-domain", s.Domain}} {
 		if flag[1] != "" {
-			text += " --" + flag[0] + " " + display.ShellWord(flag[1])
+			text += " --" + flag[0] + " " + hint.Quote(flag[1])
 		}
 	}
 	return text
@@ -92,5 +91,5 @@ func ConfigFlag(data string) string {
 	if err != nil || h.LoadedConfigDir() == "" {
 		return ""
 	}
-	return " --config " + display.ShellWord(h.LoadedConfigDir())
+	return " --config " + hint.Quote(h.LoadedConfigDir())
 }

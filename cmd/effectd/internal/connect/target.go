@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/natsconn"
 )
 
@@ -136,7 +136,7 @@ func (t Target) resolveLocalIdentity(role events.Role) (Identity, error) {
 			first = "first run effectd ledger confirm-place or stop the node, and then "
 		}
 		return Identity{}, clierr.Hint(err, "copy the user's key there, or connect with --nats URL --nkey FILE; if the key is lost, %sreplace it: "+
-			"effectd user rotate %s --tenant %s --data %s", first, u.Principal, u.Tenant, display.ShellWord(h.Dir()))
+			"effectd user rotate %s --tenant %s --data %s", first, u.Principal, u.Tenant, hint.Quote(h.Dir()))
 	}
 	if err != nil {
 		return Identity{}, err
@@ -332,9 +332,9 @@ func findUser(h *home.Home, name string, tenant events.Tenant) (events.User, err
 	case 0:
 		if !h.HoldsFiles() {
 			return events.User{}, clierr.Usage(h.CheckUserList().Error(), "connect with --nats URL --nkey FILE, or copy your key to "+h.KeysDir()+
-				" and run: effectd policy fetch --data "+display.ShellWord(h.Dir()))
+				" and run: effectd policy fetch --data "+hint.Quote(h.Dir()))
 		}
-		return events.User{}, clierr.Usage("no user "+name+" in "+h.Dir(), "effectd user list --data "+display.ShellWord(h.Dir()))
+		return events.User{}, clierr.Usage("no user "+name+" in "+h.Dir(), "effectd user list --data "+hint.Quote(h.Dir()))
 	}
 	return events.User{}, clierr.Usage("more than one user matches "+name, "specify one with --as TENANT/NAME"+describeCandidates(h, found))
 }

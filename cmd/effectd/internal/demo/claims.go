@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // A Claim is a statement that the demo makes about effectd's behavior, together with the result of
@@ -63,7 +63,7 @@ func (s *demoState) beginChapter(title string) {
 func (s *demoState) printSummary(took time.Duration, keep bool) {
 	s.printf("\nAll %d claims hold. The demo took %s.", s.claims, words.Duration(took))
 	if keep {
-		s.printf("The ledger is in %s. To explore it: effectd serve --data %s", s.data, display.ShellWord(s.data))
+		s.printf("The ledger is in %s. To explore it: effectd serve --data %s", s.data, hint.Quote(s.data))
 	} else {
 		s.printf("All temporary files have been removed. To create your own ledger, run: effectd init")
 	}

@@ -34,9 +34,6 @@ func Size(n int64) string {
 	return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
 }
 
-// ShellWord is [words.ShellWord].
-func ShellWord(value string) string { return words.ShellWord(value) }
-
 // Heads describes how much of the log is covered by a signed head.
 func Heads(h *wire.Heads) string {
 	text := "nothing yet"

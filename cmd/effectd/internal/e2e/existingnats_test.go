@@ -17,11 +17,11 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -187,12 +187,12 @@ func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 		t.Fatalf("the script moved the ledger to other accounts: %v\n%s", err, out)
 	}
 
-	sh("nsc describe jwt --file " + display.ShellWord(x.keyPath("producer.creds")) + " --json | grep -q WEBSOCKET")
+	sh("nsc describe jwt --file " + hint.Quote(x.keyPath("producer.creds")) + " --json | grep -q WEBSOCKET")
 
 	flags := []string{"--nats", "nats://127.0.0.1:1, " + x.url, "--creds", x.keyPath("ledger.creds")}
 	x.runCommand("init", "--nats", x.url, "--creds", x.keyPath("producer.creds")).want(t, 1).wantStderr(t, "no user JWT", "--nsc")
 	x.runCommand(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--creds").
-		wantStderr(t, " --creds "+display.ShellWord(x.keyPath("producer.creds"))+" --inbox-prefix", "takes the $ in")
+		wantStderr(t, " --creds "+hint.Quote(x.keyPath("producer.creds"))+" --inbox-prefix", "takes the $ in")
 	setUpChargeService(t, x.dir)
 	writeFileInDir(t, x.dir, "operations/ship.yaml", extractCodeBlocks(readDocPage(t, "adapters.md"), "yaml")[0])
 	editFile(t, filepath.Join(x.dir, "policy.cedar"), func(policy string) string {
@@ -291,7 +291,7 @@ func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sh("nsc add user --account PAY --name wide --public-key " + public + "; nsc describe user --account PAY --name wide --raw > " + display.ShellWord(x.keyPath("approver.creds")))
+	sh("nsc add user --account PAY --name wide --public-key " + public + "; nsc describe user --account PAY --name wide --raw > " + hint.Quote(x.keyPath("approver.creds")))
 	x.runCommand("doctor").want(t, 1).wantStdout(t, "main/approver can publish to effects.log", "can subscribe to effects.exec.", "same NATS account as the log")
 	x.runCommand("verify").want(t, 0)
 

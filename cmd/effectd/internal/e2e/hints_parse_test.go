@@ -173,6 +173,10 @@ func (s suggestion) toArguments(command *kong.Node, words []string) (args []stri
 		case strings.HasPrefix(word, "-"):
 			name, value, hasValue := strings.Cut(word, "=")
 			flag := findFlag(command, name)
+			hasOptionalValue := flag != nil && flag.IsBool() && flag.Target.Kind() != reflect.Bool
+			if hasOptionalValue && len(words) > 0 && placeholderPattern.MatchString(words[0]) {
+				words = words[1:]
+			}
 			if flag == nil || flag.IsBool() {
 				args = append(args, word)
 				continue

@@ -10,9 +10,9 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/root"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -66,7 +66,7 @@ func TestHintsKeepUsersValues(t *testing.T) {
 	for _, name := range awkwardNames {
 		task := events.TaskID(name)
 		for kind, err := range map[string]error{
-			"path":     clierr.Hint(errors.New("failed"), "run: effectd unwrap %s", display.ShellWord(name)),
+			"path":     clierr.Hint(errors.New("failed"), "run: effectd unwrap %s", hint.Quote(name)),
 			"template": &wire.Error{Code: wire.TaskExists, Effect: &wire.Effect{TaskID: task}},
 			"limit":    &wire.Error{Code: wire.LimitExceeded, Limit: &wire.LimitStatus{TaskID: task, TaskLimit: events.TaskLimit{Unit: "effects", Window: "day"}}},
 		} {

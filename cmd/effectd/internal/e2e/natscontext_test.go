@@ -15,9 +15,9 @@ import (
 	"github.com/alecthomas/kong"
 	"github.com/go-json-experiment/json"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/root"
 	"github.com/effectd/effectd/embedded/certtest"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/tiertest"
@@ -155,7 +155,7 @@ func TestPrintedContextsFollowTheDirectory(t *testing.T) {
 	}
 	list := func(listen string) cmdResult { return run(listen, "user", "list", "--nats-contexts") }
 	key := filepath.Join(dir, "keys", "producer.nk")
-	line := "nats context add effectd-producer --server nats://127.0.0.1:4222 --nkey " + display.ShellWord(key) + " --inbox-prefix _INBOX.main.producer\n"
+	line := "nats context add effectd-producer --server nats://127.0.0.1:4222 --nkey " + hint.Quote(key) + " --inbox-prefix _INBOX.main.producer\n"
 	created := run("", "init").want(t, 0).wantStderr(t, line, "no reply")
 	if seed := strings.TrimSpace(readFile(t, key)); strings.Contains(created.out+created.err, seed) {
 		t.Errorf("init printed the seed, want only its path")
@@ -188,10 +188,10 @@ func TestPrintedContextsFollowTheDirectory(t *testing.T) {
 	ca := certtest.New(t)
 	ca.Issue(t, dir, "node.test", time.Now().Add(time.Hour))
 	appendToFile(t, filepath.Join(dir, "effectd.yaml"), fmt.Sprintf("\ntls: {cert: server.pem, key: server.key, ca: %q}\n", ca.File))
-	list("").want(t, 0).wantStdout(t, "--server tls://127.0.0.1:4222 ", "--tlsca "+display.ShellWord(ca.File))
+	list("").want(t, 0).wantStdout(t, "--server tls://127.0.0.1:4222 ", "--tlsca "+hint.Quote(ca.File))
 	list("127.0.0.2:4222").want(t, 0).wantStdout(t, "--server tls://node.test:4222 ").wantStderr(t, "not valid for 127.0.0.2")
 	certtest.New(t).Issue(t, dir, "node.test", time.Now().Add(time.Hour))
-	list("").want(t, 0).wantStdout(t, "--tlsca "+display.ShellWord(filepath.Join(dir, "server.pem")))
+	list("").want(t, 0).wantStdout(t, "--tlsca "+hint.Quote(filepath.Join(dir, "server.pem")))
 }
 
 // A context selects its own ledger and user, or the command fails. It never falls back to the local

@@ -7,7 +7,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/demo"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // DemoCmd runs the narrated demo, which is implemented in package demo.
@@ -42,7 +42,7 @@ func (c *DemoCmd) printSignInLinks(e *cli.Env, l demo.Links) {
 	e.Printf("A sample shop is running on this machine, using simulated services. The shop's bank has just had an outage,")
 	e.Printf("and some invoices are waiting for approval. To sign in as the operator, open this link within a minute:\n\n  %s\n", l.URL)
 	e.Printf("To approve invoices, register a passkey as the approver:\n\n  %s\n", l.InvitationURL)
-	e.Printf("To get another sign-in link, run: effectd console --data %s [--as auditor]", display.ShellWord(l.Data))
+	e.Printf("To get another sign-in link, run: effectd console --data %s [--as auditor]", hint.Quote(l.Data))
 	if c.Keep {
 		e.Printf("Press Ctrl-C to stop the demo. The ledger will not be deleted.")
 	} else {

@@ -5,9 +5,9 @@ package natscontext
 import (
 	"strings"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -42,11 +42,11 @@ func (c Context) User() (events.Tenant, events.Principal) {
 
 // AddCommand returns the shell command that adds or updates the context.
 func (c Context) AddCommand() string {
-	command := "nats context add " + display.ShellWord(c.Name)
+	command := "nats context add " + hint.Quote(c.Name)
 	for _, flag := range [][2]string{{"server", c.URL}, {"nkey", c.NKey}, {"creds", c.Creds}, {"inbox-prefix", c.InboxPrefix},
 		{"tlsca", c.CA}, {"tlscert", c.Cert}, {"tlskey", c.Key}, {"js-domain", c.Domain}} {
 		if flag[1] != "" {
-			command += " --" + flag[0] + " " + display.ShellWord(flag[1])
+			command += " --" + flag[0] + " " + hint.Quote(flag[1])
 		}
 	}
 	return command

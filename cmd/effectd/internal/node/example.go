@@ -11,9 +11,9 @@ import (
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // add writes the example's operation file to a data directory, and returns its path. It never
@@ -39,7 +39,7 @@ func (n exampleName) add(bundled fs.FS, dir string) (file string, isNew bool, er
 	file = filepath.Join(h.OperationsDir(), string(n)+".yaml")
 	if _, err := os.Lstat(file); err == nil {
 		return "", false, clierr.Hint(fmt.Errorf("the example was not added, because %s exists, and is not a valid operation named %s", file, n),
-			"rename that file and repeat the command, or check it: effectd operation check %s", display.ShellWord(file))
+			"rename that file and repeat the command, or check it: effectd operation check %s", hint.Quote(file))
 	}
 	if err := n.write(bundled, dir, file); err != nil {
 		return "", false, fmt.Errorf("the ledger exists, but writing the example failed: %w", err)

@@ -10,13 +10,13 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/dev"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/natscontext"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/natsconn"
 )
 
@@ -96,7 +96,7 @@ func (c *InitCmd) Run(e *cli.Env) error {
 			p.Row(name, key)
 		}
 		p.Line("")
-		serve := "effectd serve --data " + display.ShellWord(created.Data)
+		serve := "effectd serve --data " + hint.Quote(created.Data)
 		if c.NATS != "" {
 			serve += c.FormatFlags(c.NATS, created.NKeyFile)
 		}
@@ -120,7 +120,7 @@ func (c *InitCmd) Run(e *cli.Env) error {
 			p.Line("Check the URLs and account details in the operation file. Then write the credentials to " + strings.Join(c.Example.secretPaths(e.Bundled, created.Data), " and ") + ", and make sure that only you can read them (chmod 600). For details, see docs/reference/contracts.md.")
 		}
 		if existing != nil {
-			p.Line("The ledger already exists, so only the example was added. If its node is running, run: effectd policy apply --data " + display.ShellWord(created.Data))
+			p.Line("The ledger already exists, so only the example was added. If its node is running, run: effectd policy apply --data " + hint.Quote(created.Data))
 		}
 		p.Line("Start the node: " + serve)
 	})
@@ -155,9 +155,9 @@ func (c *InitCmd) withSetupHint(err error) error {
 	}
 	key := ""
 	if c.NKey != "" {
-		key = " --nkey " + display.ShellWord(c.NKey)
+		key = " --nkey " + hint.Quote(c.NKey)
 	}
-	retry := "effectd init --data " + display.ShellWord(c.Data) + c.FormatFlags(c.NATS, c.NKey)
+	retry := "effectd init --data " + hint.Quote(c.Data) + c.FormatFlags(c.NATS, c.NKey)
 	replicas := fmt.Sprintf("replicas: 1 in %s/effectd.yaml", c.Data)
 	switch {
 	case c.Creds != "" && (errors.Is(err, embedded.ErrServer) || errors.Is(err, eventlog.ErrUnavailable)):
@@ -170,7 +170,7 @@ func (c *InitCmd) withSetupHint(err error) error {
       %s
     if a cluster is still starting, wait for it and retry
     if you run a single server, it can store only one copy of the log, so first set %s
-    if the server already has a configuration or runs in operator mode, see --accounts-only and --nsc in effectd nats-config --help`, display.ShellWord(c.Data), key, retry, replicas)
+    if the server already has a configuration or runs in operator mode, see --accounts-only and --nsc in effectd nats-config --help`, hint.Quote(c.Data), key, retry, replicas)
 	case errors.Is(err, embedded.ErrReplicas):
 		return clierr.Hint(err, `use a cluster with at least one server per replica, or set %s if one copy of the log is enough; then retry:
       %s`, replicas, retry)

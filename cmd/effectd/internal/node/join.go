@@ -5,9 +5,9 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // JoinCmd creates the data directory for an additional node of a ledger.
@@ -56,7 +56,7 @@ func (c *JoinCmd) Run(e *cli.Env) error {
 		if existing != nil {
 			p.Line("The directory already belongs to this ledger, so nothing was changed.")
 		}
-		p.Line("Copy the operations' secrets to " + joined.Data + "/secrets, set EFFECTD_ROOT_KEY as on the other nodes, then run: effectd serve --data " + display.ShellWord(joined.Data) + c.FormatFlags(c.NATS, c.NKey))
+		p.Line("Copy the operations' secrets to " + joined.Data + "/secrets, set EFFECTD_ROOT_KEY as on the other nodes, then run: effectd serve --data " + hint.Quote(joined.Data) + c.FormatFlags(c.NATS, c.NKey))
 	})
 	return nil
 }

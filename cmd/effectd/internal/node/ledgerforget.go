@@ -10,10 +10,10 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/wait"
 )
@@ -103,7 +103,7 @@ func describeBackupWithoutArchive(e *cli.Env, h *home.Home) string {
 		return fmt.Sprintf("The backup in %s has entries 1 to %d, and may be their only copy. A restore needs all of them, "+
 			"so keep that backup, and remove any lifecycle rule from it.", location, entries)
 	case ctx.Err() != nil, errors.Is(err, objectstore.ErrUnavailable):
-		return rule + "The backup could not be checked here, so run: effectd verify --from " + display.ShellWord(location)
+		return rule + "The backup could not be checked here, so run: effectd verify --from " + hint.Quote(location)
 	}
 	return fmt.Sprintf("Warning: the backup in %s could not be read in full: %v. ", location, err) + rule +
 		"Bring the deleted files back if you can. Until then, keep copies of the whole data directory, and any export."

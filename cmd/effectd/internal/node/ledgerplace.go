@@ -13,11 +13,11 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -83,7 +83,7 @@ func (c *ledgerConfirmPlaceCmd) Run(e *cli.Env) error {
 		return err
 	}
 	r := confirmPlaceResult{Confirmed: !c.Show, Position: now.State.Head().Last, Users: now.State.Users(), allowed: c.Allow, removed: c.NotSent, clock: now.State.Head().Clock, rules: c.Rules}
-	r.command = "effectd ledger confirm-place --data " + display.ShellWord(h.Dir()) + c.formatConnectionFlags()
+	r.command = "effectd ledger confirm-place --data " + hint.Quote(h.Dir()) + c.formatConnectionFlags()
 	r.Policy, _, _ = now.State.Policy()
 	now.State.EachTask(func(t *aggregate.Task) bool {
 		r.Tasks = append(r.Tasks, wire.TenantTask{Tenant: t.Tenant, Task: *now.State.TaskViewAt(t, now.Time, aggregate.LimitScope{})})
@@ -108,7 +108,7 @@ func (c *ledgerConfirmPlaceCmd) Run(e *cli.Env) error {
 func (c *ledgerConfirmPlaceCmd) formatConnectionFlags() string {
 	flags := c.Server.FormatFlags(c.NATS, c.NKey)
 	if c.As != "" {
-		flags += " --as " + display.ShellWord(c.As)
+		flags += " --as " + hint.Quote(c.As)
 	}
 	return flags
 }

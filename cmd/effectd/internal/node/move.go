@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // MoveCmd disables a ledger at its current location so that it can safely be started at a new one.
@@ -38,7 +38,7 @@ func (c *MoveCmd) Run(e *cli.Env) error {
 		p.Field("moved to", r.To)
 		p.Line("You can no longer start a node in " + r.From + ".")
 		if r.Copied {
-			p.Line("Start the node: effectd serve --data " + display.ShellWord(r.To))
+			p.Line("Start the node: effectd serve --data " + hint.Quote(r.To))
 			return
 		}
 		p.Line("Copy the whole directory to the destination and start the node there. Then enable writes: effectd ledger " +

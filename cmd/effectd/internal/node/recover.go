@@ -13,13 +13,13 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // RecoverCmd restores the damaged store of a node that is stopped or not writing.
@@ -210,12 +210,12 @@ func (c *RecoverCmd) openSource(e *cli.Env) (*logsource.Entries, string, error) 
 
 // formatNodeFlags returns the flags with which another command finds the same files and servers.
 func (c *RecoverCmd) formatNodeFlags(data string) string {
-	flags := " --data " + display.ShellWord(data)
+	flags := " --data " + hint.Quote(data)
 	if c.Config != "" {
-		flags += " --config " + display.ShellWord(c.Config)
+		flags += " --config " + hint.Quote(c.Config)
 	}
 	if c.Anchor != "" {
-		flags += " --anchor " + display.ShellWord(c.Anchor)
+		flags += " --anchor " + hint.Quote(c.Anchor)
 	}
 	return flags + c.FormatFlags(c.NATS, c.NKey)
 }
@@ -258,7 +258,7 @@ func printRecovered(p *cli.Page, r *embedded.Recovered, by *RecoverCmd) {
 		p.Line("If one of them is permanently lost, run this instead: effectd recover" + by.formatNodeFlags(r.Data) + " --accept-loss")
 		return
 	}
-	confirm := "effectd ledger confirm-place --data " + display.ShellWord(r.Data)
+	confirm := "effectd ledger confirm-place --data " + hint.Quote(r.Data)
 	switch {
 	case !r.Unconfirmed || !r.BackupWithheld:
 	case isCopiedDirectory(r.Data):
@@ -272,7 +272,7 @@ func printRecovered(p *cli.Page, r *embedded.Recovered, by *RecoverCmd) {
 		confirm += " --rules files"
 	}
 	if by.isBesideNode {
-		p.Line("The node restarts automatically; see effectd ledger status --data " + display.ShellWord(r.Data))
+		p.Line("The node restarts automatically; see effectd ledger status --data " + hint.Quote(r.Data))
 		if r.Unconfirmed {
 			p.Line("The log may be missing effects that were already sent. Review the ledger, then enable writes: " + confirm)
 		}

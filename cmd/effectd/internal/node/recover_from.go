@@ -13,10 +13,10 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/objectstore"
 )
 
@@ -86,7 +86,7 @@ func (c *RecoverCmd) restore(e *cli.Env, bars *cli.Progress) error {
 	bars.Close()
 	switch {
 	case errors.Is(err, embedded.ErrServer):
-		return clierr.Hint(err, "start the servers with the output of effectd nats-config --data %s, then run the same command again", display.ShellWord(c.Data))
+		return clierr.Hint(err, "start the servers with the output of effectd nats-config --data %s, then run the same command again", hint.Quote(c.Data))
 	case errors.Is(err, embedded.ErrReplicas):
 		return clierr.Hint(err, "use a cluster, or set \"replicas: 1\" in the restored effectd.yaml if one replica is enough; then run the same command again")
 	case errors.Is(err, embedded.ErrNoRoom):
@@ -110,7 +110,7 @@ func (c *RecoverCmd) printRestored(p *cli.Page, r *embedded.Restored) {
 	if r.Damage != "" {
 		p.Line("Warning: " + r.Damage + ". Everything else was restored.")
 	}
-	data := " --data " + display.ShellWord(r.Data)
+	data := " --data " + hint.Quote(r.Data)
 	if c.NATS != "" && c.Creds == "" {
 		c.NKey = r.NKeyFile
 	}

@@ -5,8 +5,8 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // retire implements --fork retire.
@@ -33,7 +33,7 @@ func (c *RecoverCmd) retire(e *cli.Env, bars *cli.Progress) error {
 			p.Line("If those sends were real, the other copy could repeat them. Before you direct any producer to it, copy these files to its machine, and run there:")
 		}
 		for _, l := range r.Lists {
-			p.Line("  effectd ledger confirm-place --allow " + string(l.Operation) + " --already-sent " + display.ShellWord(l.File))
+			p.Line("  effectd ledger confirm-place --allow " + string(l.Operation) + " --already-sent " + hint.Quote(l.File))
 		}
 	})
 	return nil

@@ -9,11 +9,11 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/nodefile"
 )
@@ -129,12 +129,12 @@ func checkUserCanConnect(h *home.Home, u events.User) error {
 	if who.Settings.Creds != "" && (errors.Is(err, natsconn.ErrNoJWT) || errors.Is(err, client.ErrDenied)) {
 		return clierr.Hint(fmt.Errorf("the node has loaded the user, but the user cannot connect yet: %w", err),
 			"generate a script with the following command, run the script, then push the users' NATS account with \"nsc push\": effectd "+
-				"nats-config --nsc --data %s", display.ShellWord(h.Dir()))
+				"nats-config --nsc --data %s", hint.Quote(h.Dir()))
 	}
 	if errors.Is(err, client.ErrDenied) {
 		return clierr.Hint(fmt.Errorf("the node has loaded the user, but the NATS server rejects the connection: %w", err),
 			"regenerate the NATS server's configuration with the following command, then reload the server: effectd "+
-				"nats-config --data %s %s", display.ShellWord(h.Dir()), repeatFlagsReminder)
+				"nats-config --data %s %s", hint.Quote(h.Dir()), repeatFlagsReminder)
 	}
 	return err
 }
@@ -214,10 +214,10 @@ func (c *userRemoveCmd) Run(e *cli.Env) error {
 	}
 	if node.Creds != "" {
 		e.Note("The ledger rejects this user, but the NATS server still accepts their JWT. To revoke the JWT, generate a script with the following "+
-			"command, run the script, then push the users' NATS account: effectd nats-config --nsc --data %s", display.ShellWord(h.Dir()))
+			"command, run the script, then push the users' NATS account: effectd nats-config --nsc --data %s", hint.Quote(h.Dir()))
 	} else if node.External {
 		e.Note("The ledger rejects this user, but the NATS server still accepts their connections. To block them, regenerate the server's "+
-			"configuration with the following command, then reload the server: effectd nats-config --data %s %s", display.ShellWord(h.Dir()), repeatFlagsReminder)
+			"configuration with the following command, then reload the server: effectd nats-config --data %s %s", hint.Quote(h.Dir()), repeatFlagsReminder)
 	}
 	e.Show(struct {
 		Removed events.Actor `json:"removed"`

@@ -10,10 +10,10 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -105,9 +105,9 @@ func (c *userTokenCmd) Run(e *cli.Env) error {
 // command.
 func (o *tokenOwnerArgs) formatArgs() string {
 	if events.Tenant(o.Tenant) != home.DefaultTenant {
-		return "--tenant " + display.ShellWord(o.Tenant) + " " + display.ShellWord(o.Name)
+		return "--tenant " + hint.Quote(o.Tenant) + " " + hint.Quote(o.Name)
 	}
-	return display.ShellWord(o.Name)
+	return hint.Quote(o.Name)
 }
 
 // awaitTokenChange asks the running node to load a queued token change, and waits for the result.

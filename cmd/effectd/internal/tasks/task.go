@@ -14,9 +14,9 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/dev"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -78,7 +78,7 @@ func warnAboutTask(ctx context.Context, e *cli.Env, l *client.Client, c *cli.Tar
 	unused := warnUnusedUnits(ctx, e, l, t)
 	for _, limit := range t.Limits {
 		if _, budgeted := t.Budgets[limit.Unit]; !budgeted && !slices.Contains(unused, limit.Unit) {
-			e.Note("warning: the task has a limit for %s but no budget for that unit, so any effect with a cost in that unit will be refused; to add a budget, run: effectd task amend %s --budget %[1]s=N", limit.Unit, display.ShellWord(string(t.TaskID)))
+			e.Note("warning: the task has a limit for %s but no budget for that unit, so any effect with a cost in that unit will be refused; to add a budget, run: effectd task amend %s --budget %[1]s=N", limit.Unit, hint.Quote(string(t.TaskID)))
 		}
 	}
 }

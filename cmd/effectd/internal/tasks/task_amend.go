@@ -10,9 +10,9 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -43,7 +43,7 @@ func (c *taskAmendCmd) Run(e *cli.Env) error {
 	}
 	changesLimits := len(limits)+len(c.RemoveLimit)+len(c.RemoveApproveAbove) > 0
 	if !changesLimits && len(c.Budget)+len(c.Exposure)+len(c.Holder) == 0 && expires == "" && c.Timezone == "" {
-		return clierr.Usage("nothing to amend", "for example: effectd task amend "+display.ShellWord(c.Task)+" --budget usd_cents=5000")
+		return clierr.Usage("nothing to amend", "for example: effectd task amend "+hint.Quote(c.Task)+" --budget usd_cents=5000")
 	}
 	r := wire.TaskAmendRequest{TaskID: events.TaskID(c.Task), Holders: parseHolders(c.Holder, c.Tenant()),
 		ExpiresAt: expires, Timezone: c.Timezone, Revision: c.Revision}

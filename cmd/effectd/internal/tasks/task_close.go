@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -86,5 +86,5 @@ func printUnfinished(e *cli.Env, p *cli.Page, l *client.Client, id events.TaskID
 	}
 	slices.Reverse(ended)
 	p.Field("unfinished", view.DescribeSteps(p, len(ended), sum)+", which closing the task does not give up; an operator cannot retry the steps of a closed task")
-	view.PrintStepNames(p, ended, p.AddConnectionFlags("see effectd list --attention --subtasks --task "+display.ShellWord(string(id))))
+	view.PrintStepNames(p, ended, p.AddConnectionFlags("see effectd list --attention --subtasks --task "+hint.Quote(string(id))))
 }

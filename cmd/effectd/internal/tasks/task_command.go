@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -18,13 +18,13 @@ type commandLine []string
 
 func (c *commandLine) add(flag, value string) {
 	if value != "" {
-		*c = append(*c, "--"+flag, display.ShellWord(value))
+		*c = append(*c, "--"+flag, hint.Quote(value))
 	}
 }
 
 // formatOpenCommand returns one line of shell that opens a root task with the terms of t.
 func formatOpenCommand(t *wire.Task) string {
-	name := display.ShellWord(string(t.TaskID))
+	name := hint.Quote(string(t.TaskID))
 	line := commandLine{"effectd task open", name}
 	for _, holder := range t.Holders {
 		line.add("holder", string(holder))

@@ -12,9 +12,9 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -193,6 +193,6 @@ func printLimits(p *cli.Page, t *wire.Task, now time.Time) {
 	}
 	slices.Sort(unselected)
 	for _, per := range slices.Compact(unselected) {
-		p.Line("to see the usage for a specific " + string(per) + ", run: effectd task get " + display.ShellWord(string(t.TaskID)) + " --" + string(per) + " NAME")
+		p.Line("to see the usage for a specific " + string(per) + ", run: effectd task get " + hint.Quote(string(t.TaskID)) + " --" + string(per) + " NAME")
 	}
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/checkpoint"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector/anchor"
@@ -36,7 +36,7 @@ func ParseKey(key string) (checkpoint.Verifier, error) {
 		return parsed, nil
 	}
 	if _, statErr := os.Stat(key); statErr == nil || strings.HasSuffix(key, ".pub") {
-		return parsed, clierr.Usage("--key takes the key itself, not the name of a file", `pass the file's contents: --key "$(cat `+display.ShellWord(key)+`)"`)
+		return parsed, clierr.Usage("--key takes the key itself, not the name of a file", `pass the file's contents: --key "$(cat `+hint.Quote(key)+`)"`)
 	}
 	return parsed, clierr.Usage("--key: "+err.Error(), adviceForKey)
 }

@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/natscontext"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -66,7 +66,7 @@ func NoteNATSContexts(e *cli.Env, h *home.Home, server natscontext.Server, users
 func noteFirstCommands(e *cli.Env, users []events.User) {
 	note := func(u events.User, arguments string) {
 		e.NotePage(func(p *cli.Page) {
-			p.Line("  nats --context " + display.ShellWord(natscontext.NameOf(u.Tenant, u.Principal)) + " " + arguments)
+			p.Line("  nats --context " + hint.Quote(natscontext.NameOf(u.Tenant, u.Principal)) + " " + arguments)
 		})
 	}
 	if i := slices.IndexFunc(users, func(u events.User) bool { return u.Role == events.RoleProducer }); i >= 0 {

@@ -20,7 +20,6 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/background"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
 	"github.com/effectd/effectd/cmd/effectd/internal/workstation"
 	"github.com/effectd/effectd/embedded/child"
@@ -28,6 +27,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -114,7 +114,7 @@ func (n Node) start(ctx context.Context, h *home.Home) error {
 }
 
 func (n Node) command(words string) string {
-	return "effectd " + words + " --data " + display.ShellWord(n.Dir)
+	return "effectd " + words + " --data " + hint.Quote(n.Dir)
 }
 
 // nodeEnvironment returns the variables that describe the user's machine or effectd (invariant L4).
