@@ -51,5 +51,5 @@ func (s *State) RejectedCredential(name events.OperationName) string {
 	case s.Format() < 6:
 		return cause
 	}
-	return cause + "; after you replace it, effectd retry --operation " + string(name) + " sends the backlog with the new one"
+	return cause + "; after you replace it, effectd retry --operation " + string(name) + " --cause credential_changed sends the backlog with the new one"
 }

@@ -224,7 +224,7 @@ func TestRetrySendsBacklogAfter401(t *testing.T) {
 			p.failAccount("a", 401)
 			ids := p.submitTo("a", 8)[5:]
 			d, _ := p.startDispatcher()
-			if why := assertBacklog(t, d, wire.HeldByFailing, 3).Detail; !strings.Contains(why, "TOKEN") || !strings.Contains(why, "effectd retry --operation note") {
+			if why := assertBacklog(t, d, wire.HeldByFailing, 3).Detail; !strings.Contains(why, "TOKEN") || !strings.Contains(why, "effectd retry --operation note --cause credential_changed") {
 				t.Errorf("the detail is %q", why)
 			}
 			setToken("new")

@@ -2,7 +2,6 @@ package attention
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 )
@@ -73,11 +73,9 @@ type groupAdvice struct {
 	samples []sample
 	// isRejected is set if the operation is held after a 401.
 	isRejected bool
-	room       []choice // the amendments that the remedies need first
-}
-
-func (a groupAdvice) flags() string {
-	return fmt.Sprintf("--operation %s --cause %s", a.group.Operation, a.group.Cause)
+	// hasAllUnknown is set if the group has several effects, and no unknown one of its operation is outside it.
+	hasAllUnknown bool
+	room          []choice // the amendments that the remedies need first
 }
 
 // command returns the command line with which a remedy of x applies to the group.
@@ -87,13 +85,30 @@ func (a groupAdvice) command(x sample, r wire.Remedy) string {
 	case r.Who == events.RoleProducer:
 		return command(r, "")
 	case r.Verb == wire.PermitApprove:
-		return "effectd pending"
+		return listPending.String()
+	case r.Verb == wire.EffectReconcile && a.canReconcileAll(r.Method):
+		return reconcileAll(a.group.Operation, r.Method).String()
 	case r.Verb != wire.EffectRetry:
 		return command(r, "EFFECT")
-	case isAdmitted && !r.Replace: // a backlog with old secrets has several causes
-		return command(r, "--operation "+string(a.group.Operation))
+	case isAdmitted && !r.Replace:
+		return retryBacklog(a.group.Operation).String()
 	}
-	return command(r, a.flags())
+	retry := hint.New("retry", "")
+	if r.Replace {
+		retry = retry.With("--replace")
+	}
+	if slices.Contains(r.After, wire.AfterTask) {
+		retry = retry.With("--to-task TASK")
+	}
+	return retry.With("--operation %s --cause %s", a.group.Operation, a.group.Cause).String()
+}
+
+var listPending = hint.New("pending", "")
+
+// retryBacklog sends the effects that are bound to replaced secrets, whether they still wait or have ended.
+// Without the cause, it would also send the work that a limit or a budget has refused.
+func retryBacklog(name events.OperationName) hint.Command {
+	return hint.New("retry", "--operation %s --cause credential_changed", name)
 }
 
 // isRunnable reports whether an operator can run the remedy for a whole group without further arguments, once
@@ -114,7 +129,7 @@ func (a groupAdvice) isRunnable(r *wire.Remedy) bool {
 // runnableCommand returns the first recommended remedy that is runnable, or "".
 func (a groupAdvice) runnableCommand() string {
 	for _, x := range a.samples {
-		if r := recommended(x.StepVerdict); a.isRunnable(r) {
+		if r := recommended(x.StepVerdict); a.isRunnable(r) && !a.wouldBeRejectedAgain(*r) {
 			return a.command(x, *r)
 		}
 	}
@@ -179,6 +194,8 @@ func (a groupAdvice) describe(x sample, r wire.Remedy) choice {
 		c.Text = words.RemedySentence(unconditional)
 	case a.awaitsCredential(r):
 		first, c.Text = "after you replace the credential", "send the backlog"
+	case a.repeatsRefusedRequest(r):
+		c.Text = "if the cause is fixed at the service, request it again unchanged"
 	case r.Verb == wire.EffectSettle:
 		c.Text = "look each up at the service, and record the outcome"
 	case r.ReleaseKey && len(r.After) > 0:
@@ -239,16 +256,27 @@ func (a groupAdvice) describeRisks() (all []string) {
 	return all
 }
 
+// adviseOnDuplicates names the only way to continue a step that ended as a duplicate, which no verdict has
+// because it is another step. Otherwise the first choice would close work that nobody has done.
+func (a groupAdvice) adviseOnDuplicates() []choice {
+	hasRemedy := a.recommends(func(wire.Remedy) bool { return true })
+	if a.group.Cause != wire.AttentionCause(events.ReasonDuplicate) || hasRemedy {
+		return nil
+	}
+	return []choice{{Text: inflect(a.group.Count, "if the work is still wanted, its producer can request it as a new step")}}
+}
+
 // closings returns the ways to give up work that has ended.
 func (a groupAdvice) closings() (all []choice) {
 	if !a.offers(wire.EffectDismiss) {
 		return nil
 	}
 	if a.offers(wire.PermitRevoke) {
-		all = append(all, choice{Text: inflect(a.group.Count, "if it was done by hand, close it permanently"),
-			Command: "effectd revoke EFFECT", Verb: wire.PermitRevoke})
+		all = append(all, suggestVerb(wire.PermitRevoke, inflect(a.group.Count, "if it was done by hand, close it permanently"),
+			hint.New("revoke", "EFFECT")))
 	}
-	return append(all, choice{Text: onlySilence, Command: "effectd dismiss " + a.flags() + " --reason TEXT", Verb: wire.EffectDismiss})
+	return append(all, suggestVerb(wire.EffectDismiss, onlySilence,
+		hint.New("dismiss", "--operation %s --cause %s --reason TEXT", a.group.Operation, a.group.Cause)))
 }
 
 const onlySilence = "only silence this"
@@ -258,5 +286,5 @@ func (a groupAdvice) offers(verb wire.Verb) bool {
 }
 
 func listing(cause wire.AttentionCause, name events.OperationName) choice {
-	return choice{Text: "list the effects", Command: fmt.Sprintf("effectd list --attention --cause %s --operation %s", cause, name), Verb: wire.EffectList}
+	return suggestVerb(wire.EffectList, "list the effects", hint.New("list", "--attention --cause %s --operation %s", cause, name))
 }

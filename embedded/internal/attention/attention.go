@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 )
@@ -71,6 +72,14 @@ type Item struct {
 
 type choice = wire.AttentionChoice
 
+// suggest returns a choice with a command. The wire has it as text, to which the reader's client adds its flags.
+func suggest(text string, c hint.Command) choice { return choice{Text: text, Command: c.String()} }
+
+// suggestVerb is like [suggest] for a command that acts on the item's own work.
+func suggestVerb(verb wire.Verb, text string, c hint.Command) choice {
+	return choice{Text: text, Command: c.String(), Verb: verb}
+}
+
 // composeMessage joins the item's parts. It adds the risks, because a program sees no prompt.
 func (i *Item) composeMessage() {
 	i.Details = dropEmpty(i.Details)
@@ -120,13 +129,16 @@ func (x Sources) Report(ctx context.Context, c *aggregate.Caller) (Report, error
 	}
 	groups, s, err := x.Projection.Concerns(ctx, c, x.Waits)
 	b := &builder{Sources: x, state: s, caller: c, namesResources: c != nil, report: Report{Position: s.Head().Last},
-		coverage: map[versionKey]policy.Coverage{}}
+		coverage: map[versionKey]policy.Coverage{}, demands: map[events.Tenant]demand{}}
 	for _, g := range groups {
 		if g.Cause == "" {
 			b.report.Restricted = true
 		} else {
-			b.report.Items = append(b.report.Items, b.describeEffects(g))
+			b.groups = append(b.groups, b.newAdvice(g))
 		}
+	}
+	for _, a := range b.groups {
+		b.report.Items = append(b.report.Items, b.describeEffects(a))
 	}
 	b.explainFailures(ctx)
 	b.fullQuotas = b.findFullQuotas(c)
@@ -169,6 +181,8 @@ type builder struct {
 	report Report
 	// namesResources is false for the owner's report, which also goes to notifications and health checks.
 	namesResources bool
+	groups         []groupAdvice
+	demands        map[events.Tenant]demand
 	fullQuotas     []fullQuota
 	coverage       map[versionKey]policy.Coverage // what the caller may observe
 }

@@ -30,7 +30,7 @@ func (b *builder) addCertificate(item *Item, samples []sample) {
 		case o.Contract.CredentialIdentity != "":
 			item.Choices = slices.Insert(item.Choices, 0, choice{Text: "renew the certificate, and the node sends the backlog"})
 		default: // the permits are bound to the old certificate
-			item.Remedy, item.IsRunnable = "effectd retry"+formatFlag("operation", string(item.Operation)), true
+			item.Remedy, item.IsRunnable = retryBacklog(item.Operation).String(), true
 			item.Choices = slices.Insert(item.Choices, 0, choice{Text: "after you renew the certificate, send the backlog", Command: item.Remedy})
 		}
 		return

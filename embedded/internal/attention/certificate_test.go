@@ -15,7 +15,7 @@ func TestWaitingEffectsNameTheCertificateAndTheRetry(t *testing.T) {
 	w := newLedger(t)
 	w.submit(9)
 	w.Tick(2 * aggregate.AttentionGrace)
-	for fault, remedy := range map[string]string{"the certificate expired": "effectd retry --operation bill", "": "effectd list"} {
+	for fault, remedy := range map[string]string{"the certificate expired": "effectd retry --operation bill --cause credential_changed", "": "effectd list"} {
 		x := Sources{InvalidCertificate: func(*operation.Contract) string { return fault },
 			Waits: func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait {
 				return func(*aggregate.Effect) aggregate.Wait { return aggregate.Wait{HeldBy: wire.HeldByUnreachable} }

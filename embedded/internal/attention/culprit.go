@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // This file finds the task or the run whose sends fail, and offers to set its work aside.
@@ -64,26 +64,25 @@ func (c culprit) describe(w waitingWork) []string {
 // adviseOnSettingAside offers the narrowest step that covers the failing work. The log has no pause of
 // a run, so a run needs a task of its own. A task that is not held alone is worth pausing only if that
 // lets other work go first.
-func adviseOnSettingAside(c culprit, w waitingWork, holds *HoldPage, keepsTrying bool) (all []choice) {
+func adviseOnSettingAside(name events.OperationName, c culprit, w waitingWork, holds *HoldPage, keepsTrying bool) (all []choice) {
 	pausesTask := "aside, which keeps its waiting effects and refuses its new direct requests"
 	if !keepsTrying {
 		pausesTask += " (a queued one stops its producer's queue)"
 	}
 	if c.task == "" {
 		if holds.Tasks > 0 {
-			return []choice{{Text: "set a task " + pausesTask, Command: "effectd pause --task TASK --reason TEXT"}}
+			return []choice{suggest("set a task "+pausesTask, hint.New("pause", "--task TASK --reason TEXT"))}
 		}
 		return nil
 	}
 	if w.inRun && w.besideRun {
-		all = append(all, choice{Text: "set the run aside: open a task for it, and move the effects that have been held for a minute there " +
+		all = append(all, suggest("set the run aside: open a task for it, and move the effects that have been held for a minute there "+
 			"(they take the newest version, and need any approvals again)",
-			Command: "effectd retry --replace --to-task TASK --run-id " + words.ShellWord(string(c.run)) + " --cause " + string(causeFailing)})
+			hint.New("retry", "--replace --to-task TASK --run-id %s --cause failing --operation %s", c.run, name)))
 	}
 	isWorthPausing := c.isHeldAlone || w.inOtherTasks && len(all) == 0
 	if w.inTask && isWorthPausing && !w.inSubtasks {
-		all = append(all, choice{Text: "set the task " + pausesTask,
-			Command: "effectd pause --task " + words.ShellWord(string(c.task)) + " --reason TEXT"})
+		all = append(all, suggest("set the task "+pausesTask, hint.New("pause", "--task %s --reason TEXT", c.task)))
 	}
 	return all
 }

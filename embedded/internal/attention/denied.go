@@ -9,12 +9,16 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // decisionCodes are the codes with which a person or a rule says no to a request. Whoever closed a task has not
 // seen the requests that were still queued, or were published later.
 var decisionCodes = []wire.Code{wire.PolicyDenied, wire.DuplicateEffect, wire.RunCancelled, wire.Revoked}
+
+var listDenials = hint.New("denials", "")
 
 func (r registry) scopeOfDenial(d *wire.Denial) scope {
 	if d.Code == wire.UnknownOperation { // registering it later must not undo a dismissal
@@ -63,14 +67,35 @@ func (b *builder) deniedItems() (all []Item) {
 		}
 	}
 	for in, denials := range groups {
-		all = append(all, b.describeDenials(in, denials))
+		all = append(all, b.describeDenials(in, denials, countInTenant(groups, in.tenant) > 1))
 	}
 	return all
 }
 
-func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
+func countInTenant(groups map[scope][]*wire.Denial, t events.Tenant) (n int) {
+	for in := range groups {
+		if in.tenant == t {
+			n++
+		}
+	}
+	return n
+}
+
+// offerToDismissDenials states it if the command also selects the tenant's other denials, because no flag
+// selects only those without a registered operation.
+func offerToDismissDenials(in scope, hasOthers bool) choice {
+	text, dismiss := onlySilence, hint.New("dismiss", "--cause denied --reason TEXT")
+	if in.operation != "" {
+		dismiss = dismiss.With("--operation %s", in.operation)
+	} else if hasOthers {
+		text = "once the other denied requests are dealt with, silence these and all of those"
+	}
+	return suggestVerb(wire.DenialDismiss, text, dismiss)
+}
+
+func (b *builder) describeDenials(in scope, denials []*wire.Denial, hasOthers bool) Item {
 	item := Item{Tenant: in.tenant, AttentionItem: wire.AttentionItem{Cause: wire.AttentionDenied, Operation: in.operation,
-		Count: int64(len(denials)), Since: aggregate.Never, Remedy: "effectd denials"}}
+		Count: int64(len(denials)), Since: aggregate.Never, Remedy: listDenials.String()}}
 	codes := map[string]bool{}
 	head, isBeforeGap := b.state.Head(), false
 	for _, d := range denials {
@@ -87,13 +112,13 @@ func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 	if item.IsOverdue {
 		item.Summary += "; a queued request expired before it was decided"
 	}
-	next, command := "its producer can correct such a request, and publish it again", ""
+	next, command := "its producer can correct such a request, and publish it again", hint.Command{}
 	switch {
 	case isBeforeGap:
 		next = checkAfterGap
 	case codes[string(wire.BindingMismatch)]:
 		item.Details = []string{"a step that has a different request changes only if it is replaced"}
-		next, command = "its producer can replace the request", "effectd submit --replace ..."
+		next, command = "its producer can replace the request", hint.New("submit", "--replace ...")
 	case !slices.ContainsFunc(denials, func(d *wire.Denial) bool { return !isQuotaDenial(d) }):
 		next = "" // see [builder.explainQuotaDenials]
 	case len(codes) == 1 && codes[string(wire.LimitExceeded)] && !slices.ContainsFunc(denials, isCorrection):
@@ -103,18 +128,13 @@ func (b *builder) describeDenials(in scope, denials []*wire.Denial) Item {
 	case slices.ContainsFunc(denials, isCorrection):
 		item.Details = []string{`a correction needs --replace (in a message, "replaces") again`}
 	}
-	dismiss := "effectd dismiss --cause denied --reason TEXT"
-	if in.operation != "" {
-		dismiss += formatFlag("operation", string(in.operation))
-	}
 	causes, remedies := b.explainDenials(denials)
 	tasks, amendments := b.explainQuotaDenials(denials, isBeforeGap)
 	item.Details, item.Choices = slices.Concat(item.Details, causes, tasks), slices.Concat(remedies, amendments)
 	if next != "" {
-		item.Choices = append(item.Choices, choice{Text: next, Command: command})
+		item.Choices = append(item.Choices, suggest(next, command))
 	}
-	item.Choices = append(item.Choices, choice{Text: onlySilence, Command: dismiss, Verb: wire.DenialDismiss},
-		choice{Text: "list the requests", Command: item.Remedy})
+	item.Choices = append(item.Choices, offerToDismissDenials(in, hasOthers), suggest("list the requests", listDenials))
 	return item
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 )
@@ -47,9 +48,13 @@ func (b *builder) credential(e *aggregate.Effect) events.Digest {
 	return b.Fingerprint(o.Contract)
 }
 
-func (b *builder) describeEffects(g projector.ConcernGroup) Item {
-	samples := b.review(g)
-	advice := groupAdvice{group: g, samples: samples, isRejected: b.state.RejectedCredential(g.Operation) != ""}
+func (b *builder) newAdvice(g projector.ConcernGroup) groupAdvice {
+	return groupAdvice{group: g, samples: b.review(g), isRejected: b.state.RejectedCredential(g.Operation) != "",
+		hasAllUnknown: hasSeveralUnknown(g) && b.countUnknown(scope{g.Tenant, g.Operation}) == g.Count}
+}
+
+func (b *builder) describeEffects(advice groupAdvice) Item {
+	g, samples := advice.group, advice.samples
 	advice.room = b.adviseOnRoom(advice)
 	runnable, list := advice.runnableCommand(), listing(g.Cause, g.Operation)
 	item := Item{Tenant: g.Tenant, IsDropped: g.Dropped == g.Count, IsRunnable: runnable != "", Samples: g.Samples, risks: advice.describeRisks(),
@@ -58,7 +63,8 @@ func (b *builder) describeEffects(g projector.ConcernGroup) Item {
 		Remedy:  cmp.Or(runnable, list.Command),
 		Summary: words.Count(int(g.Count), "effect", "effects") + " " + words.Cause(g.Cause),
 		Details: slices.Concat([]string{b.nameOrigin(g), item.resources}, b.describeDetails(advice), []string{describeGap(advice), b.describeExpiry(g)}),
-		Choices: slices.Concat(adviseOnCorrections(g, samples), b.adviseOnPace(g), b.adviseOnDelays(g, samples), advice.room, advice.continuations(), advice.closings(), []choice{list})}
+		Choices: slices.Concat(adviseOnCorrections(g, samples), b.adviseOnPace(g), b.adviseOnDelays(g, samples),
+			advice.adviseOnRefusedRequests(), advice.adviseOnDuplicates(), advice.room, advice.addMatch(advice.continuations()), advice.closings(), []choice{list})}
 	if g.Uncosted == 0 {
 		item.Corrected = g.Corrected
 	}
@@ -84,9 +90,7 @@ func (b *builder) describeDetails(a groupAdvice) []string {
 	case wire.AttentionUnknown:
 		return b.describeRunningCalls(a.samples)
 	case wire.AttentionRejected:
-		if slices.ContainsFunc(a.samples, sample.isSettledByOperator) {
-			return []string{"this includes work that an operator settled as not done"}
-		}
+		return describeAbsences(a.samples)
 	case wire.AttentionExpiring:
 		return []string{describePace(g)}
 	case wire.AttentionCause(wire.HeldByPause):
@@ -133,8 +137,8 @@ func (b *builder) adviseOnDelays(g projector.ConcernGroup, samples []sample) []c
 	if g.Cause != wire.AttentionRetrying || !slices.ContainsFunc(samples, sample.isCall) || b.state.HoldOf(g.Operation).InForce() {
 		return nil
 	}
-	return []choice{{Text: "once the service works, end the delays, so that the next calls run",
-		Command: "effectd resume --operation " + words.ShellWord(string(g.Operation))}}
+	return []choice{suggest("once the service works, end the delays, so that the next calls run",
+		hint.New("resume", "--operation %s", g.Operation))}
 }
 
 // findFile returns the node's file with an operation's newest version, or "". A file can have any name.
@@ -150,10 +154,6 @@ func (b *builder) findFile(name events.OperationName) string {
 		}
 	}
 	return ""
-}
-
-func (x sample) isSettledByOperator() bool {
-	return x.effect != nil && x.effect.Settled != nil && x.effect.Settled.Reason == events.ReasonOperatorEstablished
 }
 
 func (x sample) isCall() bool { return x.effect != nil && x.effect.IsCall() }

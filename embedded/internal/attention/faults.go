@@ -2,6 +2,7 @@ package attention
 
 import (
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -13,8 +14,8 @@ const (
 )
 
 var (
-	seeUsage  = choice{Text: "see what uses the ledger's capacity", Command: "effectd ledger usage"}
-	seeStatus = choice{Text: "see the cause and the next step", Command: "effectd ledger status"}
+	seeUsage  = suggest("see what uses the ledger's capacity", hint.New("ledger usage", ""))
+	seeStatus = suggest("see the cause and the next step", hint.New("ledger status", ""))
 )
 
 // FullStorage returns the item for storage that has no room for a new effect.

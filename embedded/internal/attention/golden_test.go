@@ -85,14 +85,21 @@ func (w *ledger) exceedBudget(n int) {
 	}
 }
 
+// describe returns the item of a group that the test has made up.
+func (w *ledger) describe(g projector.ConcernGroup) Item {
+	b := &builder{Sources: Sources{Now: w.At}, state: w.State, demands: map[events.Tenant]demand{}}
+	b.groups = []groupAdvice{b.newAdvice(g)}
+	return b.describeEffects(b.groups[0])
+}
+
 func TestChoicesForSeveralEffectsArePlural(t *testing.T) {
 	pronoun := regexp.MustCompile(`\bits?\b`)
 	for _, h := range histories {
 		w := newLedger(t)
 		h.stage(w)
 		w.Tick(2 * aggregate.AttentionGrace)
-		own, b := w.item(), &builder{Sources: Sources{Now: w.At}, state: w.State}
-		for _, c := range b.describeEffects(projector.ConcernGroup{Cause: own.Cause, Operation: own.Operation, Count: 2, Samples: own.Samples}).Choices {
+		own := w.item()
+		for _, c := range w.describe(projector.ConcernGroup{Cause: own.Cause, Operation: own.Operation, Count: 2, Samples: own.Samples}).Choices {
 			if pronoun.MatchString(strings.TrimPrefix(c.Text, "once the policy allows it")) {
 				t.Errorf("%s: choice = %q, want the plural", own.Cause, c.Text)
 			}
@@ -105,13 +112,13 @@ func stageEffectItems(t *testing.T) (all []wire.AttentionItem) {
 		w, causes := newLedger(t), strings.Fields(h.causes)
 		h.stage(w)
 		w.Tick(2 * aggregate.AttentionGrace)
-		own, b := w.item(), &builder{Sources: Sources{Now: w.At}, state: w.State}
+		own := w.item()
 		if string(own.Cause) != causes[0] {
 			t.Errorf("cause = %s, want %s", own.Cause, causes[0])
 		}
 		all = append(all, own.AttentionItem)
 		for _, cause := range causes[1:] {
-			item := b.describeEffects(projector.ConcernGroup{Cause: wire.AttentionCause(cause), Operation: own.Operation,
+			item := w.describe(projector.ConcernGroup{Cause: wire.AttentionCause(cause), Operation: own.Operation,
 				Count: own.Count, Amounts: own.Amounts, Since: own.Since, Samples: own.Samples})
 			item.composeMessage()
 			all = append(all, item.AttentionItem)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -52,8 +53,8 @@ const causeFailing = wire.AttentionCause(wire.HeldByFailing)
 var waitCauses = []wire.AttentionCause{causeFailing, wire.AttentionCause(wire.HeldByRetryAfter), wire.AttentionRetrying}
 
 var (
-	listHolds  = choice{Text: "list all that is held", Command: "effectd attention --held"}
-	seeCulprit = choice{Text: "see which work fails, and how to set it aside", Command: "effectd attention"}
+	listHolds  = suggest("list all that is held", hint.New("attention", "--held"))
+	seeCulprit = suggest("see which work fails, and how to set it aside", hint.New("attention", ""))
 )
 
 // explainFailures completes the items of each operation whose sends fail.
@@ -113,7 +114,7 @@ func (b *builder) explainOperation(ctx context.Context, of scope, waiting []*Ite
 	}
 	c := b.findCulprit(of, sends, holds)
 	w := b.surveyWaiting(of, c)
-	asides := adviseOnSettingAside(c, w, holds, o.Contract.KeepTrying)
+	asides := adviseOnSettingAside(of.operation, c, w, holds, o.Contract.KeepTrying)
 	if len(asides) > 0 && holds.Resources == 0 && first != unknown {
 		first.dropResources()
 	}
@@ -134,11 +135,11 @@ func (i *Item) narrowResume(held []events.TaskID) {
 	if at < 0 || len(held) == 0 {
 		return
 	}
-	task := "TASK"
+	resume := hint.New("resume", "--task TASK")
 	if len(held) == 1 {
-		task = words.ShellWord(string(held[0]))
+		resume = hint.New("resume", "--task %s", held[0])
 	}
-	i.Choices[at].Command = "effectd resume --task " + task
+	i.Choices[at].Command = resume.String()
 }
 
 // findHolds returns an empty page if the holds are not known, because an item is valid without them.

@@ -107,7 +107,7 @@ func wantItem(t *testing.T, item Item, firstCommand string, phrases ...string) {
 }
 
 const (
-	moveCampaign = "effectd retry --replace --to-task TASK --run-id campaign --cause failing"
+	moveCampaign = "effectd retry --replace --to-task TASK --run-id campaign --cause failing --operation bill"
 	pauseTaskA   = "effectd pause --task a --reason TEXT"
 	listHeld     = "effectd attention --held"
 )

@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger/intake"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -158,7 +159,7 @@ func (b *builder) explainStop(r Stuck) (why []string, _ []choice) {
 		return why, []choice{{Text: "lift the pause", Command: words.ResumeCommand(p.PauseScope)}}
 	case r.oldest.IsCorrection && latest != nil && latest.State == wire.StateDispatched:
 		return []string{inOrder, "the oldest corrects an effect that is being sent, so it waits for the result or the timeout"},
-			[]choice{{Text: "list the sends", Command: "effectd list --state dispatched"}}
+			[]choice{suggest("list the sends", hint.New("list", "--state dispatched"))}
 	case quota >= 0:
 		q := b.fullQuotas[quota]
 		return []string{inOrder, b.LowStorage, q.summarize(), q.describeEffects()}, q.choices()

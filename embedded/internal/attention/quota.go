@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -110,25 +111,16 @@ func exceedsResourceLimit(e *aggregate.Effect) bool {
 }
 
 // command returns the command that revokes the group, or else one that tells more.
-func (q fullQuota) command() string {
+func (q fullQuota) command() hint.Command {
 	if q.isOneResource && q.hidesResource {
-		return "effectd attention"
+		return hint.New("attention", "")
 	}
 	e := q.effects[0]
-	line := "effectd revoke --state " + string(e.State) + formatFlag("operation", string(e.Operation())) + formatFlag("principal", string(e.Principal)) +
-		formatFlag("task", string(e.TaskID()))
+	revoke := hint.New("revoke", "--state %s --operation %s --principal %s --task %s", e.State, e.Operation(), e.Principal, e.TaskID())
 	if q.isOneResource {
-		line += formatFlag("resource", resourceOf(e))
+		return revoke.With("--resource %s", resourceOf(e))
 	}
-	return line
-}
-
-// formatFlag formats a flag whose value is not empty.
-func formatFlag(name, value string) string {
-	if value[0] == '-' {
-		return " --" + name + "=" + words.ShellWord(value)
-	}
-	return " --" + name + " " + words.ShellWord(value)
+	return revoke
 }
 
 func (q fullQuota) summarize() string {
@@ -156,9 +148,9 @@ func (q fullQuota) describeWait() (string, []choice) {
 	e := q.effects[0]
 	switch {
 	case q.hasRoomNow:
-		return "that did not fit at the time", []choice{{Text: "there is room again, so send one that is wanted", Command: "effectd retry EFFECT"}}
+		return "that did not fit at the time", []choice{suggest("there is room again, so send one that is wanted", hint.New("retry", "EFFECT"))}
 	case e.State == wire.StatePrepared:
-		return "awaiting approval", []choice{{Text: "an approver can decide them", Command: "effectd pending"}}
+		return "awaiting approval", []choice{suggest("an approver can decide them", listPending)}
 	case e.NotAdmitted == nil:
 		return "that the producer has not admitted", nil
 	case exceedsResourceLimit(e):
@@ -172,7 +164,7 @@ func (q fullQuota) choices() []choice {
 	if len(q.effects) == 0 {
 		return []choice{seeUsage}
 	}
-	free := choice{Text: "to free the quota without sending them, close them permanently", Command: q.command()}
+	free := suggest("to free the quota without sending them, close them permanently", q.command())
 	if q.isOneResource && q.hidesResource {
 		free.Text = "see how to free the quota without sending them"
 	}
@@ -196,7 +188,7 @@ func (b *builder) addQuotaItems() {
 			item.Choices, item.Remedy, item.IsRunnable, item.risks = []choice{listing(item.Cause, item.Operation)}, "", false, nil
 		}
 		item.Summary, item.Details = joinClauses([]string{item.Summary, q.summarize()}), append(item.Details, q.describeEffects())
-		item.Choices, item.Remedy, item.HasQuota = append(q.choices(), item.Choices...), cmp.Or(item.Remedy, q.command()), true
+		item.Choices, item.Remedy, item.HasQuota = append(q.choices(), item.Choices...), cmp.Or(item.Remedy, q.command().String()), true
 	}
 }
 

@@ -102,7 +102,7 @@ func TestDeniedItemNamesTheUnregisteredOperation(t *testing.T) {
 	w := newLedger(t)
 	d := &wire.Denial{Tenant: "main", Principal: rehearsal.Producer.Principal, Operation: "refund", Code: wire.UnknownOperation, Time: w.At}
 	item := w.report(Sources{Denials: []*wire.Denial{d, d}}, &rehearsal.Operator).Items[0]
-	if want := []string{"operation refund is not registered"}; !slices.Equal(item.Details, want) || item.Choices[0].Command != applyFiles {
+	if want := []string{"operation refund is not registered"}; !slices.Equal(item.Details, want) || item.Choices[0].Command != applyFiles.String() {
 		t.Errorf("item = %+v, want the details %q, and %s first", item, want, applyFiles)
 	}
 }

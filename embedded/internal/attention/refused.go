@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -86,23 +87,23 @@ func (b *builder) describeCause(c RefusalCause) string {
 
 func formatTime(wall events.Instant) string { return wall.Time().UTC().Format(time.RFC3339) }
 
-const applyFiles = "effectd policy apply"
+var applyFiles = hint.New("policy apply", "")
 
 // adviseOnRefusal returns the owner's remedy first.
 func adviseOnRefusal(c RefusalCause) []choice {
 	switch c.Code {
 	case wire.Forbidden:
-		return []choice{{Text: "if the user is still needed, the owner can extend expires_at in users.yaml, and load it", Command: applyFiles}}
+		return []choice{suggest("if the user is still needed, the owner can extend expires_at in users.yaml, and load it", applyFiles)}
 	case wire.UnknownOperation:
-		return []choice{{Text: "the owner can add the operation's file to operations/, and load it", Command: applyFiles},
-			{Text: "if the name is a mistake, see the registered ones", Command: "effectd operation list"}}
+		return []choice{suggest("the owner can add the operation's file to operations/, and load it", applyFiles),
+			suggest("if the name is a mistake, see the registered ones", hint.New("operation list", ""))}
 	}
-	issue := "effectd user token"
+	issue := hint.New("user token", "%s", c.Principal)
 	if c.Tenant != home.DefaultTenant {
-		issue += formatFlag("tenant", string(c.Tenant))
+		issue = hint.New("user token", "--tenant %s %s", c.Tenant, c.Principal)
 	}
-	return []choice{{Text: "if the program should still work, the owner can issue a new token for it", Command: issue + " " + string(c.Principal)},
-		{Text: "list the refused requests", Command: "effectd denials"}}
+	return []choice{suggest("if the program should still work, the owner can issue a new token for it", issue),
+		suggest("list the refused requests", listDenials)}
 }
 
 // explainDenials returns the same causes and remedies for queued requests, whose denials are their item.

@@ -64,5 +64,5 @@ func (b *builder) reportThrottling(item *Item, c *operation.Contract, x *throttl
 	if item.Cause == causeFailing && b.Holds != nil {
 		item.insertBeforeResume(listHolds)
 	}
-	item.Choices = slices.Insert(slices.DeleteFunc(item.Choices, isResume), 0, choice{Text: edit, Command: "effectd policy apply"})
+	item.Choices = slices.Insert(slices.DeleteFunc(item.Choices, isResume), 0, suggest(edit, applyFiles))
 }

@@ -109,8 +109,20 @@ func (l fixtureLedger) wantSavedAttention() {
 	for _, item := range was["items"].([]any) {
 		delete(item.(map[string]any), "message")
 		delete(item.(map[string]any), "remedy")
+		correctChoicesOfDecline(item.(map[string]any))
 	}
 	wantSubset(l.T, "attention.json", was, decodeMap(l.T, l.do("attention", "--json").want(l.T, 1)))
+}
+
+// correctChoicesOfDecline amends a saved item whose first choice sent a declined request again as it was.
+func correctChoicesOfDecline(item map[string]any) {
+	choices, _ := item["choices"].([]any)
+	if item["cause"] != "failed" || len(choices) == 0 {
+		return
+	}
+	choices[0].(map[string]any)["text"] = "if the cause is fixed at the service, request it again unchanged"
+	item["choices"] = append([]any{map[string]any{"verb": "effect.submit", "replace": true,
+		"text": "if a value was wrong, its producer can replace it: submit the request again with --replace"}}, choices...)
 }
 
 // wantSameSteps requests old steps and invoices again. Nothing is admitted, so nothing is sent.

@@ -138,6 +138,9 @@ func describeItem(p *cli.Page, item wire.AttentionItem) string {
 		return string(item.Cause)
 	}
 	text := fmt.Sprintf("%d %s", item.Count, item.Cause)
+	if item.Cause == wire.AttentionRejected { // the cause also covers work that the service never received
+		text = fmt.Sprintf("%d not done", item.Count)
+	}
 	switch {
 	case len(item.Corrected) > 0:
 		text += ", " + describeAmounts(p, item.Amounts, item.Corrected)

@@ -39,6 +39,9 @@ func describeConcern(x *wire.Effect) string {
 	if concernOf(x).Cause == wire.AttentionRejected && x.Reason == events.ReasonOperatorEstablished {
 		detail = "settled as not done"
 	}
+	if concernOf(x).Cause == wire.AttentionRejected && x.Reason == events.ReasonReconciled {
+		detail = "proven not done"
+	}
 	return strings.TrimSuffix(string(concernOf(x).Cause)+view.MarkEarlierAttempt(x)+", "+detail, ", ")
 }
 

@@ -127,7 +127,7 @@ func TestNothingIsSentToNginxWithAnExpiredCertificate(t *testing.T) {
 		items = n.run("attention", "--json").stdout
 		return strings.Count(items, `"details":["`+fault) == 3
 	})
-	remedies := []string{"retry --operation card-payment", "retry --operation impatient --cause unsendable"}
+	remedies := []string{"retry --operation card-payment --cause credential_changed", "retry --operation impatient --cause unsendable"}
 	for _, remedy := range remedies {
 		if !strings.Contains(items, `"remedy":"effectd `+remedy+`"`) {
 			t.Errorf("items = %s, want the remedy %q", items, remedy)
