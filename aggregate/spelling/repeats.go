@@ -16,7 +16,7 @@ type Step struct {
 	stepIdentity
 	effect    events.EffectID
 	operation events.OperationName
-	key, cost string
+	key       string
 }
 
 type stepIdentity struct {
@@ -32,7 +32,7 @@ func StepOf(x *wire.Effect) Step {
 	if x.RetryNumber > 0 {
 		name = strings.TrimSuffix(name, fmt.Sprint("#", x.RetryNumber))
 	}
-	return Step{stepIdentity{x.Tenant, x.Principal, x.RunID, name}, x.EffectID, x.Operation, x.BusinessKey, fmt.Sprint(x.MaxCost)}
+	return Step{stepIdentity{x.Tenant, x.Principal, x.RunID, name}, x.EffectID, x.Operation, x.BusinessKey}
 }
 
 // FindRepeats returns, for each of the ended steps, why a retry may repeat another step's work, or "". It
@@ -63,11 +63,12 @@ func FindRepeats(ended []Step, operations []wire.Operation, list func(_ events.O
 	return reasons, nil
 }
 
-// A likeness is shared by the spellings of one step name, or of one business key, at one cost.
+// A likeness is shared by the spellings of one step name, or of one business key. It has no cost,
+// because the amount may have been corrected together with the spelling.
 type likeness struct {
-	tenant            events.Tenant
-	fingerprint, cost string
-	isKey             bool
+	tenant      events.Tenant
+	fingerprint string
+	isKey       bool
 }
 
 func (l likeness) spellingOf(s Step) string {
@@ -104,10 +105,10 @@ func newSearch(operations []wire.Operation, name events.OperationName) *search {
 
 func (s *search) listLikenesses(step Step) (all []likeness) {
 	for _, f := range Fingerprints(SplitName(step.name, 0)...) {
-		all = append(all, likeness{step.tenant, f, step.cost, false})
+		all = append(all, likeness{step.tenant, f, false})
 	}
 	for _, f := range Fingerprints(s.template.Split(step.key)...) {
-		all = append(all, likeness{step.tenant, f, step.cost, true})
+		all = append(all, likeness{step.tenant, f, true})
 	}
 	return all
 }
@@ -142,7 +143,7 @@ func (s *search) describe(step Step) string {
 			if l.spellingOf(t.Step) == l.spellingOf(step) {
 				continue
 			}
-			other := fmt.Sprintf("the step %q in run %s (effect %s), which has the same cost and %s", t.name, t.run, t.effect, t.standing)
+			other := fmt.Sprintf("the step %q in run %s (effect %s), which %s", t.name, t.run, t.effect, t.standing)
 			if l.isKey {
 				return fmt.Sprintf("its business key %q may be another spelling of %q, the key of %s", step.key, t.key, other)
 			}

@@ -42,8 +42,8 @@ type respellings struct {
 	seed     maphash.Seed
 	// search lists each row with its cost, and also without one, because a collected step has none.
 	search
-	// With Replace, anyCost compares new rows with the steps that the file lacks, because a correction can
-	// change the cost together with the spelling.
+	// With Replace or Retry, anyCost compares rows with the steps that the file lacks, because a correction
+	// can change the cost together with the spelling.
 	anyCost search
 	ofRow   [][]likeness      // at the row's cost, in the order of the rows
 	costs   map[likeness]bool // of the rows; it saves folding the names of most of the history
@@ -63,7 +63,7 @@ func newRespellings(p *Plan) *respellings {
 			if len(r.cost) > 0 && !l.isKey { // a collected step has no key either
 				s.open[l] = append(s.open[l], r)
 			}
-			if p.options.Replace {
+			if p.continuesSteps() {
 				s.anyCost.open[l] = append(s.anyCost.open[l], r)
 			}
 		}
@@ -102,7 +102,8 @@ func (s *respellings) add(a *attempt) {
 		return
 	}
 	isInRun := a.run == *s.plan.options.Request.RunID
-	isLacking := s.plan.options.Replace && !a.hasLaterAttempt && (!isInRun || s.plan.byStep[a.step] == nil)
+	isInFile := isInRun && s.plan.byStep[a.step] != nil
+	isLacking := s.plan.continuesSteps() && !a.hasLaterAttempt && !isInFile
 	if !isLacking && a.cost != nil && !s.costs[s.at(likeness{}, a.cost)] {
 		return
 	}
@@ -141,11 +142,21 @@ func (a *attempt) isOrMayBePaid() bool {
 	return a.mayHappen() || a.isAlreadySent || a.isRevoked || a.isDismissed || a.advice != wire.AdviceNewStep && a.fate != wire.FateStopped
 }
 
+func (p *Plan) continuesSteps() bool { return p.options.Replace || p.options.Retry }
+
+// isComparedAtAnyCost reports whether r may be a correction under a new name, or continues a step that has ended.
+func (p *Plan) isComparedAtAnyCost(r *row) bool {
+	if r.found == nil {
+		return p.options.Replace
+	}
+	return !r.found.mayHappen()
+}
+
 // findTwins compares the rows that may be sent with each other. [respellings.add] has seen the steps of the others.
 func (s *respellings) findTwins() {
 	first := map[likeness]*row{}
 	for i, r := range s.plan.rows {
-		if x, isFound := s.anyCost.found[r]; isFound && r.found == nil {
+		if x, isFound := s.anyCost.found[r]; isFound && s.plan.isComparedAtAnyCost(r) {
 			s.note(r, x)
 		}
 		if x := s.found[r]; r.replaces && x.attempt != nil && !x.attempt.rulesOutReplacement(r) {

@@ -54,10 +54,10 @@ func TestRespelledCorrectionIsQuestionedAtAnyCost(t *testing.T) {
 		f.wantRefusal(corrected, want, bySupplier, replace, inRun("other"))
 	}
 
-	// A file that has both spellings means both, and the second stays correctable without the first.
+	// A file that has both spellings means both.
 	f.submit(supplierHead+"Weber;W-7;5\nWeber GmbH;W-7;6\n", "done:1 retry:1", bySupplier, replace)
 	f.setBusy(false)
-	f.submit(supplierHead+"Weber GmbH;W-7;7\n", "done:1", bySupplier, replace)
+	f.submit(supplierHead+"Weber GmbH;W-7;7\n", "not_replaced:1", bySupplier, replace)
 	f.submit(supplierHead+"Weber;W-7;5\nWeber GmbH;W-7;7\n", "done:2", bySupplier, replace)
 	for month := 2; month <= 13; month++ {
 		f.submit(supplierHead+fmt.Sprintf("Acme GmbH;INV-%d;5\nApex GmbH;INV-%d;6\n", month, month-1), "done:2", bySupplier, replace)
@@ -107,6 +107,19 @@ func TestUnpaidStepIsNotRevivedAfterItsRespelling(t *testing.T) {
 	if got, want := p.Summary.Skipped[0].Message, "with --replace and --step"; !strings.Contains(got, want) {
 		t.Errorf("message = %q, want one with %q", got, want)
 	}
+	f.wantPaidOnce(1)
+}
+
+func TestUnpaidStepIsNotRevivedAtAnotherCost(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	const first = supplierHead + "Acme GmbH;INV-1;5\n"
+	f.setBusy(true)
+	f.submit(first, "retry:1", bySupplier)
+	f.setBusy(false)
+	f.submit(supplierHead+"Acme;INV-1;4\n", "done:1", bySupplier)
+	f.wantRefusal(first, "which has EUR 4.00", bySupplier, retry)
+	f.submit(supplierHead+"Acme GmbH;INV-1;6\n", "not_replaced:1", bySupplier, withReplace)
 	f.wantPaidOnce(1)
 }
 

@@ -46,7 +46,7 @@ func (e *Env) CollectPlaceholders(x *wire.Effect) Placeholders {
 		}
 	}
 	if n["EFFECT"] == "" && n["RUN"] != "" && n["STEP"] != "" {
-		n["EFFECT"] = "--run-id " + n["RUN"] + " --step " + n["STEP"]
+		n["EFFECT"] = n.Expand("--run-id RUN --step STEP")
 	}
 	if x != nil {
 		n.set("EFFECT", string(x.EffectID))
@@ -76,15 +76,21 @@ func (p Placeholders) set(word, value string) {
 	}
 }
 
-var placeholderPattern = regexp.MustCompile(`\b(TENANT/NAME|[A-Z]+)\b`)
+var placeholderPattern = regexp.MustCompile(`(--[a-z-]+ )?\b(TENANT/NAME|[A-Z]+)\b`)
 
 // Expand substitutes the values into a hint. A placeholder without a value is left unchanged.
 func (p Placeholders) Expand(hint HintTemplate) string {
-	return placeholderPattern.ReplaceAllStringFunc(string(hint), func(word string) string {
-		if value := p[word]; value != "" {
-			return value
+	return placeholderPattern.ReplaceAllStringFunc(string(hint), func(match string) string {
+		split := strings.IndexByte(match, ' ') + 1
+		flag, value := match[:split], p[match[split:]]
+		isDashed := strings.HasPrefix(strings.TrimPrefix(value, "'"), "-")
+		switch {
+		case value == "":
+			return match
+		case flag != "" && isDashed && match[split:] != "EFFECT": // as a separate word, the value would be parsed as a flag
+			return strings.TrimSpace(flag) + "=" + value
 		}
-		return word
+		return flag + value
 	})
 }
 

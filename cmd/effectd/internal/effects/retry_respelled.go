@@ -44,7 +44,8 @@ func (c *RetryCmd) checkSpellings(ctx context.Context, l *client.Client, b backl
 
 func (c *RetryCmd) suggestAgain(s *backlogStep) hint.Command {
 	command := hint.New("retry", "%s --again", s.EffectID)
-	if c.Replace {
+	needsReplace := s.verdict.Remedy(wire.EffectRetry, false) == nil && s.verdict.Remedy(wire.EffectRetry, true) != nil
+	if c.Replace || needsReplace {
 		command = command.With("--replace")
 	}
 	if c.ToTask != "" {

@@ -128,8 +128,8 @@ func (c *SubmitCmd) Validate() error {
 		return clierr.Usage("--revert requires --from and --replace; to go back with one step, use --replaces with the ID of its latest attempt", "")
 	case c.hasOptions():
 		return clierr.Usage("--step-column, --column, --money, --decimal, --dry-run, --yes and --out require --from", "")
-	case c.Again && !c.Replace:
-		return clierr.Usage("--again requires --from or --replace", "")
+	case c.Again && !c.continuesStep():
+		return clierr.Usage("--again requires --from, --replace, --replaces or --retry", "")
 	case c.isReplacing() && c.RetryOf != "":
 		return clierr.Usage("--retry-of cannot be used with --replace or --replaces", "")
 	case c.isReplacing() && !hasStep:

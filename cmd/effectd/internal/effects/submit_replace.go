@@ -44,6 +44,9 @@ func (c *SubmitCmd) checkReplaceSupport(ctx context.Context, l *client.Client) (
 func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.Client, r wire.PrepareRequest) (wire.SubmitRequest, error) {
 	request := wire.SubmitRequest{PrepareRequest: r, Replaces: events.EffectID(c.Replaces)}
 	canStop, err := c.checkReplaceSupport(ctx, l)
+	if err == nil {
+		err = c.checkRespelledSuccessor(ctx, e, l, r)
+	}
 	if err != nil || c.Replaces != "" {
 		return request, err
 	}
@@ -66,12 +69,8 @@ func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.C
 	if x.LatestAttempt != "" {
 		x, err = l.Get(ctx, wire.GetRequest{EffectID: x.LatestAttempt})
 	}
-	switch {
-	case err != nil:
-	case x.EffectID == "", x.Reason == events.ReasonDuplicate:
+	if isMissing := x.EffectID == "" || x.Reason == events.ReasonDuplicate; err == nil && isMissing {
 		err = c.checkStepName(ctx, e, l, r)
-	case x.State.Terminal() && x.Replaceable && !c.Again:
-		err = checkRespelledSuccessor(ctx, e, l, r)
 	}
 	if err != nil {
 		return request, err
@@ -118,19 +117,6 @@ func (c *SubmitCmd) checkStepName(ctx context.Context, e *cli.Env, l *client.Cli
 		hints = append(hints, "if this is separate work, leave out --replace, so that an approver can decide")
 	}
 	return clierr.Hint(wire.NewError(wire.DuplicateEffect, message+" "+holder.Fate), "%s", strings.Join(hints, "\n  → "))
-}
-
-// checkRespelledSuccessor refuses to continue an ended step, if another step may have done its work since.
-func checkRespelledSuccessor(ctx context.Context, e *cli.Env, l *client.Client, r wire.PrepareRequest) error {
-	other, err := batch.FindRespelling(ctx, l, r)
-	if other == nil || other.Respelling == "" { // equal business keys are left to the ledger
-		return err
-	}
-	message := fmt.Sprintf("nothing was submitted, because %s the step %q in the run %q", other.Respelling, other.Step, other.Latest.RunID)
-	if len(other.Latest.MaxCost) > 0 {
-		message += ", for " + e.Units().FormatCost(other.Latest.MaxCost) + ","
-	}
-	return clierr.Hint(wire.NewError(wire.DuplicateEffect, message+" "+other.Fate), "if the two are different work, repeat this command with --again")
 }
 
 func asCorrectionOf(id events.EffectID, r wire.SubmitRequest) wire.SubmitRequest {
