@@ -44,6 +44,7 @@ type agingSite struct {
 
 	backup, archive string
 	payloadBytes    string
+	limitSettings   string
 	settings        string // further lines of effectd.yaml
 	node            *backgroundCmd
 
@@ -79,7 +80,7 @@ const agingRefundContract = "name: refund\nversion: 1\nadapter: {kind: caller}\n
 // newAgingSite prepares the files of a site whose backup and archive are directories.
 func newAgingSite(t *testing.T, program string) *agingSite {
 	s := &agingSite{T: t, program: program, dir: t.TempDir(), data: "ledger", api: fmt.Sprint("127.0.0.1:", porttest.Free(t)),
-		backup: t.TempDir(), archive: t.TempDir(), payloadBytes: "1MiB", receiver: testkit.StartService(t, nil)}
+		backup: t.TempDir(), archive: t.TempDir(), payloadBytes: "1MiB", limitSettings: "log_bytes: 4MiB", receiver: testkit.StartService(t, nil)}
 	s.env = []string{"EFFECTD_ROOT_KEY_FILE=" + s.write("root.key", rand.Text()+rand.Text())}
 	s.authority = s.issue(&x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}, 3650*oneDay)
 	authority, _ := s.encodePEM(s.authority)
@@ -239,7 +240,7 @@ func (s *agingSite) serve(payloadKeep time.Duration, flags ...string) {
 	s.write(agingRules+"/effectd.yaml", fmt.Sprintf(`
 tls: {cert: %s, key: %s}
 backup: %s
-limits: {log_bytes: 4MiB}
+limits: {%s}
 archive: {dir: %q, keep: 0s}
 notify: {url: %q}
 backup_every: 200ms
@@ -252,7 +253,7 @@ response_bytes: 4MiB
 feed_bytes: 1MiB
 denial_bytes: 1MiB
 spool_bytes: 1MiB
-%s`, s.path("tls/server.pem"), s.path("tls/server.key"), s.backup, s.archive, s.receiver.URL, payloadKeep, s.payloadBytes, s.settings))
+%s`, s.path("tls/server.pem"), s.path("tls/server.key"), s.backup, s.limitSettings, s.archive, s.receiver.URL, payloadKeep, s.payloadBytes, s.settings))
 	cmd := s.command(s.Context(), append([]string{"serve", "--config", agingRules, "--api", s.api,
 		"--listen", "127.0.0.1:0", "--console", "off", "--json"}, flags...)...)
 	node := startWithLauncher(s.T, cmd, "", func(cmd *exec.Cmd) error {
