@@ -274,7 +274,7 @@ func TestEveryCauseOfAttentionHasATrouble(t *testing.T) {
 
 // Each first choice works as printed in the second tenant, and leaves the first one's item alone.
 func TestFirstChoiceOfEveryCauseWorks(t *testing.T) {
-	tiertest.System(t)
+	tiertest.Soak(t)
 	t.Parallel()
 	s := newTroubledSite(t)
 	scenes := func(c trouble) (eu, main scene) {
