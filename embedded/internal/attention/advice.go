@@ -73,9 +73,9 @@ type groupAdvice struct {
 	samples []sample
 	// isRejected is set if the operation is held after a 401.
 	isRejected bool
-	// hasAllUnknown is set if the group has several effects, and no unknown one of its operation is outside it.
-	hasAllUnknown bool
-	room          []choice // the amendments that the remedies need first
+	// countUnknown counts the operation's unknown effects on demand, because it reads them all.
+	countUnknown func() int64
+	room         []choice // the amendments that the remedies need first
 }
 
 // command returns the command line with which a remedy of x applies to the group.

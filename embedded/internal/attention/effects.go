@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
@@ -50,7 +51,7 @@ func (b *builder) credential(e *aggregate.Effect) events.Digest {
 
 func (b *builder) newAdvice(g projector.ConcernGroup) groupAdvice {
 	return groupAdvice{group: g, samples: b.review(g), isRejected: b.state.RejectedCredential(g.Operation) != "",
-		hasAllUnknown: hasSeveralUnknown(g) && b.countUnknown(scope{g.Tenant, g.Operation}) == g.Count}
+		countUnknown: sync.OnceValue(func() int64 { return b.countUnknown(scope{g.Tenant, g.Operation}) })}
 }
 
 func (b *builder) describeEffects(advice groupAdvice) Item {

@@ -30,7 +30,10 @@ func (b *builder) countUnknown(of scope) (n int64) {
 // canReconcileAll reports whether `reconcile --all` suits the group. A query may include other effects,
 // such as acknowledged ones, but a resubmission must not, because it can perform their actions.
 func (a groupAdvice) canReconcileAll(m events.Method) bool {
-	return hasSeveralUnknown(a.group) && (m == events.MethodQuery || a.hasAllUnknown)
+	if !hasSeveralUnknown(a.group) {
+		return false
+	}
+	return m == events.MethodQuery || a.countUnknown() == a.group.Count
 }
 
 func reconcileAll(name events.OperationName, m events.Method) hint.Command {

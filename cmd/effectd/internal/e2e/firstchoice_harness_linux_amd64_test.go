@@ -210,7 +210,6 @@ func (x scene) removeToken(token string) {
 }
 
 func (x scene) pause()  { x.operate("pause", "--task", x.name, "--reason", "a test") }
-func (x scene) resume() { x.operate("resume", "--task", x.name) }
 func (x scene) repair() { x.repaired.Store(x.name, true) }
 
 func (x scene) correct(id string, flags ...string) {
@@ -290,11 +289,11 @@ func (x scene) runPrinted(command []string) {
 	args := slices.Clone(command)
 	fill := strings.NewReplacer(append(x.fill, "TEXT", "checked", "UNIT", "USD", "=N", "=500")...)
 	for i, arg := range args {
-		switch {
-		case arg == "EFFECT":
+		switch arg {
+		case "EFFECT":
 			list := x.operate("list", "--attention", "--operation", x.name, "--json")
 			args[i] = string(decodeJSON[wire.List[wire.Effect]](x.T, list).Items[0].EffectID)
-		case arg == "NAME":
+		case "NAME":
 			args[i] = strings.TrimSuffix(strings.TrimPrefix(args[i-1], "--"), "-column")
 		default:
 			args[i] = fill.Replace(arg)
