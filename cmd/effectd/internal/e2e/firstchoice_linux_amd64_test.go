@@ -236,7 +236,10 @@ var faults = []trouble{
 	}},
 	{cause: "store_failed", hasNoOperation: true, follow: []string{"ledger status"}, waits: "the store is failing", mayReportFault: true, change: func(x scene) {
 		x.check(unix.Prlimit(x.node.cmd.Process.Pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: 4 << 10, Max: unix.RLIM_INFINITY}, nil))
-		x.as("olga", "pause", "--reason", "a write that fails")
+		// The write that fails can lose its reply, so the test does not wait for one.
+		write := x.command(x.Context(), "pause", "--task", x.name, "--reason", "a test", "--data", x.data)
+		x.start(write)
+		x.Cleanup(func() { _ = write.Wait() })
 	}},
 	{cause: "history_missing", stage: answered(http.StatusPaymentRequired), prepare: scene.repair, follow: []string{"retry"}, change: func(x scene) {
 		x.node.signalAndWait(x.T, syscall.SIGKILL)
