@@ -19,7 +19,7 @@ delayed attempt blocks others:
   guarantee: The ledger's retry waits for its delay without holding other effects
   file: dispatcher/internal/scheduler/lane.go
   old: "\tn.delayed = slices.Insert(n.delayed, i, e)"
-  new: "\tn.delayed, n.until = slices.Insert(n.delayed, i, e), e.notBefore"
+  new: "\tn.delayed, n.until = slices.Insert(n.delayed, i, e), e.NotBefore"
   test: dispatcher.TestDelayedAttemptWaitsApart
 
 versions overtake each other:
