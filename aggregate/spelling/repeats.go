@@ -130,7 +130,8 @@ func (s *search) add(t twin) {
 	for _, l := range s.listLikenesses(t.Step) {
 		known, isWanted := s.twins[l]
 		isSecondSpelling := len(known) == 1 && l.spellingOf(known[0].Step) != l.spellingOf(t.Step)
-		if isFirst := isWanted && len(known) == 0; isFirst || isSecondSpelling {
+		isFirst := isWanted && len(known) == 0
+		if isFirst || isSecondSpelling {
 			s.twins[l] = append(known, t)
 		}
 	}
