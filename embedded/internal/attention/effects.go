@@ -51,7 +51,7 @@ func (b *builder) credential(e *aggregate.Effect) events.Digest {
 
 func (b *builder) newAdvice(g projector.ConcernGroup) groupAdvice {
 	return groupAdvice{group: g, samples: b.review(g), isRejected: b.state.RejectedCredential(g.Operation) != "",
-		countUnknown: sync.OnceValue(func() int64 { return b.countUnknown(scope{g.Tenant, g.Operation}) })}
+		countUnknown: sync.OnceValue(func() int64 { return int64(len(findUnknown(b.state, scope{g.Tenant, g.Operation}))) })}
 }
 
 func (b *builder) describeEffects(advice groupAdvice) Item {

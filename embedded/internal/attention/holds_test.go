@@ -190,6 +190,29 @@ func TestUnknownEffectsNameTheirRunAtOnce(t *testing.T) {
 	wantItem(t, w.find(wire.AttentionUnknown, &rehearsal.Operator), moveCampaign, `the task is "a", and the run is "campaign"`)
 }
 
+func TestACrashDoesNotHideTheFailingRun(t *testing.T) {
+	for name, c := range map[string]struct {
+		reason events.Reason
+		phrase string
+	}{
+		"a send of another run is cut off": {events.ReasonShutdown, `the run is "campaign", except for 1 effect whose result effectd itself lost`},
+		"a send of another run fails":      {events.ReasonTimeout, "!the run is"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newShop(t)
+			order := w.queue("a", "orders", 1)[0]
+			w.do(w.Claim(order))
+			report := w.Report(order, events.OutcomeUnknown, nil)
+			report.Result.Reason = c.reason
+			w.do(report)
+			w.send(500, w.queue("a", "campaign", 2)...)
+			w.Tick(2 * time.Minute)
+			item := w.find(wire.AttentionUnknown, &rehearsal.Operator)
+			wantItem(t, item, "effectd reconcile --all --operation bill", c.phrase)
+		})
+	}
+}
+
 func TestThrottlingOfMostResourcesSuggestsRate(t *testing.T) {
 	for name, c := range map[string]struct {
 		stage    func(*shop)

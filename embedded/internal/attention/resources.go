@@ -2,9 +2,12 @@ package attention
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 )
@@ -32,7 +35,7 @@ func (b *builder) nameResources(g projector.ConcernGroup) string {
 	return nameLargest("resource", g.Resources, g.Count)
 }
 
-// nameOrigin names the tasks of a group whose own sends have failed, and its run if it has only one.
+// nameOrigin names the tasks of a group whose own sends have failed, and its run if all failures are in one.
 func (b *builder) nameOrigin(g projector.ConcernGroup) string {
 	hasFailed := g.Cause == wire.AttentionUnknown || g.Cause == wire.AttentionRetrying
 	if !hasFailed || g.Count < 2 || !b.mayName(g) {
@@ -41,10 +44,32 @@ func (b *builder) nameOrigin(g projector.ConcernGroup) string {
 	text := nameLargest("task", g.Tasks, g.Count)
 	for _, n := range g.Runs {
 		if n == g.Count {
-			text += ", and " + nameLargest("run", g.Runs, g.Count)
+			return text + ", and " + nameLargest("run", g.Runs, g.Count)
 		}
 	}
+	if run := b.findFailingRun(g); g.Runs[run] > 1 {
+		others := words.Count(int(g.Count-g.Runs[run]), "effect whose result", "effects whose results")
+		return fmt.Sprintf("%s, and the run is %q, except for %s effectd itself lost", text, run, others)
+	}
 	return text
+}
+
+// findFailingRun returns the only run with unknown effects that a fault of a node does not explain, or "".
+// A crash also cuts off healthy sends, which must not hide that run.
+func (b *builder) findFailingRun(g projector.ConcernGroup) events.RunID {
+	if g.Cause != wire.AttentionUnknown {
+		return ""
+	}
+	var failures []Send
+	for _, e := range findUnknown(b.state, scope{g.Tenant, g.Operation}) {
+		if x, isResult := classifySend(e); isResult && b.maySee(e) {
+			failures = append(failures, x)
+		}
+	}
+	if len(distinct(failures, Send.run)) != 1 {
+		return ""
+	}
+	return failures[0].run()
 }
 
 // nameLargest names the keys with the most of a total number of effects.

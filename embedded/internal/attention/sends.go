@@ -9,7 +9,6 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wire"
 )
 
 // A Send is an effect whose send has a result that says something about its service.
@@ -27,12 +26,11 @@ func RecentSends(ctx context.Context, p Projection, s *aggregate.State, t events
 	if err != nil {
 		return nil, err
 	}
-	s.Longest(wire.StateUnknown, func(e *aggregate.Effect, _ events.Instant) bool {
-		if e.Tenant == t && e.Operation() == name && e.Claim != nil {
+	for _, e := range findUnknown(s, scope{t, name}) {
+		if e.Claim != nil {
 			effects = append(effects, e)
 		}
-		return true
-	})
+	}
 	var all []Send
 	for _, e := range effects {
 		if x, isResult := classifySend(e); isResult {

@@ -16,15 +16,15 @@ func hasSeveralUnknown(g projector.ConcernGroup) bool {
 	return g.Cause == wire.AttentionUnknown && g.Count > 1
 }
 
-// countUnknown also counts the unknown effects that need no attention, as `reconcile --all` does.
-func (b *builder) countUnknown(of scope) (n int64) {
-	b.state.Longest(wire.StateUnknown, func(e *aggregate.Effect, _ events.Instant) bool {
+// findUnknown also finds the unknown effects that need no attention, as `reconcile --all` does.
+func findUnknown(s *aggregate.State, of scope) (all []*aggregate.Effect) {
+	s.Longest(wire.StateUnknown, func(e *aggregate.Effect, _ events.Instant) bool {
 		if e.Tenant == of.tenant && e.Operation() == of.operation {
-			n++
+			all = append(all, e)
 		}
 		return true
 	})
-	return n
+	return all
 }
 
 // canReconcileAll reports whether `reconcile --all` suits the group. A query may include other effects,
