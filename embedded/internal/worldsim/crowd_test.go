@@ -6,7 +6,7 @@ package worldsim
 //
 //	B1  A message is received again only after an answer which proves that it was not sent.
 //	B2  Healthy work waits only for the first holds of the version, and not at all once the failing
-//	    customers are held. A restart or a failover does not change that.
+//	    customers are held. A stop changes that only if it loses the result of the version's probe.
 //	B3  A failing customer is held after a bounded number of failures, and then gets only tests, with
 //	    a doubling delay. A new leader adds at most one.
 //	B4  A customer who loops stays within its limit, and none of its requests is lost in silence. No
@@ -22,6 +22,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
@@ -46,16 +47,7 @@ func TestACrowdOfBystandersIsUnharmed(t *testing.T) {
 		t.Run(fmt.Sprint(first+i), func(t *testing.T) {
 			p := newCrowdPlot(first + i)
 			t.Logf("EFFECTD_TEST_SEED=%d: %+v", first+i, p)
-			runCrowd(t, p, func(c *crowd) {
-				c.spendDay()
-				if c.stopsQueue() {
-					return
-				}
-				c.judgeDay()
-				c.repairService()
-				c.judgeEnding()
-				c.countSituations(counts)
-			})
+			checkCrowd(t, p, counts)
 		})
 	}
 	if size < coveringCrowds {
@@ -66,6 +58,38 @@ func TestACrowdOfBystandersIsUnharmed(t *testing.T) {
 			t.Errorf("%q never occurred in %d runs, want it at least once", s.name, size)
 		}
 	}
+}
+
+// Few seeds choose these moments for a crash.
+func TestACrashAtARareMomentHarmsNoCrowd(t *testing.T) {
+	tiertest.System(t)
+	for situation, p := range map[crowdSituation]crowdPlot{
+		lostProbe: {tasks: crowdSize, hasRecipients: true, slots: 8, failing: 1, failsWith: 500,
+			stops: true, failsOver: true, stopAt: 5830 * time.Millisecond},
+		lostBesideCampaign: {tasks: 1, hasRecipients: true, slots: defaultSlots, failing: 1, failsWith: noReply, trickles: true,
+			stops: true, stopAt: 6038 * time.Millisecond},
+	} {
+		t.Run(string(situation), func(t *testing.T) {
+			counts := map[crowdSituation]int{}
+			checkCrowd(t, p, counts)
+			if counts[situation] == 0 {
+				t.Error("the situation did not occur, want it to")
+			}
+		})
+	}
+}
+
+func checkCrowd(t *testing.T, p crowdPlot, counts map[crowdSituation]int) {
+	runCrowd(t, p, func(c *crowd) {
+		c.spendDay()
+		if c.stopsQueue() {
+			return
+		}
+		c.judgeDay()
+		c.repairService()
+		c.judgeEnding()
+		c.countSituations(counts)
+	})
 }
 
 // A crowdPlot is what a seed chooses.
@@ -138,6 +162,7 @@ type crowd struct {
 	crowdPlot
 	messages                                       []message
 	began, stopBegan, stopped, resumed, repairedAt time.Time
+	holdAtStop                                     aggregate.Hold
 }
 
 const loopingCustomer = crowdSize - 1
@@ -279,7 +304,7 @@ func (c *crowd) newSuccessor() func() *shopNode {
 func (c *crowd) replaceLeader(successor func() *shopNode) {
 	c.stopBegan = time.Now()
 	c.stopLeader()
-	c.stopped = time.Now()
+	c.stopped, c.holdAtStop = time.Now(), c.ledger.State().HoldOf(payOperation)
 	time.Sleep(restartDelay)
 	c.resumed = time.Now()
 	c.startLeader(successor())

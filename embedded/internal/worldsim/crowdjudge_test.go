@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -143,6 +144,21 @@ func (c *crowd) haveAllFailedAtOnce() bool {
 	return true
 }
 
+func (c *crowd) hasLostProbe() bool { return c.holdAtStop.Untried.Probe != "" }
+
+// lostProbeCost returns how much a crash during a probe prolongs the version's hold. The log treats the
+// probe like one that has failed, and another node must first wait for its deadline.
+func (c *crowd) lostProbeCost() time.Duration {
+	if !c.hasLostProbe() {
+		return 0
+	}
+	cost := 2 * time.Duration(c.holdAtStop.Untried.DelayMS) * time.Millisecond
+	if c.failsOver {
+		cost += serviceTimeout + aggregate.Grace + sweepEvery
+	}
+	return cost
+}
+
 // judgeHealthyWork checks invariant B2. The first failures look like an outage, and can hold the version
 // twice. A test of the version can also meet a customer who has not failed yet, but not many in a row.
 func (c *crowd) judgeHealthyWork() {
@@ -150,7 +166,7 @@ func (c *crowd) judgeHealthyWork() {
 	if c.isBusy {
 		backlog = busyCustomers * busyBacklog * serviceLatency / time.Duration(c.slots/2)
 	}
-	firstHolds := 4*firstTestDelay + 3*c.failureTakes() + backlog
+	firstHolds := 4*firstTestDelay + 3*c.failureTakes() + backlog + c.lostProbeCost()
 	if !c.haveAllFailedAtOnce() {
 		firstHolds += 6*firstTestDelay + 2*c.failureTakes()
 	}
@@ -307,6 +323,12 @@ func (c *crowd) judgeEnding() {
 
 type crowdSituation string
 
+// These situations are too rare to occur in every sample.
+const (
+	lostProbe          crowdSituation = "a crash cut off a probe"
+	lostBesideCampaign crowdSituation = "a crash cut off a healthy send beside a failing campaign"
+)
+
 // crowdSituations must all occur in a sample of runs for its success to mean anything.
 var crowdSituations = []struct {
 	name   crowdSituation
@@ -351,5 +373,12 @@ func (c *crowd) countSituations(counts map[crowdSituation]int) {
 		if s.occurs(c) {
 			counts[s.name]++
 		}
+	}
+	if c.hasLostProbe() {
+		counts[lostProbe]++
+	}
+	wasCutOff := func(at time.Time) bool { return c.wasCutOff(at, serviceLatency) }
+	if !c.isIsolated() && slices.ContainsFunc(c.requestsOf(c.isHealthy), wasCutOff) {
+		counts[lostBesideCampaign]++
 	}
 }
