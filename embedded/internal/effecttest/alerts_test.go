@@ -228,12 +228,19 @@ func TestServerAndCertificateAlerts(t *testing.T) {
 	p.Fires("the backup is writable again", "EffectdWarning")
 
 	other := testnode.New(t, s)
-	certtest.New(t).Issue(t, other.Dir, "ledger.test", time.Now().Add(72*time.Hour))
+	expiry := time.Now().Add(72 * time.Hour)
+	certtest.New(t).Issue(t, other.Dir, "ledger.test", expiry)
 	other.WriteFile("effectd.yaml", "tls: {cert: server.pem, key: server.key}\n")
 	other.Opts.Console = "127.0.0.1:0"
 	other.Start()
 	startPrometheus(t, other).Fires("the certificate expires in three days", "EffectdCertificateEnds")
-	other.CheckProblemReported("this node's certificate expires at", "warning")
+	other.CheckProblemReported(expiry.UTC().Format(time.RFC3339), "warning")
+	if out, _ := other.RunEffectd("ledger", "status", "--data", other.Dir); !strings.Contains(out, "this node's certificate expires at") {
+		t.Errorf("the status is\n%s\nwant it to name the certificate", out)
+	}
+	if out, _ := other.RunEffectd("doctor", "--data", other.Dir); strings.Count(out, "certificate for ledger.test") != 1 || strings.Contains(out, "this node's certificate") {
+		t.Errorf("doctor prints\n%s\nwant one warning about the certificate", out)
+	}
 }
 
 // An alert fires when the leader has been killed and no other node has taken over.
