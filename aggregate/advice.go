@@ -105,6 +105,7 @@ func (s *State) collectedStanding(c *Causal, attempts step) standing {
 	if c.Call != nil && s.replaceableCall(attempts) != nil {
 		st.collected = false
 	}
+	st.unproven = c.Free && s.wasCollectedUnproven(c.EffectID)
 	hasUnapplied := s.hasUnapplied(c.EffectID)
 	st.inDoubt = s.isContradicted(attempts) || hasUnapplied && st.finalOutcome() != events.OutcomeSucceeded
 	switch {

@@ -72,6 +72,13 @@ func (s *State) collectedConcern(id events.EffectID) *Concern {
 	return c
 }
 
+// wasCollectedUnproven reports whether an effect needed attention at its collection, and may have
+// happened. Its [Causal] record does not show that it kept its business key in spite of its outcome.
+func (s *State) wasCollectedUnproven(id events.EffectID) bool {
+	kept := findRecord(s, s.notDone, KindNotDone, string(id))
+	return kept != nil && kept.Unlisted && !kept.IsFree
+}
+
 // unappliedConcern returns the concern about an open warning for a collected effect, or nil.
 func (s *State) unappliedConcern(id events.EffectID) *Concern {
 	u, isKnown := s.unapplied.Get(string(id))

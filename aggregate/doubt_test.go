@@ -152,3 +152,58 @@ func TestCollectedFailureWithALateJobStaysInDoubt(t *testing.T) {
 		t.Errorf("advice = %s, want %s", got, wire.AdviceAskOperator)
 	}
 }
+
+// Such a failure still holds its key, so a collection must not turn it into work that provably did nothing.
+func TestCollectedFailureThatRetookItsKeyKeepsItsAdvice(t *testing.T) {
+	type id = events.EffectID
+	failJob := func(w retryFixture, e id) {
+		w.deliver(e, acceptedJob1)
+		w.deliver(e, aggregate.Result{Outcome: events.OutcomeFailed, ProviderRef: "job_1", Cost: usdCents(0)})
+	}
+	for name, c := range map[string]struct {
+		then   func(retryFixture, id)
+		advice wire.Advice
+		fate   wire.Fate
+		cause  wire.AttentionCause
+	}{
+		"late job failed": {failJob, wire.AdviceAskOperator, wire.FateUnknown, wire.AttentionInDoubt},
+		"charged and refunded": {func(w retryFixture, e id) {
+			w.mustDo(w.Correct(rehearsal.Operator, e, usdCents(1), false))
+			w.mustDo(w.Correct(rehearsal.Operator, e, usdCents(0), false))
+		}, wire.AdviceAskOperator, wire.FateUnknown, wire.AttentionReturned},
+		"dismissed": {func(w retryFixture, e id) {
+			failJob(w, e)
+			w.mustDo(dismissal(e))
+		}, wire.AdviceStop, wire.FateStopped, ""},
+		"key released": {func(w retryFixture, e id) {
+			failJob(w, e)
+			w.mustDo(w.Correct(rehearsal.Operator, e, usdCents(0), true))
+		}, wire.AdviceStop, wire.FateUndone, "key_released"},
+		"key never retaken": {func(retryFixture, id) {}, wire.AdviceStop, wire.FateNotDone, "failed"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWebhookFixture(t, rehearsal.New())
+			e := w.submitAndClaim()
+			w.mustDo(w.Report(e, events.OutcomeUnknown, nil))
+			w.mustDo(w.SettleAt(rehearsal.Operator, e, events.OutcomeFailed, usdCents(0)))
+			c.then(w, e)
+			wasListed := w.view(e).NotDone != nil
+			w.Tick(30 * 24 * time.Hour)
+			w.mustDo(aggregate.Collect{Limit: 1})
+			if w.State.Effect(e) != nil {
+				t.Fatal("the effect is live, want it collected")
+			}
+			v := w.State.CollectedView(w.State.CausalOf(e))
+			if v.Advice != c.advice || v.Fate != c.fate || v.Verdict.Attention != c.cause {
+				t.Errorf("advice, fate and cause = %s, %s and %q, want %s, %s and %q", v.Advice, v.Fate, v.Verdict.Attention, c.advice, c.fate, c.cause)
+			}
+			if isListed := v.NotDone != nil; isListed != wasListed {
+				t.Errorf("listed as not done = %v, want %v as before the collection", isListed, wasListed)
+			}
+			if c.advice == wire.AdviceAskOperator {
+				wantRefusal(t, w.Do(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: e, Reason: "obsolete"}), wire.TooLate)
+				w.mustDo(dismissal(e))
+			}
+		})
+	}
+}
