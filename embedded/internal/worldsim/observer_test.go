@@ -107,7 +107,9 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		e.isCorrected = d.Reason == events.ReasonSuperseded
 		e.wasCorrected = e.wasCorrected || e.isCorrected
 		e.isDismissed = e.isDismissed && !e.isCorrected
-		if !e.isCorrected { // even if the reply was too_late
+		if e.isCorrected {
+			e.stops++
+		} else { // even if the reply was too_late
 			e.step.isStopped, e.isStoppedInFlight = true, e.ended == 0
 		}
 	case events.Completed:

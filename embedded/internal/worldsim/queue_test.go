@@ -49,6 +49,7 @@ type published struct {
 	// correctedAmount is set if the request has `replaces`.
 	correctedAmount int64
 	hasStopped      bool // it has stopped its step, so it must leave a later replacement alone
+	isOvertaken     bool // a direct correction has stopped its step while it waited, and the last one wins
 }
 
 // A denial is the record that the intake keeps of a refused request.
@@ -85,7 +86,7 @@ func (w *world) enqueue(r published) {
 	if len(q.waiting) == 0 {
 		w.serveLater(q)
 	}
-	r.Since = w.wall()
+	r.Since, r.isOvertaken = w.wall(), false
 	w.tell("%s queues %v, as a retry of %q", p.name, r.step, r.Request.RetryOf)
 	q.waiting, q.published = append(q.waiting, &r), append(q.published, &r)
 }

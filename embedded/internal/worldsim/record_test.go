@@ -135,6 +135,7 @@ type effect struct {
 	lowestStated *int64 // the lowest cost that an operator has stated, if any
 	isWrittenOff bool   // an operator has declared that the invoice is unpaid
 
+	stops          int  // the number of corrections that have been recorded as stopping it
 	isResourceTest bool // its claim was the test of a vendor whose sends had failed
 }
 

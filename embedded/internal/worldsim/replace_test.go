@@ -84,7 +84,13 @@ func (w *world) replaceAttempt(e *effect, amount int64) bool {
 	r := s.correction(e, amount)
 	r.Wait, s.lastCorrected = wire.WaitNone, w.nextMoment()
 	w.tell("%s replaces the attempt %v with %d", s.producer.name, e, amount)
+	earlierStops := latest.stops
 	_, refusal := w.request(s.producer, wire.EffectSubmit, r)
+	if latest.stops > earlierStops {
+		for _, queued := range w.queuedCorrections(s) {
+			queued.isOvertaken = true
+		}
+	}
 	if s.latest() == latest {
 		w.countIf(refusal != nil && wasOpen && latest.reason == events.ReasonSuperseded, openStopped)
 		w.countIf(!isCurrent && wasReplaceable, staleReplacement)

@@ -115,16 +115,21 @@ func (w *world) logStops(read []*published) {
 		r.step.lastCorrected = w.nextMoment()
 		w.node.endpoints.Supersede(context.Background(), r.step.producer.caller(), r.QueuedRequest)
 		r.hasStopped = r.hasStopped || e.isCorrected
-		if mustStop && !r.hasStopped {
+		if mustStop && !r.hasStopped && !r.isOvertaken {
 			w.violate("X23", "the queued correction of %v was read without effect, want its request stopped", e)
 		}
 	}
 }
 
 // hasQueuedCorrection reports whether a correction of s waits in the queue. A withdrawal would not take it back.
-func (w *world) hasQueuedCorrection(s *step) bool {
+func (w *world) hasQueuedCorrection(s *step) bool { return len(w.queuedCorrections(s)) > 0 }
+
+func (w *world) queuedCorrections(s *step) []*published {
 	q := w.queues[s.producer.name]
-	return q != nil && slices.ContainsFunc(q.waiting, func(r *published) bool { return r.step == s && r.isCorrection() })
+	if q == nil {
+		return nil
+	}
+	return filter(q.waiting, func(r *published) bool { return r.step == s && r.isCorrection() })
 }
 
 func (r *published) isCorrection() bool { return r.Request.Replaces != "" }
