@@ -2,15 +2,18 @@ package words
 
 import (
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // ResumeCommand returns the command line that resumes a paused scope.
-func ResumeCommand(s wire.PauseScope) string {
+func ResumeCommand(s wire.PauseScope) string { return suggestResume(s).String() }
+
+func suggestResume(s wire.PauseScope) hint.Command {
 	if flag, name := s.Selector(); name != "" {
-		return "effectd resume --" + flag + " " + ShellWord(name)
+		return hint.New("resume", "--%s %s", flag, name)
 	}
-	return "effectd resume"
+	return hint.New("resume", "")
 }
 
 // ResumeWarnings describes the waiting work in a scope that is bound to an older version or secret, with its

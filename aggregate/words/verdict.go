@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -132,36 +133,49 @@ var purposes = map[wire.Verb]string{
 	wire.LedgerResume:      "let it be sent",
 }
 
-// RemedyCommand returns the command line of a remedy, or "" if it has none. `target` selects the work, already
-// quoted: an effect ID or flags for an operator, and the flags that name the step for a producer. Words in
-// capitals are placeholders.
-func RemedyCommand(r wire.Remedy, target string) string {
+// SuggestRemedy returns the command of a remedy, or the zero value if it has none. The effect may be empty.
+// Words in capitals are placeholders.
+func SuggestRemedy(r wire.Remedy, effect events.EffectID) hint.Command {
 	if r.Verb == wire.LedgerResume && r.Pause != nil {
-		return ResumeCommand(*r.Pause)
+		return suggestResume(*r.Pause)
 	}
 	command, isKnown := commands[r.Verb]
 	if !isKnown {
-		return ""
+		return hint.Command{}
 	}
-	parts := []string{"effectd", command.name, target}
+	c := hint.Command{Name: command.name}
+	if effect != "" {
+		c = c.With("%s", effect)
+	}
 	switch {
 	case r.Retry:
-		parts = append(parts, "--retry")
+		c = c.With("--retry")
 	case r.Replace:
-		parts = append(parts, "--replace")
+		c = c.With("--replace")
 	case r.ReleaseKey && slices.Contains(r.After, wire.AfterProof):
-		parts = append(parts, "--cost UNIT=0 --release-key")
+		c = c.With("--cost UNIT=0 --release-key")
 	case r.ReleaseKey:
-		parts = append(parts, "--release-key")
+		c = c.With("--release-key")
 	case r.Verb == wire.EffectCorrect:
-		parts = append(parts, "--cost UNIT=N")
+		c = c.With("--cost UNIT=N")
 	case r.Method == events.MethodResubmitSameKey:
-		parts = append(parts, "--method "+string(r.Method))
+		c = c.With("--method %s", r.Method)
 	}
 	if r.Verb == wire.EffectRetry && slices.Contains(r.After, wire.AfterTask) {
-		parts = append(parts, "--to-task TASK")
+		c = c.With("--to-task TASK")
 	}
-	return strings.TrimSpace(strings.Join(append(parts, command.required), " "))
+	return c.With(command.required)
+}
+
+// RemedyCommand returns [SuggestRemedy] as a command line, or "". `target` selects the work, already
+// quoted: an effect ID or flags for an operator, and the flags that name the step for a producer.
+func RemedyCommand(r wire.Remedy, target string) string {
+	c := SuggestRemedy(r, "")
+	if c.Name == "" || target == "" || r.Verb == wire.LedgerResume {
+		return c.String()
+	}
+	name := hint.Command{Name: c.Name}.String()
+	return name + " " + target + strings.TrimPrefix(c.String(), name)
 }
 
 var commands = map[wire.Verb]struct{ name, required string }{

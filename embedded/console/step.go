@@ -100,7 +100,7 @@ func newNextStep(r wire.Remedy, id events.EffectID) (_ nextStep, isListed bool) 
 	next := nextStep{Remedy: r, Text: capitalize(words.RemedySentence(r))}
 	switch {
 	case r.Who == events.RoleProducer:
-		next.Command = strings.Join(strings.Fields(words.RemedyCommand(r, "")), " ")
+		next.Command = words.RemedyCommand(r, "")
 	case r.Verb == wire.EffectRetry && r.Replace:
 		next.Label, next.URL = labelReplace, buildURL("/retry", "effect", id, "replace", 1)
 	case r.Verb == wire.EffectRetry:

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/hint"
@@ -27,19 +27,26 @@ func recommended(v *wire.StepVerdict) *wire.Remedy {
 func isClosing(r wire.Remedy) bool { return r.Verb == wire.EffectDismiss || r.Permanent }
 
 // Advise describes the recommended remedy of one step to the owner, with its risks. It returns "" if there is none.
-func Advise(tenant events.Tenant, v *wire.StepVerdict) string {
+// The effect e is nil if it has been collected.
+func Advise(tenant events.Tenant, v *wire.StepVerdict, e *aggregate.Effect) string {
 	r := recommended(v)
 	if r == nil {
 		return ""
 	}
-	target := ""
-	if r.Who != events.RoleProducer {
-		target = string(cmp.Or(r.EffectID, v.Latest))
-	}
 	lift, rest := liftPause(*r)
-	parts := []string{describeRemedy(rest, SelectTenant(tenant, command(*r, target)))}
+	text := words.RemedySentence(rest)
+	if r.Verb == wire.EffectSubmit {
+		text = words.Remedy(rest, "")
+	} else if c := command(*r, cmp.Or(r.EffectID, v.Latest)); c.Name != "" {
+		text += ": " + SelectTenant(tenant, c).String()
+	}
+	parts := []string{text}
+	a := groupAdvice{group: projector.ConcernGroup{Cause: v.Attention, Count: 1}, samples: []sample{{StepVerdict: v, effect: e}}}
+	if corrections := a.adviseOnRefusedRequests(); len(corrections) > 0 {
+		parts = []string{corrections[0].Text, ifFixedAtService + ", " + text}
+	}
 	for _, c := range lift {
-		parts = append(parts, "to "+c.Text+": "+SelectTenant(tenant, c.Command))
+		parts = append(parts, "to "+toLiftPause+": "+SelectTenant(tenant, c).String())
 	}
 	for _, risk := range r.Risks {
 		parts = append(parts, words.Risk(risk))
@@ -47,24 +54,26 @@ func Advise(tenant events.Tenant, v *wire.StepVerdict) string {
 	return joinClauses(parts)
 }
 
-func describeRemedy(r wire.Remedy, command string) string {
-	if r.Verb == wire.EffectSubmit {
-		return words.Remedy(r, "")
+const toLiftPause = "lift the pause"
+
+// liftPause returns the command that lifts the pause for which a remedy waits, if any, and a remedy whose
+// description does not repeat that command.
+func liftPause(r wire.Remedy) ([]hint.Command, wire.Remedy) {
+	if r.Pause == nil || !slices.Contains(r.After, wire.AfterResume) {
+		return nil, r
 	}
-	text := words.RemedySentence(r)
-	if command == "" {
-		return text
-	}
-	return text + ": " + command
+	lift := words.SuggestRemedy(wire.Remedy{Verb: wire.LedgerResume, Pause: r.Pause}, "")
+	r.Pause = nil
+	return []hint.Command{lift}, r
 }
 
-// command returns the command line of a remedy, with the selection last. It returns "" if there is none.
-func command(r wire.Remedy, target string) string {
-	line := words.RemedyCommand(r, "")
-	if line == "" || r.Verb == wire.LedgerResume {
-		return line
+// command returns the command of a remedy, with the effect last, or the zero value.
+func command(r wire.Remedy, effect events.EffectID) hint.Command {
+	c := words.SuggestRemedy(r, "")
+	if r.Who == events.RoleProducer || r.Verb == wire.LedgerResume {
+		return c
 	}
-	return strings.Join(strings.Fields(line+" "+target), " ")
+	return c.With("%s", effect)
 }
 
 // A groupAdvice describes the remedies of a group's samples.
@@ -83,13 +92,13 @@ func (a groupAdvice) command(x sample, r wire.Remedy) string {
 	isAdmitted := x.effect != nil && x.effect.State == wire.StateAdmitted
 	switch {
 	case r.Who == events.RoleProducer:
-		return command(r, "")
+		return words.RemedyCommand(r, "")
 	case r.Verb == wire.PermitApprove:
 		return listPending.String()
 	case r.Verb == wire.EffectReconcile && a.canReconcileAll(r.Method):
 		return reconcileAll(a.group.Operation, r.Method).String()
 	case r.Verb != wire.EffectRetry:
-		return command(r, "EFFECT")
+		return command(r, "EFFECT").String()
 	case isAdmitted && !r.Replace:
 		return retryBacklog(a.group.Operation).String()
 	}
@@ -146,7 +155,10 @@ func (a groupAdvice) continuations() (all []choice) {
 		var own []choice
 		for _, r := range x.continuations() {
 			lift, rest := liftPause(r)
-			own = append(append(own, a.describe(x, rest)), lift...)
+			own = append(own, a.describe(x, rest))
+			for _, c := range lift {
+				own = append(own, suggest(toLiftPause, c))
+			}
 		}
 		for _, c := range own {
 			if counts[c]++; counts[c] == 1 {
@@ -195,7 +207,7 @@ func (a groupAdvice) describe(x sample, r wire.Remedy) choice {
 	case a.awaitsCredential(r):
 		first, c.Text = "after you replace the credential", "send the backlog"
 	case a.repeatsRefusedRequest(r):
-		c.Text = "if the cause is fixed at the service, request it again unchanged"
+		c.Text = ifFixedAtService + ", request it again unchanged"
 	case r.Verb == wire.EffectSettle:
 		c.Text = "look each up at the service, and record the outcome"
 	case r.ReleaseKey && len(r.After) > 0:
@@ -256,15 +268,31 @@ func (a groupAdvice) describeRisks() (all []string) {
 	return all
 }
 
-// adviseOnDuplicates names the only way to continue a step that ended as a duplicate, which no verdict has
-// because it is another step. Otherwise the first choice would close work that nobody has done.
-func (a groupAdvice) adviseOnDuplicates() []choice {
-	hasRemedy := a.recommends(func(wire.Remedy) bool { return true })
-	if a.group.Cause != wire.AttentionCause(events.ReasonDuplicate) || hasRemedy {
+// otherSteps has the only way to continue the work of some causes.
+var otherSteps = map[events.Reason]string{
+	events.ReasonDuplicate:   "request it as a new step",
+	events.ReasonRunFinished: "withdraw it, and request it in a new run",
+}
+
+// adviseOnOtherStep names a way to continue that no verdict has, because it is another step. Otherwise
+// the first choice would close work that nobody has done.
+func (a groupAdvice) adviseOnOtherStep() []choice {
+	how := otherSteps[events.Reason(a.group.Cause)]
+	if how == "" || a.hasRemedy() {
 		return nil
 	}
-	return []choice{{Text: inflect(a.group.Count, "if the work is still wanted, its producer can request it as a new step")}}
+	return []choice{{Text: inflect(a.group.Count, "if the work is still wanted, its producer can "+how)}}
 }
+
+// adviseOnStall points to the node, if no verdict can explain why the effects wait.
+func (a groupAdvice) adviseOnStall() []choice {
+	if a.group.Cause != wire.AttentionStalled || a.hasRemedy() {
+		return nil
+	}
+	return []choice{suggest("check whether the node can send effects", hint.New("ledger status", ""))}
+}
+
+func (a groupAdvice) hasRemedy() bool { return a.recommends(func(wire.Remedy) bool { return true }) }
 
 // closings returns the ways to give up work that has ended.
 func (a groupAdvice) closings() (all []choice) {

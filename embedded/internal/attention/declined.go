@@ -11,6 +11,8 @@ import (
 // This file tells the requests that a service has refused from those that it never performed. An operator's
 // retry has the same payload, so it helps a refused request only after a change at the service.
 
+const ifFixedAtService = "if the cause is fixed at the service"
+
 // isRefusedByService reports whether the service's final answer to the sample's request was no.
 func (a groupAdvice) isRefusedByService(x sample) bool {
 	if a.group.Cause == wire.AttentionCause(wire.NotDoneFailed) {

@@ -156,7 +156,7 @@ func (b *builder) explainStop(r Stuck) (why []string, _ []choice) {
 		if r.IsExpiring {
 			why = []string{p.Describe() + " is paused, and the expiry is near or has passed"}
 		}
-		return why, []choice{{Text: "lift the pause", Command: words.ResumeCommand(p.PauseScope)}}
+		return why, []choice{{Text: toLiftPause, Command: words.ResumeCommand(p.PauseScope)}}
 	case r.oldest.IsCorrection && latest != nil && latest.State == wire.StateDispatched:
 		return []string{inOrder, "the oldest corrects an effect that is being sent, so it waits for the result or the timeout"},
 			[]choice{suggest("list the sends", hint.New("list", "--state dispatched"))}

@@ -109,7 +109,7 @@ func TestDeniedItemNamesTheUnregisteredOperation(t *testing.T) {
 
 func TestOwnersRemedySelectsTheTenantOfAToken(t *testing.T) {
 	c := RefusalCause{Tenant: "eu", Principal: "shop", Code: wire.Unauthenticated}
-	if got, want := SelectTenant("eu", adviseOnRefusal(c)[0].Command), "effectd user token --tenant eu shop"; got != want {
+	if got, want := selectTenantInLine("eu", adviseOnRefusal(c)[0].Command), "effectd user token --tenant eu shop"; got != want {
 		t.Errorf("remedy = %q, want %q", got, want)
 	}
 }

@@ -134,7 +134,7 @@ func (b *builder) adviseOnBudgets(tenant events.Tenant, effects []*aggregate.Eff
 			if !statesTotal {
 				total = 0
 			}
-			all = append(all, suggest(text, budgetCommand(b.Units, t.ID, unit, total)))
+			all = append(all, suggest(text, BudgetCommand(b.Units, t.ID, unit, total)))
 		}
 	}
 	return all
@@ -149,7 +149,7 @@ func (b *builder) adviseOnShortfall(e *aggregate.Effect) choice {
 }
 
 func (b *builder) adviseOnAmendment(s *events.Shortfall) choice {
-	return cmp.Or(b.adviseOnLimitOf(s), suggest("make room for work that is wanted", budgetCommand(b.Units, s.TaskID, s.Unit, 0)))
+	return cmp.Or(b.adviseOnLimitOf(s), suggest("make room for work that is wanted", BudgetCommand(b.Units, s.TaskID, s.Unit, 0)))
 }
 
 // adviseOnLimit names the limit or cap that refused e, if one did. It states no amount, because room also returns in time.
@@ -179,12 +179,8 @@ func (b *builder) adviseOnLimitOf(s *events.Shortfall) choice {
 	return suggest("if the work is wanted now, raise the limit", amend)
 }
 
-// BudgetCommand returns the command line that sets a task's budget. A total of 0 leaves a placeholder.
-func BudgetCommand(units words.Units, task events.TaskID, unit events.Unit, total int64) string {
-	return budgetCommand(units, task, unit, total).String()
-}
-
-func budgetCommand(units words.Units, task events.TaskID, unit events.Unit, total int64) hint.Command {
+// BudgetCommand returns the command that sets a task's budget. A total of 0 leaves a placeholder.
+func BudgetCommand(units words.Units, task events.TaskID, unit events.Unit, total int64) hint.Command {
 	if total == 0 {
 		return hint.New("task amend", "%s --budget %s=N", task, nameUnit(units, unit))
 	}

@@ -4,54 +4,53 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/hint"
 )
 
-// SelectTenant adds --as to one command line for the ledger's owner, whose commands otherwise act on the
-// default tenant.
-func SelectTenant(tenant events.Tenant, command string) string {
-	args := strings.Split(command, " ")
-	if tenant == "" || tenant == home.DefaultTenant || len(args) < 2 {
-		return command
+// SelectTenant returns a command for the ledger's owner, whose commands otherwise act on the default tenant.
+func SelectTenant(tenant events.Tenant, c hint.Command) hint.Command {
+	group, _, _ := strings.Cut(c.Name, " ")
+	needsNoUser := group == "policy" || group == "user"
+	if tenant == "" || tenant == home.DefaultTenant || needsNoUser {
+		return c
 	}
-	role, nameEnd := events.RoleOperator, 2
-	switch args[1] {
-	case "policy", "user": // the owner needs no user
-		return command
+	role := events.RoleOperator
+	switch group {
 	case "pending", "approve":
 		role = events.RoleApprover
 	case "submit":
 		role = events.RoleProducer
-	case "ledger", "task":
+	}
+	c.User = string(tenant) + "/" + string(role)
+	return c
+}
+
+// selectTenantInLine is [SelectTenant] for the commands of an item, which the wire has as text.
+func selectTenantInLine(tenant events.Tenant, line string) string {
+	args := strings.Split(line, " ")
+	if len(args) < 2 {
+		return line
+	}
+	nameEnd := 2
+	if args[1] == "ledger" || args[1] == "task" {
 		nameEnd = min(3, len(args))
 	}
-	return strings.Join(slices.Insert(args, nameEnd, "--as", string(tenant)+"/"+string(role)), " ")
+	start := SelectTenant(tenant, hint.Command{Name: strings.Join(args[1:nameEnd], " ")})
+	return strings.Join(append([]string{start.String()}, args[nameEnd:]...), " ")
 }
 
 // ForOwner returns a copy of the item whose commands select its tenant.
 func (i Item) ForOwner() Item {
-	i.Remedy = SelectTenant(i.Tenant, i.Remedy)
+	i.Remedy = selectTenantInLine(i.Tenant, i.Remedy)
 	if len(i.Choices) == 0 {
 		return i
 	}
 	i.Details, i.Choices = slices.Clone(i.Details), slices.Clone(i.Choices)
 	for n, c := range i.Choices {
-		i.Choices[n].Command = SelectTenant(i.Tenant, c.Command)
+		i.Choices[n].Command = selectTenantInLine(i.Tenant, c.Command)
 	}
 	i.composeMessage()
 	return i
-}
-
-// liftPause returns the choice that lifts the pause for which a remedy waits, if any, and a remedy whose
-// description does not repeat that command.
-func liftPause(r wire.Remedy) ([]choice, wire.Remedy) {
-	if r.Pause == nil || !slices.Contains(r.After, wire.AfterResume) {
-		return nil, r
-	}
-	lift := choice{Text: "lift the pause", Command: words.ResumeCommand(*r.Pause)}
-	r.Pause = nil
-	return []choice{lift}, r
 }

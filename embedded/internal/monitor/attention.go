@@ -56,7 +56,7 @@ func (f *Finding) adopt(r Reader, item attention.Item, description string) {
 	case item.IsRunnable && f.Name() != "sends_held": // a hold names its own remedy
 		f.appendToMessage(r.seeAttention(item.Tenant))
 	}
-	f.HasItem, f.Remedy = true, r.commandLine(item.Tenant, item.Remedy)
+	f.HasItem, f.Remedy = true, r.remedy(item)
 }
 
 // reports reports whether the finding is about the work of an item.
@@ -100,7 +100,7 @@ func (v *View) describeItem(r Reader, item attention.Item) string {
 
 func (v *View) itemFinding(r Reader, item attention.Item) Finding {
 	f := Finding{Tenant: item.Tenant, Operation: item.Operation, Alert: alertNeedsAttention, Warning: true, Listed: true, HasItem: true,
-		Message: v.describeItem(r, item), Remedy: r.commandLine(item.Tenant, item.Remedy)}
+		Message: v.describeItem(r, item), Remedy: r.remedy(item)}
 	if item.IsOverdue {
 		f.Check = queueCheck
 	}

@@ -49,12 +49,15 @@ var inNewVersion = " in a new version of the operation and run " + applyCommand.
 
 // AdviseOnConcurrency returns the steps that would send an operation's backlog before it expires, or nil unless its
 // `concurrency` makes it late. `file` is the operation's file, or "" if that is not known.
-func AdviseOnConcurrency(s *aggregate.State, name events.OperationName, file string, now events.Instant) []wire.AttentionChoice {
+func AdviseOnConcurrency(s *aggregate.State, name events.OperationName, file string, now events.Instant) (all []wire.AttentionChoice) {
 	b := collectBacklogs(s, Owner(), now)[name]
 	if b == nil || !b.isLimitedByConcurrency() || b.clearsAt(b.interval, now) {
 		return nil
 	}
-	return b.adviseOnConcurrency(s, name, file, now)
+	for _, step := range b.adviseOnConcurrency(s, name, file, now) {
+		all = append(all, wire.AttentionChoice{Text: step.text, Command: step.command.String()})
+	}
+	return all
 }
 
 func (b *backlog) isLimitedByConcurrency() bool {
@@ -77,7 +80,7 @@ func (b *backlog) describeLimit(s *aggregate.State, r Reader, tenant events.Tena
 	case b.isLimitedByConcurrency():
 		var steps []string
 		for _, step := range b.adviseOnConcurrency(s, name, "", now) {
-			steps = append(steps, step.Text+": "+r.commandLine(tenant, step.Command))
+			steps = append(steps, step.text+": "+r.command(tenant, step.command))
 		}
 		return fmt.Sprintf("its concurrency of %d (%s)", b.concurrency, observed), strings.Join(steps, "; ")
 	case b.interval > byRate*5/4:
@@ -86,13 +89,17 @@ func (b *backlog) describeLimit(s *aggregate.State, r Reader, tenant events.Tena
 	return fmt.Sprintf("its rate of %s", b.rate), raiseRate
 }
 
+type adviceStep struct {
+	text    string
+	command hint.Command
+}
+
 // maxConcurrency is the highest value that an operation file accepts.
 const maxConcurrency = 1024
 
 // adviseOnConcurrency names the lowest value that leaves a fifth of the remaining time for making the change,
 // unless the newest version is already fast enough.
-func (b *backlog) adviseOnConcurrency(s *aggregate.State, name events.OperationName, file string, now events.Instant) []wire.AttentionChoice {
-	apply := applyCommand.String()
+func (b *backlog) adviseOnConcurrency(s *aggregate.State, name events.OperationName, file string, now events.Instant) []adviceStep {
 	intervalWith := func(slots int) time.Duration { return b.interval * time.Duration(b.concurrency) / time.Duration(slots) }
 	if o := s.Operation(name, 0); o != nil && o.Contract.Concurrency > b.concurrency &&
 		b.clearsAt(max(intervalWith(o.Contract.Concurrency), b.rate.Interval()), now) {
@@ -100,7 +107,7 @@ func (b *backlog) adviseOnConcurrency(s *aggregate.State, name events.OperationN
 	}
 	needed := 1 + sort.Search(maxConcurrency, func(i int) bool { return b.clearsAt(intervalWith(i+1)*5/4, now) })
 	if needed > maxConcurrency {
-		return []wire.AttentionChoice{{Text: `no "concurrency" would be enough; for later effects, raise "expires"`, Command: apply}}
+		return []adviceStep{{`no "concurrency" would be enough; for later effects, raise "expires"`, applyCommand}}
 	}
 	settings := fmt.Sprintf(`"concurrency: %d"`, needed)
 	if intervalWith(needed) < b.rate.Interval() {
@@ -108,7 +115,7 @@ func (b *backlog) adviseOnConcurrency(s *aggregate.State, name events.OperationN
 	}
 	version := nextVersion(s, name)
 	edit := fmt.Sprintf(`if the service allows it, set "version: %d" and %s in %s`, version, settings, cmp.Or(file, "the operation's file"))
-	return append([]wire.AttentionChoice{{Text: edit, Command: apply}}, b.adviseOnMove("then ", name, version)...)
+	return append([]adviceStep{{edit, applyCommand}}, b.adviseOnMove("then ", name, version)...)
 }
 
 // nextVersion returns a version above all that were registered, including retired ones.
@@ -122,15 +129,15 @@ func nextVersion(s *aggregate.State, name events.OperationName) (next int64) {
 }
 
 // adviseOnMove returns the steps that move the backlog to a version. The first begins with `lead`.
-func (b *backlog) adviseOnMove(lead string, name events.OperationName, version int64) []wire.AttentionChoice {
+func (b *backlog) adviseOnMove(lead string, name events.OperationName, version int64) []adviceStep {
 	pause := lead + "pause the waiting effects"
 	if b.concurrency == 1 {
 		pause += ", if their order does not matter"
 	}
-	return []wire.AttentionChoice{
-		{Text: pause, Command: hint.New("pause", "--operation %s --reason TEXT", name).String()},
-		{Text: fmt.Sprintf("move them to version %d", version), Command: hint.New("retry", "--replace --operation %s --cause paused", name).String()},
-		{Text: "and send them", Command: hint.New("resume", "--operation %s", name).String()},
+	return []adviceStep{
+		{pause, hint.New("pause", "--operation %s --reason TEXT", name)},
+		{fmt.Sprintf("move them to version %d", version), hint.New("retry", "--replace --operation %s --cause paused", name)},
+		{"and send them", hint.New("resume", "--operation %s", name)},
 	}
 }
 

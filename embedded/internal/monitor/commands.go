@@ -16,12 +16,17 @@ var (
 )
 
 // command returns the command line with which the reader acts on a tenant. A user's client adds its own flags.
-func (r Reader) command(t events.Tenant, c hint.Command) string { return r.commandLine(t, c.String()) }
-
-// commandLine is like [Reader.command] for a command that is already text, such as an item's remedy.
-func (r Reader) commandLine(t events.Tenant, line string) string {
-	if !r.isOwner {
-		return line
+func (r Reader) command(t events.Tenant, c hint.Command) string {
+	if r.isOwner {
+		c = attention.SelectTenant(t, c)
 	}
-	return attention.SelectTenant(t, line)
+	return c.String()
+}
+
+// remedy is like [Reader.command] for an item's remedy.
+func (r Reader) remedy(item attention.Item) string {
+	if r.isOwner {
+		item = item.ForOwner()
+	}
+	return item.Remedy
 }

@@ -193,7 +193,7 @@ func (v *View) ledgerFindings(r Reader) (all []Finding) {
 	for _, p := range pauses {
 		all = append(all, Finding{Tenant: p.Tenant, Alert: "EffectdPaused", Warning: true, Dedicated: true, Listed: true,
 			Message: fmt.Sprintf("%s has been paused since %s: %s; to lift the pause, run %s", p.Describe(), formatTime(v.wallTime(p.Since)), p.Reason,
-				r.commandLine(p.Tenant, words.ResumeCommand(p.PauseScope)))})
+				r.command(p.Tenant, words.SuggestRemedy(wire.Remedy{Verb: wire.LedgerResume, Pause: &p.PauseScope}, "")))})
 	}
 	return all
 }
@@ -352,7 +352,7 @@ func (v *View) budgetFindings(r Reader) (all []Finding) {
 			left = "has " + v.Units.Format(unit, max(0, budget-used)) + " of " + v.Units.Format(unit, budget) + " left"
 		}
 		all = append(all, Finding{Tenant: t.Tenant, Alert: "EffectdBudgetNearlySpent", Warning: true, Listed: true,
-			Message: fmt.Sprintf("task %s %s; to raise its budget, run %s", t.ID, left, r.commandLine(t.Tenant, attention.BudgetCommand(v.Units, t.ID, unit, 0))),
+			Message: fmt.Sprintf("task %s %s; to raise its budget, run %s", t.ID, left, r.command(t.Tenant, attention.BudgetCommand(v.Units, t.ID, unit, 0))),
 			Notice:  &Notice{On: home.NotifyBudget, Subject: task + " " + string(unit), Title: "A budget is nearly spent", Path: "/tasks", Text: "Task " + task + " " + left + "."}})
 	})
 	return all

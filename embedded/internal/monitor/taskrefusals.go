@@ -257,7 +257,7 @@ func (v *View) describeRefusal(r Reader, x TaskRefusal, t *aggregate.Task) Findi
 	if x.Unit != "" {
 		cause = "its budget has " + v.Units.Format(x.Unit, max(0, amountLeft(t, x.Unit))) + " left"
 		total := t.Accounts[x.Unit].Max - amountLeft(t, x.Unit) + x.Amount
-		remedy = "before you retry the latest, run " + r.commandLine(t.Tenant, attention.BudgetCommand(v.Units, t.ID, x.Unit, total))
+		remedy = "before you retry the latest, run " + r.command(t.Tenant, attention.BudgetCommand(v.Units, t.ID, x.Unit, total))
 	}
 	f := Finding{Tenant: t.Tenant, Alert: alertTaskRefuses, Warning: true,
 		Message: fmt.Sprintf("requests for task %s are being refused, because %s; %s", t.ID, cause, remedy)}

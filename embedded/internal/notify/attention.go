@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -65,7 +66,17 @@ func (n *subscriber) itemConditions(v *monitor.View, items []attention.Item, fin
 
 func describeItem(item attention.Item) string {
 	item = item.ForOwner()
-	return fmt.Sprintf("%s: %s. Run: %s", item.Subject(), item.Message, item.Remedy)
+	return fmt.Sprintf("%s: %s. Run: %s", item.Subject(), item.Message, nextCommand(item))
+}
+
+// nextCommand returns the item's remedy. If the first choice is its producer's correction, the remedy
+// would send a refused request again unchanged, so the reader is sent to the list.
+func nextCommand(item attention.Item) string {
+	list := slices.IndexFunc(item.Choices, func(c wire.AttentionChoice) bool { return c.Verb == wire.EffectList })
+	if list < 0 || item.Choices[0].Verb != wire.EffectSubmit || !item.Choices[0].Replace {
+		return item.Remedy
+	}
+	return item.Choices[list].Command
 }
 
 // isItemReported reports whether another of the receiver's kinds is known to report all of an item.
@@ -155,7 +166,7 @@ func (n *subscriber) findingCondition(v *monitor.View, f monitor.Finding) condit
 	case f.Local, f.Name() == "task_refuses" && !n.Details: // the message can have an error's text, or an amount (invariant N3)
 		notice.Title = cmp.Or(findingTitles[f.Name()], notice.Title)
 		notice.Text = fmt.Sprintf("%s. Node %s reports this as the %s %q. To see the cause, run %q.", notice.Title, n.Node, level, f.Name(),
-			attention.SelectTenant(f.Tenant, "effectd ledger status"))
+			attention.SelectTenant(f.Tenant, hint.New("ledger status", "")))
 	}
 	after := pollInterval
 	if f.Name() == "attention_uncounted" { // a node that starts reads all stored denials first

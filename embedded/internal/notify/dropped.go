@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // No event records that a step was dropped, so the notifier watches each tenant's total. It posts one
@@ -114,7 +115,7 @@ func (n *subscriber) noticeForDropped(d aggregate.DroppedSteps) *Notice {
 	notice := &Notice{On: home.NotifyDropped, Title: words.Count(int(d.Count), "step was", "steps were") + " dropped", Count: int(d.Count),
 		At: d.Latest.DroppedAt, Link: n.Link("/effects?not_done=dropped")}
 	notice.Text = fmt.Sprintf("In tenant %s, %s: %s. A dropped step expired or was not retried, so its action did not happen. "+
-		"To see the steps, run %q.", d.Tenant, notice.Title, describeCounts(d.ByOperation), attention.SelectTenant(d.Tenant, "effectd list --not-done --dropped"))
+		"To see the steps, run %q.", d.Tenant, notice.Title, describeCounts(d.ByOperation), attention.SelectTenant(d.Tenant, hint.New("list", "--not-done --dropped")))
 	notice.Text += n.describeDroppedItems(d.Tenant)
 	if len(d.ByOperation) == 1 {
 		for name := range d.ByOperation {
@@ -138,7 +139,7 @@ func (n *subscriber) describeDroppedItems(t events.Tenant) (text string) {
 	items = slices.DeleteFunc(items, func(item attention.Item) bool { return item.Tenant != t || !item.IsDropped })
 	for i, item := range items {
 		if i == maxDroppedItems {
-			return text + "\nFor the others, run: " + attention.SelectTenant(t, "effectd attention")
+			return text + "\nFor the others, run: " + attention.SelectTenant(t, hint.New("attention", "")).String()
 		}
 		text += "\n" + describeItem(item)
 	}

@@ -66,7 +66,7 @@ func (n *subscriber) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
 	}
 	notice.EffectID, notice.Operation, notice.At, notice.Link = ev.EffectID, ev.Operation, ev.Time, n.Link("/effects/"+string(ev.EffectID))
 	if notice.On == home.NotifyRefused || notice.On == home.NotifyUnsent { // these can stand for an item
-		notice.Text += describeNextStep(ev.Tenant, s.Verdict(ev.EffectID, aggregate.Conditions{}, n.Now()))
+		notice.Text += describeNextStep(ev.Tenant, s.Verdict(ev.EffectID, aggregate.Conditions{}, n.Now()), e)
 	}
 	if n.Details && e != nil {
 		n.addDetails(notice, e)
@@ -75,11 +75,11 @@ func (n *subscriber) noticeForEvent(ev *events.Event) (*Notice, time.Duration) {
 }
 
 // describeNextStep returns a line with the recommended remedy of a step, or "".
-func describeNextStep(tenant events.Tenant, v *wire.StepVerdict) string {
+func describeNextStep(tenant events.Tenant, v *wire.StepVerdict, e *aggregate.Effect) string {
 	if v == nil {
 		return ""
 	}
-	if advice := attention.Advise(tenant, v); advice != "" {
+	if advice := attention.Advise(tenant, v, e); advice != "" {
 		return "\nNext: " + advice
 	}
 	return ""

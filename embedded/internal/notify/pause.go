@@ -18,7 +18,8 @@ func (n *subscriber) noticeForPause(ev *events.Event, d events.Paused) *Notice {
 	if ev.Actor == events.SystemActor {
 		by = "the ledger"
 	}
+	resume := attention.SelectTenant(ev.Tenant, words.SuggestRemedy(wire.Remedy{Verb: wire.LedgerResume, Pause: &scope}, ""))
 	return &Notice{On: home.NotifyPause, Title: "Sending was paused", Operation: ev.Operation, At: ev.Time, Link: n.Link("/"),
 		Text: fmt.Sprintf("In tenant %s, %s paused %s. The pause lasts until an operator runs \"%s\". Reason: %s", ev.Tenant, by, policy.Legible(scope.Describe()),
-			policy.Legible(attention.SelectTenant(ev.Tenant, words.ResumeCommand(scope))), policy.Legible(d.Reason))}
+			policy.Legible(resume.String()), policy.Legible(d.Reason))}
 }
