@@ -16,6 +16,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -69,17 +70,19 @@ permit (principal in Role::"producer", action == Action::"commit", resource is O
 // A troubledSite has the production layout, two tenants, and an operation and a task for each trouble.
 type troubledSite struct {
 	*agingSite
-	url      string
-	down     *stoppedService
-	repaired sync.Map      // by operation
-	release  chan struct{} // lets the service respond to a request for the status 504
+	url        string
+	down       *stoppedService
+	remembered map[string]wire.Effect
+	repaired   sync.Map      // by operation
+	release    chan struct{} // lets the service respond to a request for the status 504
 }
 
 // troubleUsers maps each tenant to its operator. That of eu is not named after the role.
 var troubleUsers = map[string]string{"main": "operator", "eu": "olga"}
 
 func newTroubledSite(t *testing.T) *troubledSite {
-	s := &troubledSite{agingSite: newAgingSite(t, testkit.Effectd(t)), down: newStoppedService(t), release: make(chan struct{})}
+	s := &troubledSite{agingSite: newAgingSite(t, testkit.Effectd(t)), down: newStoppedService(t), release: make(chan struct{}),
+		remembered: map[string]wire.Effect{}}
 	s.env = append(s.env, "EFFECTD_DATA=elsewhere") // a printed command must name the ledger itself
 	s.limitSettings = "log_bytes: 64MiB, prepared_per_principal: 5"
 	s.url = testkit.StartService(t, s.answer).URL
@@ -216,9 +219,19 @@ func (x scene) correct(id string, flags ...string) {
 	x.operate(withEvidence("a statement", append([]string{"correct", id, "--cost", "USD=0", "--yes"}, flags...)...)...)
 }
 
+func (x scene) get(id string) wire.Effect {
+	x.Helper()
+	return decodeJSON[wire.Effect](x.T, x.as(troubleUsers[x.tenant], "get", id, "--json"))
+}
+
+// remember keeps an effect for [scene.recall], because its record will be collected.
+func (x scene) remember(e wire.Effect) { x.remembered[x.tenant+"/"+x.name] = e }
+func (x scene) recall() wire.Effect    { return x.remembered[x.tenant+"/"+x.name] }
+
 // reportPaid delivers the service's webhook about an effect.
-func (x scene) reportPaid(id string) {
-	key := decodeJSON[wire.Effect](x.T, x.as(troubleUsers[x.tenant], "get", id, "--json")).IdempotencyKey
+func (x scene) reportPaid(id string) { x.reportPaidKey(x.get(id).IdempotencyKey) }
+
+func (x scene) reportPaidKey(key events.IdempotencyKey) {
 	body := fmt.Sprintf(`{"type":"paid","key":%q}`, key)
 	mac := hmac.New(sha256.New, []byte(invoiceSecret))
 	mac.Write([]byte(body))
@@ -239,6 +252,14 @@ type printedItem struct {
 
 var firstChoicePattern = regexp.MustCompile(`\n  → (.*?)(?::\s+effectd (.*))?(?:\n|$)`)
 
+func (x scene) readAttention() string {
+	user := troubleUsers[x.tenant]
+	if x.breaksStore { // the node keeps reopening the store; in process, a lost reply would use up the test's deadline
+		return x.run("attention", "--as", x.tenant+"/"+user, "--data", x.path(x.data)).out
+	}
+	return x.as(user, "attention").out
+}
+
 // findItem returns the trouble's item, or nil.
 func (x scene) findItem() *printedItem {
 	heading := `(\d+ )?` + string(x.cause)
@@ -248,7 +269,7 @@ func (x scene) findItem() *printedItem {
 	if !x.hasNoOperation {
 		heading = x.name + "  " + heading
 	}
-	text := regexp.MustCompile(`(?m)^` + heading + `,.*\n(?: .*\n)*`).FindString(x.as(troubleUsers[x.tenant], "attention").out)
+	text := regexp.MustCompile(`(?m)^` + heading + `,.*\n(?: .*\n)*`).FindString(x.readAttention())
 	first := firstChoicePattern.FindStringSubmatch(text)
 	if first == nil {
 		return nil
@@ -269,7 +290,7 @@ func (x scene) await(what string, ok func(*printedItem) bool) *printedItem {
 			return item
 		}
 		if time.Now().After(deadline) {
-			x.Fatalf("timed out waiting until %s in %s:\n%s", what, x.tenant, x.as(troubleUsers[x.tenant], "attention").out)
+			x.Fatalf("timed out waiting until %s in %s:\n%s", what, x.tenant, x.readAttention())
 		}
 		time.Sleep(delay)
 	}
@@ -304,7 +325,7 @@ func (x scene) runPrinted(command []string) {
 	}
 	r := x.run(args...)
 	x.Logf("effectd %s\n%s%s", strings.Join(args, " "), r.out, r.err)
-	if r.code != 0 && !x.mayReportFault {
+	if r.code != 0 && !x.breaksStore {
 		x.Fatalf("exit code = %d, want 0", r.code)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -15,6 +16,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"golang.org/x/sys/unix"
 
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -23,8 +25,10 @@ import (
 type trouble struct {
 	cause wire.AttentionCause
 	name  string // of its operation, task and run; the default is the cause
-	rules string // further lines of the operation's file
-	edit  *strings.Replacer
+	// reason is set if the work ends with a reason that has words of its own, but is reported under the cause.
+	reason events.Reason
+	rules  string // further lines of the operation's file
+	edit   *strings.Replacer
 
 	isDown, hasProducer, hasNoOperation bool
 
@@ -42,8 +46,9 @@ type trouble struct {
 	// waits is part of the item if it stays, and tells what it waits for.
 	waits string
 	// isShared is set if the remedy also helps the other tenant.
-	isShared       bool
-	mayReportFault bool // the command's exit code reports the trouble
+	isShared bool
+	// breaksStore is set if a command's exit code can report the trouble, and its reply can be lost.
+	breaksStore bool
 }
 
 const neverHeld = "keep_trying: true\nhold_after: 1000\n"
@@ -130,6 +135,18 @@ var troubles = []trouble{
 		x.operate("task", "amend", x.name, "--limit", "USD=0.50/day", "--yes")
 		x.request("a", http.StatusCreated).want(x.T, 1)
 	}},
+	{cause: "exposure_exceeded", follow: []string{"task amend", "retry"}, stage: func(x scene) {
+		x.operate("task", "amend", x.name, "--exposure", "USD=0.50", "--yes")
+		x.request("a", http.StatusCreated).want(x.T, 1)
+	}},
+	{cause: "run_finished", rules: uniqueInvoice, says: "withdraw it, and request it in a new run", prepare: func(x scene) {
+		x.as(x.producer(), "withdraw", "--run-id", x.name, "--step", "a").want(x.T, 0)
+		x.request("a", http.StatusCreated, "--run-id", "another", "--wait", "terminal").want(x.T, 0)
+	}, stage: func(x scene) {
+		prepareOnly(x)
+		x.as(x.producer(), "run", "finish", x.name, "application_failed").want(x.T, 0)
+		admitPrepared(x)
+	}},
 	{cause: "quota_exceeded", hasProducer: true, stage: overBudget("a", "b", "c", "d", "e"), follow: []string{"task amend", "retry"}},
 	{cause: "not_admitted", stage: prepareOnly, prepare: admit},
 	{cause: "effect_context_mismatch", prepare: replaceRequest, stage: func(x scene) {
@@ -195,6 +212,14 @@ var troubles = []trouble{
 		x.pause()
 	}},
 
+	// This starts the service that the earlier troubles need to be down.
+	{cause: "not_retried", name: "not_sent", reason: events.ReasonNotSent, isDown: true, follow: []string{"retry"},
+		prepare: func(x scene) { x.down.start(x.T) }, stage: func(x scene) {
+			if got := x.get(x.send("a", http.StatusCreated)).Reason; got != x.reason {
+				x.Fatalf("reason = %s, want %s", got, x.reason)
+			}
+		}},
+
 	// Requests without an effect.
 	{cause: "denied", stage: func(x scene) { x.request("a", http.StatusCreated, "--queue", "--task", "misspelled").want(x.T, 0) },
 		prepare: func(x scene) { x.request("a", http.StatusCreated, "--queue").want(x.T, 0) }},
@@ -227,20 +252,47 @@ var troubles = []trouble{
 
 func (x scene) removeSecret() { x.check(os.Remove(x.path(agingRules + "/secrets/" + x.secret()))) }
 
+func (x scene) breakStore() {
+	x.check(unix.Prlimit(x.node.cmd.Process.Pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: 4 << 10, Max: unix.RLIM_INFINITY}, nil))
+	// The write that fails can lose its reply, so the test does not wait for one.
+	write := x.command(x.Context(), "pause", "--task", "store_failed", "--reason", "a test", "--data", x.data)
+	x.start(write)
+	x.Cleanup(func() { _ = write.Wait() })
+}
+
+const fullRecords = ", effect_records: 1"
+
 // faults affect all work, so they come last, and one at a time.
 var faults = []trouble{
 	{cause: "capacity_exhausted", hasNoOperation: true, follow: []string{"ledger usage"}, waits: "effect_records", change: func(x scene) {
 		stopNode(x.T, x.node)
-		x.limitSettings += ", effect_records: 1"
+		x.limitSettings += fullRecords
 		x.startNode()
 	}},
-	{cause: "store_failed", hasNoOperation: true, follow: []string{"ledger status"}, waits: "the store is failing", mayReportFault: true, change: func(x scene) {
-		x.check(unix.Prlimit(x.node.cmd.Process.Pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: 4 << 10, Max: unix.RLIM_INFINITY}, nil))
-		// The write that fails can lose its reply, so the test does not wait for one.
-		write := x.command(x.Context(), "pause", "--task", x.name, "--reason", "a test", "--data", x.data)
-		x.start(write)
-		x.Cleanup(func() { _ = write.Wait() })
+	// The limit on records has turned collection on.
+	{cause: "in_doubt", edit: strings.NewReplacer("200h", "10h", "240h", "10h"), follow: []string{"dismiss"}, stage: func(x scene) {
+		x.operate("task", "open", "brief", "--budget", "USD=100", "--holder", x.producer(), "--expires", "10h")
+		x.remember(x.get(x.send("a", http.StatusUnprocessableEntity, "--task", "brief")))
+	}, recent: func(x scene) {
+		collected := x.recall()
+		eventually(x.T, "the effect is collected", func() bool { return x.get(string(collected.EffectID)).Collected })
+		x.reportPaidKey(collected.IdempotencyKey)
+		x.operate("acknowledge", string(collected.EffectID), "--reason", "a test")
 	}},
+	// The effects wait for a slot, and then for a node that cannot record a claim. The item takes a minute.
+	{cause: "stalled", rules: "concurrency: 1\n", follow: []string{"ledger status"}, waits: "whether the node can send", breaksStore: true,
+		change: func(x scene) {
+			stopNode(x.T, x.node)
+			x.limitSettings = strings.TrimSuffix(x.limitSettings, fullRecords)
+			x.startNode()
+			for _, x.tenant = range []string{"eu", "main"} {
+				x.request("a", http.StatusGatewayTimeout).want(x.T, 0)
+				x.request("b", http.StatusGatewayTimeout).want(x.T, 0)
+			}
+			x.breakStore()
+		}},
+	{cause: "store_failed", hasNoOperation: true, follow: []string{"ledger status"}, waits: "the store is failing", breaksStore: true,
+		change: scene.breakStore},
 	{cause: "history_missing", stage: answered(http.StatusPaymentRequired), prepare: scene.repair, follow: []string{"retry"}, change: func(x scene) {
 		x.node.signalAndWait(x.T, syscall.SIGKILL)
 		x.data, x.limitSettings = "restored", "log_bytes: 64MiB"
@@ -252,25 +304,38 @@ var faults = []trouble{
 	}},
 }
 
-// unstagedCauses are those that the commands of a test cannot bring about.
-var unstagedCauses = map[wire.AttentionCause]string{
-	"in_doubt":     "it needs a contradicted step that has been collected, or a late result after a resubmission",
-	"not_sent":     "a send that cannot connect has been claimed, so its cause is not_retried",
-	"run_finished": "only an executor is told this reason, and no effect ends with it",
-	"stalled":      "it stands for a wait whose reason the node does not know",
-}
-
-func TestEveryCauseOfAttentionHasATrouble(t *testing.T) {
-	t.Parallel()
-	// The test that writes this file fails if it lacks a cause.
+// listCauses returns the causes that have words or a constant.
+func listCauses(t *testing.T) (all []wire.AttentionCause) {
+	// The test that writes this file fails if it lacks a cause that has words.
 	for line := range bytes.Lines([]byte(readFile(t, repoDir+"/embedded/internal/attention/testdata/items.jsonl"))) {
 		var item wire.AttentionItem
 		if err := json.Unmarshal(line, &item); err != nil {
 			t.Fatal(err)
 		}
-		isStaged := slices.ContainsFunc(slices.Concat(troubles, faults), func(c trouble) bool { return c.cause == item.Cause })
-		if !isStaged && unstagedCauses[item.Cause] == "" {
-			t.Errorf("no trouble has the cause %s, want one whose first choice is run", item.Cause)
+		all = append(all, item.Cause)
+	}
+	constant := regexp.MustCompile(`(?m)\b(?:AttentionCause|HeldBy) += "(\w+)"`)
+	for _, file := range []string{"events/wire/attention.go", "events/wire/held.go", "embedded/internal/attention/faults.go"} {
+		found := constant.FindAllStringSubmatch(readFile(t, repoDir+"/"+file), -1)
+		if len(found) == 0 {
+			t.Errorf("%s has no causes, want their constants", file)
+		}
+		for _, m := range found {
+			all = append(all, wire.AttentionCause(m[1]))
+		}
+	}
+	// Effects that wait for their pace are moving.
+	return slices.DeleteFunc(all, func(c wire.AttentionCause) bool {
+		return wire.HeldBy(c) == wire.HeldByRate || wire.HeldBy(c) == wire.HeldByConcurrency
+	})
+}
+
+func TestEveryCauseOfAttentionHasATrouble(t *testing.T) {
+	t.Parallel()
+	for _, cause := range listCauses(t) {
+		stages := func(c trouble) bool { return c.cause == cause || c.reason == events.Reason(cause) }
+		if !slices.ContainsFunc(slices.Concat(troubles, faults), stages) {
+			t.Errorf("no trouble has the cause %s, want one whose first choice is run", cause)
 		}
 	}
 }
@@ -319,7 +384,7 @@ func TestFirstChoiceOfEveryCauseWorks(t *testing.T) {
 	}
 	for _, c := range faults {
 		eu, _ := scenes(c)
-		c.change(eu)
+		runIn(c.change, eu)
 		try(c)
 	}
 }
