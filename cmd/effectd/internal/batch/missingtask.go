@@ -7,6 +7,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -19,16 +20,16 @@ type missingTaskError struct {
 
 func (e *missingTaskError) Unwrap() error { return e.error }
 
-// BudgetFlags returns the flags for `effectd task open`, each after a space.
-func (e *missingTaskError) BudgetFlags() (flags string) {
+// AddBudgets adds to `task open` the flags with which the task covers the rows.
+func (e *missingTaskError) AddBudgets(open hint.Command) hint.Command {
 	for _, unit := range e.units {
 		amount := "N"
 		if e.cost != nil {
 			amount = strconv.FormatInt(e.cost[unit], 10)
 		}
-		flags += " --budget " + string(unit) + "=" + amount
+		open = open.With("--budget %s=%s", unit, amount)
 	}
-	return flags
+	return open
 }
 
 // ExplainMissingTask adds the cost of a request to its `unknown_task` error, so that the hint can

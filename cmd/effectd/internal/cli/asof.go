@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // LoadStates returns the ledger state at each of the given log positions or times. If the log is
@@ -111,7 +112,7 @@ func (e *Env) ReportDamage(d *eventlog.Distrust) error {
 		return nil
 	}
 	refusal, code := ClassifyError(d)
-	next := "for details, run effectd verify" + e.copyFlag()
+	next := "for details, run " + e.Suggest(e.addCopy(hint.New("verify", "")))
 	if d.Newer {
 		next = clierr.StartNewer
 	}

@@ -53,7 +53,7 @@ func (e *Env) ReportError(err error) int {
 		if e.JSON {
 			e.PrintJSON(wire.ErrorReply{Error: wire.NewError(codeUsage, bad.What)})
 		}
-		e.Note("effectd: %s\n  → %s", bad.What, cmp.Or(bad.Next, e.helpCommand()))
+		e.Note("effectd: %s\n  → %s", bad.What, cmp.Or(strings.TrimSpace(bad.Next+" "+e.Suggest(bad.Command)), e.helpCommand()))
 		return int(exitUsage)
 	}
 	refusal, code := ClassifyError(err)

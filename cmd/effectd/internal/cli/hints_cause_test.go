@@ -17,7 +17,7 @@ func TestHintFollowsCauseOrOlderText(t *testing.T) {
 		{Message: "archiving has stopped: why"}:                     "#archiving",
 		{Message: "entry 3: written by a newer version of effectd"}: clierr.StartNewer,
 	} {
-		if got := (Placeholders{}).adviceForError(new(Env), refusal, refusal); !strings.Contains(got, want) {
+		if got := new(Env).newSubject(refusal, nil).adviceForError(refusal); !strings.Contains(got, want) {
 			t.Errorf("hint for %+v = %q, want %q in it", *refusal, got, want)
 		}
 	}

@@ -13,45 +13,47 @@ import (
 
 // This file has the hints for a user who reads a copy of the log, and may have no ledger.
 
-// copyFlag returns the flag that names the command's copy, after a space, or "".
-func (e *Env) copyFlag() string {
-	if e.Command == nil {
-		return ""
+// logSource returns the command's flags that select a log, or zero flags if it has none.
+func (e *Env) logSource() *LogSourceFlags {
+	if e.Command != nil {
+		if source, ok := e.Command.Target.Addr().Interface().(interface{ sourceFlags() *LogSourceFlags }); ok {
+			return source.sourceFlags()
+		}
 	}
-	source, ok := e.Command.Target.Addr().Interface().(interface{ formatCopyFlag() string })
-	if !ok {
-		return ""
-	}
-	return source.formatCopyFlag()
+	return &LogSourceFlags{}
 }
 
-func (s *LogSourceFlags) formatCopyFlag() string {
-	switch {
+func (s *LogSourceFlags) sourceFlags() *LogSourceFlags { return s }
+
+// addCopy adds the flag that names the command's copy, if it reads one.
+func (e *Env) addCopy(c hint.Command) hint.Command {
+	switch s := e.logSource(); {
 	case s.Export != "":
-		return " --export " + hint.Quote(s.Export)
+		return c.With("--export %s", s.Export)
 	case s.Backup != "":
-		return " --backup " + hint.Quote(s.Backup)
+		return c.With("--backup %s", s.Backup)
 	}
-	return ""
+	return c
 }
 
 func isAbsence(code wire.Code) bool {
 	return code == wire.UnknownEffect || code == wire.UnknownRun || code == wire.UnknownTask
 }
 
-func adviceForAbsenceInCopy(err error, refusal *wire.Error, copyFlag string) string {
+func (e *Env) adviceForAbsenceInCopy(err error, refusal *wire.Error) string {
+	history := e.addCopy(hint.New("history", ""))
 	check := "check the name"
 	if h, hasHint := errors.AsType[*clierr.HintError](err); hasHint {
-		check = h.Next
+		check = h.FormatNext(e.Sprintf)
 	}
 	switch {
 	case refusal.DueTo == wire.CauseGap:
 		return "check the service's records before you request the action again, and never use a new step for it; " +
-			"to see what the copy may lack, run: effectd history" + copyFlag + " --type ledger-recovered"
+			"to see what the copy may lack, run: " + e.Suggest(history.With("--type ledger-recovered"))
 	case refusal.Code == wire.UnknownTask:
-		return check + "; to list the copy's tasks, run: effectd replay" + copyFlag
+		return check + "; to list the copy's tasks, run: " + e.Suggest(e.addCopy(hint.New("replay", "")))
 	}
-	return check + "; to list the copy's effects with their runs and steps, run: effectd history" + copyFlag + " --type prepared --csv"
+	return check + "; to list the copy's effects with their runs and steps, run: " + e.Suggest(history.With("--type prepared --csv"))
 }
 
 var exportNamePattern = regexp.MustCompile(`\.(jsonl|gz|zst)$`)

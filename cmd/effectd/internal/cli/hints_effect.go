@@ -44,7 +44,7 @@ func forOperator(c hint.Command) hint.Command {
 
 // EffectHint returns the advice and the remedies for an effect, as the hint of an error.
 func (e *Env) EffectHint(x *wire.Effect) string {
-	lines := append([]string{e.describeAdvice(x)}, describeRemedies(x)...)
+	lines := append([]string{e.describeAdvice(x)}, e.describeRemedies(x)...)
 	for i, line := range lines {
 		lines[i] = Sanitize(line)
 	}
@@ -237,7 +237,7 @@ func (e *Env) stopDetail(x *wire.Effect) string {
 	case x.Undone && x.BusinessKey != "":
 		return "; another effect may have replaced it; to list the effects with its business key, run: " + e.Suggest(hint.New("list", "--search %s", x.BusinessKey))
 	case x.Reason == events.ReasonPolicyDenied:
-		return "; " + string(adviceByCode[wire.PolicyDenied])
+		return "; " + e.adviceForDenial()
 	case x.Advice == "":
 		return "; the node is too old to give advice, so this is the most cautious advice"
 	}

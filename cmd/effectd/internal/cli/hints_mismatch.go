@@ -42,12 +42,12 @@ func (e *Env) AdviceForOutdatedID(m wire.Mismatch) string {
 	return text + "\n  → the step's current request can still be sent; to prevent that, run now: " + e.Suggest(hint.New("withdraw", "%s", m.LatestAttempt))
 }
 
-// AdviceForNewestRequest is like [AdviceForRequest], for a request whose step already has the effect x.
+// AdviceForNewestRequest is like [Env.adviceForRequest], for a request whose step already has the effect x.
 func (e *Env) AdviceForNewestRequest(x *wire.Effect) string {
 	r := x.Request
 	switch {
 	case r.State != wire.RequestDenied, r.Advice != "", isRunRefusal(r.Code):
-		return AdviceForRequest(r)
+		return e.adviceForRequest(r)
 	case isCorrectedTooLate(x):
 		return "this request had no effect"
 	case x.LatestAttempt != "":
@@ -57,7 +57,7 @@ func (e *Env) AdviceForNewestRequest(x *wire.Effect) string {
 	case r.Code == wire.BindingMismatch && x.Verdict != nil: // --replace would refuse an earlier payload
 		return "this request had no effect; if it has the latest values, submit it with --queue --replaces " + hint.Quote(string(x.EffectID))
 	case r.Code == wire.BindingMismatch:
-		return AdviceForRequest(r)
+		return e.adviceForRequest(r)
 	}
 	result := "this request had no effect"
 	if x.Fate == wire.FateSuperseded {

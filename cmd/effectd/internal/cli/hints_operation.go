@@ -21,7 +21,7 @@ func ListOperations(ctx context.Context, l *client.Client) []wire.Operation {
 }
 
 // ExplainOperation returns a note if no registered operation has the name, and "" otherwise.
-func ExplainOperation(name events.OperationName, registered []wire.Operation) string {
+func (e *Env) ExplainOperation(name events.OperationName, registered []wire.Operation) string {
 	if name == "" || registered == nil || slices.ContainsFunc(registered, func(o wire.Operation) bool { return o.Name == name }) {
 		return ""
 	}
@@ -36,14 +36,14 @@ func ExplainOperation(name events.OperationName, registered []wire.Operation) st
 	}
 	const mostNames = 10
 	if names = slices.Compact(names); len(names) == 0 || len(names) > mostNames {
-		return text + "; to list the operations, run: effectd operation list"
+		return text + "; to list the operations, run: " + e.Suggest(listOperations)
 	}
 	return text + "; the operations are: " + strings.Join(names, ", ")
 }
 
 // NoteUnknownOperation tells the user if a filter names an operation that is not registered.
 func (e *Env) NoteUnknownOperation(l *client.Client, name string) {
-	if cause := ExplainOperation(events.OperationName(name), ListOperations(e.Ctx, l)); cause != "" {
+	if cause := e.ExplainOperation(events.OperationName(name), ListOperations(e.Ctx, l)); cause != "" {
 		e.Note("note: %s", Sanitize(cause))
 	}
 }

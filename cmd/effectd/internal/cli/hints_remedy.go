@@ -11,7 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file puts the remedies of a step's verdict into words. It never chooses one.
+// This file puts the remedies of a step's verdict into words. It only changes their order,
+// in the same case as `attention`.
 
 // Remedies returns the remedies that apply to the attempt x. A node before 0.7.0 names none. It omits
 // `retry --replace` if a plain retry does the same.
@@ -19,10 +20,26 @@ func Remedies(x *wire.Effect) []wire.Remedy {
 	if x.Verdict == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(x.Verdict.Remedies), func(r wire.Remedy) bool {
+	all := slices.DeleteFunc(slices.Clone(x.Verdict.Remedies), func(r wire.Remedy) bool {
 		isForLaterAttempt := r.EffectID == "" && x.Verdict.Latest != x.EffectID
 		return isForLaterAttempt || repeatsPlainRetry(x.Verdict, r)
 	})
+	at := slices.IndexFunc(all, isCorrection)
+	if at < 0 || !repeatsRefusedRequest(x, all[0]) {
+		return all
+	}
+	return slices.Concat(all[at:at+1], all[:at], all[at+1:])
+}
+
+func isCorrection(r wire.Remedy) bool { return r.Verb == wire.EffectSubmit && r.Replace }
+
+// repeatsRefusedRequest reports whether r sends a request again unchanged, although the service's final
+// answer to it was no. That helps only after a change at the service, so a correction comes first.
+func repeatsRefusedRequest(x *wire.Effect, r wire.Remedy) bool {
+	isDeclined := x.Verdict.Attention == wire.AttentionCause(wire.NotDoneFailed)
+	isRejected := x.Verdict.Attention == wire.AttentionRejected && x.Reason == events.ReasonClassified
+	isUnchanged := r.Verb == wire.EffectRetry && r.Version == 0 && !x.ByCaller
+	return isUnchanged && (isDeclined || isRejected)
 }
 
 func repeatsPlainRetry(v *wire.StepVerdict, r wire.Remedy) bool {
@@ -37,12 +54,12 @@ func isCorrectedTooLate(x *wire.Effect) bool {
 
 // PrintRemedies prints who can do what next about x.
 func (e *Env) PrintRemedies(x *wire.Effect) {
-	for _, line := range describeRemedies(x) {
+	for _, line := range e.describeRemedies(x) {
 		e.Note("  → %s", Sanitize(line))
 	}
 }
 
-func describeRemedies(x *wire.Effect) (lines []string) {
+func (e *Env) describeRemedies(x *wire.Effect) (lines []string) {
 	if isCorrectedTooLate(x) && x.Verdict.Remedy(wire.EffectDismiss, false) != nil {
 		lines = append(lines, "the old request was paid or performed with its old values; confirm the right values with its producer, "+words.LateCorrection)
 	}
@@ -50,7 +67,7 @@ func describeRemedies(x *wire.Effect) (lines []string) {
 		lines = append(lines, x.Verdict.Instead)
 	}
 	for _, r := range Remedies(x) {
-		lines = append(lines, DescribeRemedy(x, r))
+		lines = append(lines, e.DescribeRemedy(x, r))
 		for _, risk := range r.Risks {
 			if warning := "warning: " + words.Risk(risk); !slices.Contains(lines, warning) {
 				lines = append(lines, warning)
@@ -61,23 +78,28 @@ func describeRemedies(x *wire.Effect) (lines []string) {
 }
 
 // DescribeRemedy describes a remedy for x, with a command that names x or its step.
-func DescribeRemedy(x *wire.Effect, r wire.Remedy) string {
-	id := hint.Quote(string(cmp.Or(r.EffectID, x.EffectID)))
-	return describeRemedy(x, r, id, FormatStepFlags(string(x.RunID), OriginalCausalID(x)))
+func (e *Env) DescribeRemedy(x *wire.Effect, r wire.Remedy) string {
+	return e.describeRemedy(x, r, cmp.Or(r.EffectID, x.EffectID), FormatStepFlags(string(x.RunID), OriginalCausalID(x)))
 }
 
-// DescribeListedRemedy is like [DescribeRemedy], but with placeholders, so that many steps can share it.
-func DescribeListedRemedy(x *wire.Effect, r wire.Remedy) string {
-	return describeRemedy(x, r, "EFFECT", "--run-id RUN --step STEP")
+// DescribeListedRemedy is like [Env.DescribeRemedy], but with placeholders, so that many steps can share it.
+func (e *Env) DescribeListedRemedy(x *wire.Effect, r wire.Remedy) string {
+	return e.describeRemedy(x, r, "EFFECT", "--run-id RUN --step STEP")
 }
 
-func describeRemedy(x *wire.Effect, r wire.Remedy, effect, step string) string {
+func (e *Env) describeRemedy(x *wire.Effect, r wire.Remedy, effect events.EffectID, step string) string {
 	if r.Verb == wire.EffectSubmit {
 		return words.Remedy(r, step)
 	}
-	text := words.Remedy(r, effect)
+	text := words.RemedySentence(r)
 	if x.ByCaller {
-		return strings.Replace(text, words.RemedyPurpose(r), words.CallRemedyPurpose(r), 1)
+		text = strings.Replace(text, words.RemedyPurpose(r), words.CallRemedyPurpose(r), 1)
+	}
+	if repeatsRefusedRequest(x, r) {
+		text = "if the cause is fixed at the service, " + text
+	}
+	if c := words.SuggestRemedy(r, effect); c.Name != "" {
+		text += ": " + e.Suggest(c)
 	}
 	return text
 }

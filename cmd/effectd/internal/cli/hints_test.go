@@ -13,7 +13,7 @@ import (
 // new step.
 func TestHintsNeverSuggestDuplicatingAnEffect(t *testing.T) {
 	t.Parallel()
-	for code := range adviceByCode {
+	for code := range wire.Codes() {
 		for _, x := range []wire.Effect{
 			{State: wire.StateAdmitted},
 			{State: wire.StateDispatched},
@@ -25,7 +25,7 @@ func TestHintsNeverSuggestDuplicatingAnEffect(t *testing.T) {
 			{State: wire.StateRefused}, // collected
 		} {
 			x.EffectID, x.TaskID = "E", "shop"
-			says := Placeholders{}.adviceForRefusal(new(Env), &wire.Error{Code: code, Effect: &x})
+			says := subject{env: new(Env)}.adviceForRefusal(&wire.Error{Code: code, Effect: &x})
 			for _, leads := range []string{"another --", "another run", "new step", "open another", "open a new", "new --"} {
 				if strings.Contains(says, leads) {
 					t.Errorf("%s for an effect that is %s %s: %s", code, x.State, x.Outcome, says)
@@ -58,7 +58,7 @@ func TestHintDependsOnAttemptOutcome(t *testing.T) {
 	} {
 		x.RunID = "r"
 		for code := range EffectStateCodes {
-			if got := (Placeholders{}).adviceForRefusal(new(Env), &wire.Error{Code: code, Effect: &x}); !strings.Contains(got, want) || strings.Contains(got, "new --step") {
+			if got := (subject{env: new(Env)}).adviceForRefusal(&wire.Error{Code: code, Effect: &x}); !strings.Contains(got, want) || strings.Contains(got, "new --step") {
 				t.Errorf("%s: got %q, want %q", code, got, want)
 			}
 		}
@@ -72,6 +72,17 @@ func TestHintOffersAReissueOnlyIfItDiffersFromARetry(t *testing.T) {
 			{Who: events.RoleOperator, Verb: wire.EffectRetry}, {Who: events.RoleOperator, Verb: wire.EffectRetry, Replace: true, Version: version}}}}
 		if got := new(Env).EffectHint(&x); strings.Contains(got, "effectd retry E --replace") != want {
 			t.Errorf("hint with version %d = %q, want --replace: %t", version, got, want)
+		}
+	}
+}
+
+func TestCorrectionComesFirstOnlyAfterARefusalByTheService(t *testing.T) {
+	t.Parallel()
+	for reason, want := range map[events.Reason]wire.Verb{events.ReasonClassified: wire.EffectSubmit, events.ReasonReconciled: wire.EffectRetry} {
+		x := wire.Effect{EffectID: "E", Reason: reason, Verdict: &wire.StepVerdict{Latest: "E", Attention: wire.AttentionRejected,
+			Remedies: []wire.Remedy{{Verb: wire.EffectRetry, Replace: true}, {Verb: wire.EffectSubmit, Replace: true}, {Verb: wire.EffectDismiss}}}}
+		if got := Remedies(&x); len(got) != 3 || got[0].Verb != want {
+			t.Errorf("remedies after %s = %+v, want all three, with %s first", reason, got, want)
 		}
 	}
 }
@@ -92,7 +103,7 @@ func TestHintNamesOnlyTheCommandsOfTheVerdict(t *testing.T) {
 
 func TestMissingObjectIsNamedBeforeNewsOfTheOldRequest(t *testing.T) {
 	refusal := wire.FieldError(wire.UnknownTask, "task_id", "no such task; effect E was not replaced")
-	got, want := Placeholders{"TASK": "hr"}.addMissingObjectName(refusal, true).Message, "hr: no such task; effect E was not replaced"
+	got, want := subject{task: "hr"}.addMissingObjectName(refusal, true).Message, "hr: no such task; effect E was not replaced"
 	if got != want {
 		t.Errorf("message = %q, want %q", got, want)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // When a hint suggests a command, the current command's connection flags are added to it, so that
@@ -25,7 +26,11 @@ var inheritedFlagNames = []string{"data", "config", "anchor", "as", "nats", nats
 func inheritedFlags(path []*kong.Path) (given []*kong.Flag) {
 	joins := slices.ContainsFunc(path, func(p *kong.Path) bool { return p.Command != nil && p.Command.Name == "join" })
 	for _, p := range path {
-		if p.Flag != nil && !p.Resolved && slices.Contains(inheritedFlagNames, p.Flag.Name) && !slices.Contains(given, p.Flag) && !(joins && p.Flag.Name == "data") {
+		if p.Flag == nil || p.Resolved || slices.Contains(given, p.Flag) {
+			continue
+		}
+		isUnusable := joins && p.Flag.Name == "data"
+		if slices.Contains(inheritedFlagNames, p.Flag.Name) && !isUnusable {
 			given = append(given, p.Flag)
 		}
 	}
@@ -95,12 +100,13 @@ func (e *Env) formatInheritedFlags(command *kong.Node, role events.Role, hasFlag
 	if hasFlag("help") {
 		return ""
 	}
-	if command.Path() == "attention" && cmp.Or(e.role, e.inferRole()) == events.RoleProducer { // only operators and auditors may run it
-		role = events.RoleOperator
-	}
 	needsOtherRole := role != "" && role != e.inferRole()
+	if e.lacksRoleFor(command.Path()) {
+		role, needsOtherRole = events.RoleOperator, true
+	}
 	for _, f := range e.ConnectionFlags {
 		isSameFlag := func(g *kong.Flag) bool { return g.Name == f.Name && isConnectionFlag(g) == isConnectionFlag(f) }
+		isCredential := f.Name == "nkey" || f.Name == "creds" || f.Name == "api-token-file"
 		switch {
 		case hasFlag(f.Name) || !slices.ContainsFunc(command.Flags, isSameFlag):
 		case f.Name == natsContextFlag && hasFlag("nats"):
@@ -111,13 +117,22 @@ func (e *Env) formatInheritedFlags(command *kong.Node, role events.Role, hasFlag
 		case strings.HasPrefix(f.Name, "api-") && role == events.RoleAuditor:
 			// Omit the flag, because auditor commands read the log itself instead of using the HTTP
 			// API.
-		case (f.Name == "nkey" || f.Name == "creds" || f.Name == "api-token-file") && needsOtherRole:
+		case isCredential && needsOtherRole:
 			flags += " --" + f.Name + " FILE"
 		default:
 			flags += " --" + f.Name + " " + hint.Quote(f.Target.String())
 		}
 	}
 	return flags
+}
+
+// supervisorVerbs has the requests of the commands that only operators and auditors may run.
+var supervisorVerbs = map[string]wire.Verb{"attention": wire.LedgerAttention, "denials": wire.DenialsRead, "ledger usage": wire.LedgerUsage}
+
+// lacksRoleFor reports whether the command is one of [supervisorVerbs], and the caller's role may not run it.
+func (e *Env) lacksRoleFor(command string) bool {
+	verb, own := supervisorVerbs[command], cmp.Or(e.role, e.inferRole())
+	return verb != "" && own != "" && !verb.Spec().Allows(own)
 }
 
 // isConnectionFlag reports whether f is a client connection flag, as opposed to a node flag with

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // These hints are shared by several commands.
@@ -20,12 +21,19 @@ const (
 type UsageError struct {
 	What string
 	Next string
+	// Command, if set, follows Next.
+	Command hint.Command
 }
 
 func (u *UsageError) Error() string { return u.What }
 
 // Usage returns a [UsageError].
 func Usage(what, next string) error { return &UsageError{What: what, Next: next} }
+
+// UsageWithCommand returns a [UsageError] whose hint ends with a command.
+func UsageWithCommand(what, next string, c hint.Command) error {
+	return &UsageError{What: what, Next: next, Command: c}
+}
 
 // A HintError wraps an error with a hint that tells the user what to do next.
 type HintError struct {

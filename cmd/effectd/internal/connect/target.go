@@ -343,7 +343,8 @@ func findUser(h *home.Home, name string, tenant events.Tenant) (events.User, err
 func matchUsers(users []events.User, name string, tenant events.Tenant) []events.User {
 	of := func(match func(events.User) bool) []events.User {
 		return slices.DeleteFunc(slices.Clone(users), func(u events.User) bool {
-			return tenant != "" && u.Tenant != tenant || !match(u)
+			isInOtherTenant := tenant != "" && u.Tenant != tenant
+			return isInOtherTenant || !match(u)
 		})
 	}
 	found := of(func(u events.User) bool { return string(u.Principal) == name })

@@ -192,12 +192,13 @@ func (f findings) diagnose(tenants []tenant) (found []Diagnosis) {
 		found = append(found, diagnoseLedgerProblem(nameTenant(trouble, of), of.Advice))
 	}
 	for _, p := range f.Pauses {
-		where, as := "", ""
+		where, resume := "", words.SuggestRemedy(wire.Remedy{Verb: wire.LedgerResume, Pause: &p.PauseScope}, "")
 		if hasSeveralTenants || p.Tenant != home.DefaultTenant {
-			where, as = "in tenant "+string(p.Tenant)+", ", " --as "+string(operatorOf(tenants, p.Tenant))
+			where, resume = "in tenant "+string(p.Tenant)+", ", resume.With("--as %s", operatorOf(tenants, p.Tenant))
 		}
-		found = append(found, newWarningDiagnosis("pause", where+p.Describe()+" was paused by "+string(p.By)+" at "+display.Time(p.Since)+": "+p.Reason,
-			"to lift the pause: "+words.ResumeCommand(p.PauseScope)+as))
+		d := newWarningDiagnosis("pause", where+p.Describe()+" was paused by "+string(p.By)+" at "+display.Time(p.Since)+": "+p.Reason, "")
+		d.setNext("to lift the pause: ", resume)
+		found = append(found, d)
 	}
 	for _, w := range f.Warnings {
 		of := findingOf(w, f.Findings)

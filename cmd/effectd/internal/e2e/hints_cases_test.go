@@ -146,3 +146,43 @@ func TestUsageErrorKeepsItsHint(t *testing.T) {
 	effectd(t, "dismiss", "--reason", "x").want(t, 2).wantStderr(t, "run: effectd attention")
 	effectd(t, "correct", "x", "--source", "x", "--reference", "x").want(t, 2).wantStderr(t, "effectd correct --help")
 }
+
+func TestUsageHintHasTheCallersFlags(t *testing.T) {
+	t.Parallel()
+	effectd(t, "retry", "--data", "/d").want(t, 2).wantStderr(t, "run: effectd attention --data /d\n")
+	effectd(t, "retry", "--data", "/d", "--as", "producer").want(t, 2).wantStderr(t, "an operator can run: effectd attention --data /d\n")
+}
+
+func TestHintsDoNotSendAProducerToAnOperatorsCommand(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "")
+	b.do("user", "add", "till", "--role", "producer").want(t, 0)
+	for _, args := range [][]string{{"list", "--cause", "queued"}, {"list", "--cause", "denied"}, {"retry", "--cause", "queued"}} {
+		r := b.do(append(args, "--as", "till")...).wantStderr(t, "an operator can run: ")
+		effectd(t, findHint(t, r, `an operator can run: effectd (.*)`)...).want(t, 0)
+	}
+}
+
+func TestWithdrawalOfAnEndedStepTellsThatItIsRecorded(t *testing.T) {
+	t.Parallel()
+	const recorded = "the withdrawal is recorded"
+	b := openBooks(t, "", "")
+	declined, paid := b.pay("a", "A", http.StatusPaymentRequired), b.pay("b", "B", http.StatusCreated)
+	b.do("withdraw", declined).want(t, 1).wantStderr(t, "too_late", recorded)
+	b.do("retry", declined, "--replace", "--yes").want(t, 1)
+	if r := b.do("withdraw", paid).want(t, 1); strings.Contains(r.err, recorded) {
+		t.Errorf("hint for a paid step = %q, want no %q", r.err, recorded)
+	}
+}
+
+func TestGetAndAttentionPutTheCorrectionOfARefusedRequestFirst(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "")
+	id := b.pay("a", "A", http.StatusPaymentRequired)
+	for _, text := range []string{b.do("get", id).err, b.do("attention").out} {
+		correction, retry := strings.Index(text, "its producer can replace it"), strings.Index(text, "if the cause is fixed at the service")
+		if correction < 0 || retry < correction {
+			t.Errorf("output = %q, want the correction, and then the retry", text)
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/node"
 	"github.com/effectd/effectd/cmd/effectd/internal/root"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // Every command that the source suggests, as a value or in a string, is accepted by the parser.
@@ -33,6 +34,27 @@ func TestSuggestedCommandsParse(t *testing.T) {
 	}
 	if count < 800 {
 		t.Errorf("found %d suggested commands, want at least 800", count)
+	}
+}
+
+// The source does not show the whole of a command that names the caller's effect.
+func TestAdviceForEveryCodeParses(t *testing.T) {
+	t.Parallel()
+	count := 0
+	for _, args := range [][]string{{"get", "E"}, {"get", "--run-id", "r", "--step", "s"}, {"task", "get", "task-1"}} {
+		e, printed := newEnvOf(t, args...)
+		for code := range wire.Codes() {
+			e.ReportError(wire.NewError(code, "refused"))
+		}
+		for _, s := range findSuggestions(sourceText{text: printed.String(), isGo: true}) {
+			count++
+			if err := s.check(); err != nil {
+				t.Errorf("after %q: effectd %.90q: error = %v, want none", args, s.text, err)
+			}
+		}
+	}
+	if count < 150 {
+		t.Errorf("found %d suggested commands, want at least 150", count)
 	}
 }
 

@@ -158,14 +158,22 @@ func formatSince(at events.Instant, now time.Time) string {
 }
 
 // checkCause refuses a cause that no effect can have.
-func checkCause(ctx context.Context, l *client.Client, cause wire.AttentionCause) error {
-	if hint := hintForRequests[cause]; hint != "" {
-		return clierr.Hint(fmt.Errorf("the cause %s concerns requests that have no effect", cause), "%s", hint)
+func checkCause(e *cli.Env, l *client.Client, cause wire.AttentionCause) error {
+	if next := hintForRequests(e, cause); next != "" {
+		return clierr.Hint(fmt.Errorf("the cause %s concerns requests that have no effect", cause), "%s", next)
 	}
 	if cause == "" || isKnownCause(cause) {
 		return nil
 	}
-	a, err := l.Attention(ctx)
+	what := fmt.Sprintf("--cause: there is no cause %q", cause)
+	withoutCauses := clierr.UsageWithCommand(what, "to see the current causes, run:", hint.New("list", "--attention"))
+	if e.IsForbidden(wire.LedgerAttention) {
+		return withoutCauses
+	}
+	a, err := l.Attention(e.Ctx)
+	if err != nil {
+		return withoutCauses
+	}
 	var current []string
 	for _, item := range a.Items {
 		if item.Cause == cause { // the node may be newer than this program
@@ -175,10 +183,7 @@ func checkCause(ctx context.Context, l *client.Client, cause wire.AttentionCause
 	}
 	slices.Sort(current)
 	next := "the current causes are: " + cmp.Or(strings.Join(slices.Compact(current), ", "), "none")
-	if err != nil {
-		next = "to see the current causes, run: effectd list --attention"
-	}
-	return clierr.Usage(fmt.Sprintf("--cause: there is no cause %q", cause), cli.Sanitize(next))
+	return clierr.Usage(what, cli.Sanitize(next))
 }
 
 func isKnownCause(cause wire.AttentionCause) bool {
@@ -193,17 +198,19 @@ func isKnownCause(cause wire.AttentionCause) bool {
 		wire.Codes()[wire.Code(cause)] != 0
 }
 
-// hintForRequests tells where the work of the causes without effects is.
-var hintForRequests = map[wire.AttentionCause]string{
-	wire.AttentionDenied: "only its producer can publish a denied request again; to list them, run: effectd denials",
-	wire.AttentionQueued: "a queued request has no effect until it is decided; to see why the queue waits, run: effectd attention",
-
-	wire.AttentionCause(wire.QuotaExceeded): "to see which effects fill the quota, and how to free it, run: effectd attention",
-
-	wire.AttentionCause(wire.Forbidden):        hintForRefusals,
-	wire.AttentionCause(wire.Unauthenticated):  hintForRefusals,
-	wire.AttentionCause(wire.UnknownOperation): hintForRefusals,
+// hintForRequests tells where the work of a cause without effects is. It returns "" for any other cause.
+// A producer can get these hints, but may not run their commands.
+func hintForRequests(e *cli.Env, cause wire.AttentionCause) string {
+	switch cause {
+	case wire.AttentionDenied:
+		return e.Sprintf("only its producer can publish a denied request again; to list them, an operator can run: %s", hint.New("denials", ""))
+	case wire.AttentionQueued:
+		return e.Sprintf("a queued request has no effect until it is decided; to see why the queue waits, an operator can run: %s", showAttention)
+	case wire.AttentionCause(wire.QuotaExceeded):
+		return e.Sprintf("to see which effects fill the quota, and how to free it, an operator can run: %s", showAttention)
+	case wire.AttentionCause(wire.Forbidden), wire.AttentionCause(wire.Unauthenticated), wire.AttentionCause(wire.UnknownOperation):
+		return e.Sprintf("only its producer can repeat a refused request, and the item ends with its cause, or after an hour without refusals; "+
+			"to see the remedy, an operator can run: %s", showAttention)
+	}
+	return ""
 }
-
-const hintForRefusals = "only its producer can repeat a refused request, and the item ends with its cause, or after an hour without refusals; " +
-	"to see the remedy, run: effectd attention"

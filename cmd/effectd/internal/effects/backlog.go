@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -29,7 +30,9 @@ type backlogFlags struct {
 	Yes       bool                `short:"y" help:"Do not ask for confirmation."`
 }
 
-const seeAttention = "to see what needs attention, run: effectd attention"
+const toSeeAttention = "to see what needs attention, an operator can run:"
+
+var showAttention = hint.New("attention", "")
 
 func (f *backlogFlags) validate() error {
 	if f.Step != "" {
@@ -39,7 +42,7 @@ func (f *backlogFlags) validate() error {
 		return nil
 	}
 	if hasFilter := string(f.Cause)+f.Operation+f.Task+f.RunID != ""; hasFilter == (len(f.Effects) > 0) {
-		return clierr.Usage("specify either effect IDs, or at least one of --cause, --operation, --task and --run-id", seeAttention)
+		return clierr.UsageWithCommand("specify either effect IDs, or at least one of --cause, --operation, --task and --run-id", toSeeAttention, showAttention)
 	}
 	return nil
 }
@@ -99,7 +102,7 @@ func (s *backlogStep) skip(why string) {
 
 // load returns the named effects, or those that match r.
 func (f *backlogFlags) load(e *cli.Env, l *client.Client, r wire.ListRequest) (backlog, error) {
-	if err := cmp.Or(view.CheckAttentionSupport(e.Ctx, l), checkCause(e.Ctx, l, f.Cause)); err != nil {
+	if err := cmp.Or(view.CheckAttentionSupport(e.Ctx, l), checkCause(e, l, f.Cause)); err != nil {
 		return nil, err
 	}
 	if f.Step != "" {
@@ -122,13 +125,13 @@ func (f *backlogFlags) load(e *cli.Env, l *client.Client, r wire.ListRequest) (b
 	if len(b) > 0 {
 		return b, nil
 	}
-	if why := cli.ExplainOperation(r.Operation, cli.ListOperations(e.Ctx, l)); why != "" {
-		return nil, clierr.Usage(why, seeAttention)
+	if why := e.ExplainOperation(r.Operation, cli.ListOperations(e.Ctx, l)); why != "" {
+		return nil, clierr.UsageWithCommand(why, toSeeAttention, showAttention)
 	}
 	if f.Task != "" {
 		_, err = l.TaskGet(e.Ctx, wire.TaskGetRequest{TaskID: r.TaskID})
 	}
-	e.Note("note: no unfinished work that you may see matches; %s", seeAttention)
+	e.Note("note: no unfinished work that you may see matches; %s %s", toSeeAttention, showAttention)
 	return nil, err
 }
 

@@ -50,7 +50,7 @@ var tokenIDPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
 // Run implements the command.
 func (c *DenialsCmd) Run(e *cli.Env) error {
 	if c.Token != nil && !tokenIDPattern.MatchString(*c.Token) {
-		return clierr.Usage("--token takes the ID of a token, which has 16 hexadecimal characters", "to list the IDs, run: effectd history --type token-added")
+		return clierr.UsageWithCommand("--token takes the ID of a token, which has 16 hexadecimal characters", "to list the IDs, run:", hint.New("history", "--type token-added"))
 	}
 	c.User = string(c.PrincipalOf(c.User))
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {

@@ -26,7 +26,7 @@ type DismissCmd struct {
 func (c *DismissCmd) Validate() error {
 	switch {
 	case c.Cause == "" && c.Step == "" && len(c.Effects) == 0:
-		return clierr.Usage("specify effect IDs, --cause, or --run-id and --step", seeAttention)
+		return clierr.UsageWithCommand("specify effect IDs, --cause, or --run-id and --step", toSeeAttention, showAttention)
 	case c.Cause == wire.AttentionDenied && c.Task+c.RunID != "":
 		return clierr.Usage("denied requests can be selected only by --operation", "")
 	case strings.TrimSpace(c.Reason) == "":

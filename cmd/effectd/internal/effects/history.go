@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -84,8 +85,8 @@ func (c *HistoryCmd) parseQuery(e *cli.Env) (*cli.EventQuery, error) {
 		return nil, clierr.Usage("an effect can be combined with a period, but not with other filters or --csv",
 			"omit the effect to see the ledger's history, or give only --run-id to see a run's")
 	case !q.Choice.IsEffect() && !isList && !isLimited:
-		return nil, clierr.Usage("specify an effect ID, --run-id with or without --step, or a filter for the ledger's history",
-			"for example: effectd history --since 1h --changes")
+		return nil, clierr.UsageWithCommand("specify an effect ID, --run-id with or without --step, or a filter for the ledger's history",
+			"for example:", hint.New("history", "--since 1h --changes"))
 	}
 	return q, nil
 }

@@ -150,7 +150,7 @@ func (c *ListCmd) print(e *cli.Env, now func() time.Time, exceptions *exceptionR
 			if err != nil {
 				return "", err
 			}
-			notes.add(list.Items)
+			notes.add(e, list.Items)
 			outcome.add(&list)
 			return list.Cursor, use(&list)
 		})
@@ -223,7 +223,7 @@ func (c *ListCmd) buildRequest(e *cli.Env) (wire.ListRequest, error) {
 	if c.Token != nil {
 		r.TokenID = *c.Token
 		if _, _, isSecret := wire.UserOfToken(r.TokenID); isSecret || r.TokenID == "" {
-			return r, clierr.Usage("--token takes the ID of a token, not the token itself or an empty value", "to list a user's token IDs, run: effectd user remove-token NAME")
+			return r, clierr.UsageWithCommand("--token takes the ID of a token, not the token itself or an empty value", "to list a user's token IDs, run:", hint.New("user remove-token", "NAME"))
 		}
 	}
 	if c.ApprovedBy != nil {

@@ -62,10 +62,10 @@ func checkAttentionFilter(e *cli.Env, l *client.Client, r wire.ListRequest) erro
 	if !r.Attention {
 		return nil
 	}
-	if err := view.CheckAttentionSupport(e.Ctx, l); err != nil || hintForRequests[r.Cause] != "" {
+	if err := view.CheckAttentionSupport(e.Ctx, l); err != nil || hintForRequests(e, r.Cause) != "" {
 		return err
 	}
-	return checkCause(e.Ctx, l, r.Cause)
+	return checkCause(e, l, r.Cause)
 }
 
 // noteRequestsWithoutEffects points to the work that needs attention, but that no list of effects has.
@@ -81,7 +81,7 @@ func noteRequestsWithoutEffects(e *cli.Env, l *client.Client, r wire.ListRequest
 	}
 	for _, cause := range []wire.AttentionCause{wire.AttentionDenied, wire.AttentionQueued} {
 		if causes[cause] {
-			e.Note("note: %s requests are not included; %s", cause, hintForRequests[cause])
+			e.Note("note: %s requests are not included; %s", cause, hintForRequests(e, cause))
 		}
 	}
 }

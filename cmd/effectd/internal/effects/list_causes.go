@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -49,10 +50,10 @@ func factsAt(m replay.Moment, tenant events.Tenant, r wire.ListRequest) filterFa
 // explainEmptyList names the filters of r that probably caused an empty list.
 func explainEmptyList(e *cli.Env, r wire.ListRequest, tenant events.Tenant, f filterFacts) {
 	causes := slices.DeleteFunc([]string{
-		cli.ExplainOperation(r.Operation, f.operations),
-		explainUser("--user", r.Principal, events.RoleProducer, tenant, f.users),
-		explainUser("--approved-by", r.ApprovedBy, events.RoleApprover, tenant, f.users),
-		explainMinCost(r.MinCost, f.operations),
+		e.ExplainOperation(r.Operation, f.operations),
+		explainUser(e, "--user", r.Principal, events.RoleProducer, tenant, f.users),
+		explainUser(e, "--approved-by", r.ApprovedBy, events.RoleApprover, tenant, f.users),
+		explainMinCost(e, r.MinCost, f.operations),
 	}, func(cause string) bool { return cause == "" })
 	since, _ := events.ParseTime(r.Since) // already validated; empty means unbounded
 	until, _ := events.ParseTime(r.Until)
@@ -63,7 +64,7 @@ func explainEmptyList(e *cli.Env, r wire.ListRequest, tenant events.Tenant, f fi
 		causes = append(causes, "--since is in the future")
 	}
 	if f.isTaskMissing {
-		causes = append(causes, fmt.Sprintf("--task: there is no task %s that you may see; to list the tasks, run: effectd task tree", r.TaskID))
+		causes = append(causes, e.Sprintf("--task: there is no task %s that you may see; to list the tasks, run: %s", r.TaskID, hint.New("task tree", "")))
 	}
 	if r.Outcome != "" && r.State != "" && r.State != string(wire.StateSettled) {
 		causes = append(causes, "--outcome cannot match --state "+r.State+", because only a settled effect has an outcome")
@@ -87,14 +88,14 @@ func explainEmptyList(e *cli.Env, r wire.ListRequest, tenant events.Tenant, f fi
 		causes = append(causes, suggestField(r.Search))
 	}
 	if f.isOldNode && r.LosesCollected() {
-		causes = append(causes, oldNodeNote)
+		causes = append(causes, describeOldNode(e))
 	}
 	for _, cause := range causes {
 		e.Note("note: %s", cli.Sanitize(cause))
 	}
 }
 
-func explainUser(flag string, name events.Principal, role events.Role, tenant events.Tenant, users []events.User) string {
+func explainUser(e *cli.Env, flag string, name events.Principal, role events.Role, tenant events.Tenant, users []events.User) string {
 	i := slices.IndexFunc(users, func(u events.User) bool { return u.Tenant == tenant && u.Principal == name })
 	switch {
 	case name == "":
@@ -102,20 +103,20 @@ func explainUser(flag string, name events.Principal, role events.Role, tenant ev
 	case users == nil:
 		return fmt.Sprintf("no effect that you may see has %s %s and matches the other filters", flag, name)
 	case i < 0:
-		return fmt.Sprintf("%s: there is no user %s in the tenant %s; to list the users, run: effectd user list", flag, name, tenant)
+		return e.Sprintf("%s: there is no user %s in the tenant %s; to list the users, run: %s", flag, name, tenant, hint.New("user list", ""))
 	case users[i].Role != role:
 		return fmt.Sprintf("%s takes the name of a user with the role %s, but %s has the role %s", flag, role, name, users[i].Role)
 	}
 	return ""
 }
 
-func explainMinCost(least *events.Amounts, registered []wire.Operation) string {
+func explainMinCost(e *cli.Env, least *events.Amounts, registered []wire.Operation) string {
 	if least == nil || registered == nil {
 		return ""
 	}
 	for _, u := range slices.Sorted(maps.Keys(*least)) {
 		if u == aggregate.UnitEffects || !slices.ContainsFunc(registered, func(o wire.Operation) bool { return slices.Contains(o.Units, u) }) {
-			return fmt.Sprintf("--min-cost: no operation has a cost in the unit %s; to see the units, run: effectd operation list", u)
+			return e.Sprintf("--min-cost: no operation has a cost in the unit %s; to see the units, run: %s", u, hint.New("operation list", ""))
 		}
 	}
 	return ""

@@ -34,7 +34,7 @@ func (f *fieldFlags) addTo(r *wire.ListRequest) error {
 	var names []string
 	for _, name := range f.ShowField {
 		if name == "" || name == wire.AnyField {
-			return clierr.Usage("--show-field takes the name of one field", "to see each operation's exposed fields, run: effectd operation list --json")
+			return clierr.UsageWithCommand("--show-field takes the name of one field", "to see each operation's exposed fields, run:", hint.New("operation list", "--json"))
 		}
 		if !slices.Contains(names, name) {
 			names = append(names, name)

@@ -73,14 +73,14 @@ type stepsFooter struct {
 	hasExpiring  bool
 }
 
-func (n *stepsFooter) add(items []wire.Effect) {
+func (n *stepsFooter) add(e *cli.Env, items []wire.Effect) {
 	n.pages += min(len(items), 1)
 	for i := range items {
 		x := &items[i]
 		n.totals.add(x.MaxCost, x.CreatedAt)
 		n.hasExpiring = n.hasExpiring || concernOf(x).Cause == wire.AttentionExpiring
 		for _, r := range cli.Remedies(x) {
-			if text := cli.DescribeListedRemedy(x, r); !slices.Contains(n.remedies, text) {
+			if text := e.DescribeListedRemedy(x, r); !slices.Contains(n.remedies, text) {
 				n.remedies = append(n.remedies, text)
 			}
 		}
@@ -117,7 +117,7 @@ func (n *stepsFooter) printHints(e *cli.Env) {
 		e.Note("  → %s", cli.Sanitize(text))
 	}
 	if n.hasExpiring {
-		e.Note("  → expiring work may never be sent if you only wait; for its deadline and your choices, run: %s", hint.New("attention", ""))
+		e.Note("  → expiring work may never be sent if you only wait; for its deadline and the choices, an operator can run: %s", showAttention)
 	}
 	if n.hasCollected {
 		e.Note("  → a collected step cannot be retried or replaced, and its advice is stop; %s", cli.CheckBeforeNewStep)

@@ -85,8 +85,8 @@ func (c *ListCmd) noteOmittedRequests(ctx context.Context, e *cli.Env, l *client
 		return
 	}
 	if status, err := l.Status(ctx); err != nil || !status.Intake.Serving || status.Intake.Waiting > 0 {
-		e.Note("note: this list omits requests that are still in the queue, and no command lists those; if they stay there for a " +
-			"minute, effectd attention gives their number and the reason")
+		e.Note("note: this list omits requests that are still in the queue, and no command lists those; if they stay there for a "+
+			"minute, %s gives their number and the reason", showAttention)
 	}
 	filter := denialFilter{Operation: c.Operation, RunID: c.RunID, User: string(r.Principal)}
 	page, err := l.Denials(ctx, wire.DenialListRequest{Limit: view.DefaultPageRows})

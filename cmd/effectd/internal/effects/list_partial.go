@@ -40,7 +40,7 @@ func (c *ListCmd) describeEmptyPage(page *wire.List[wire.Effect]) string {
 // noteOmissions tells what the list may lack, and how to find that.
 func (c *ListCmd) noteOmissions(e *cli.Env, r wire.ListRequest, o listOutcome) {
 	for _, omission := range o.omissions {
-		e.Note("note: %s%s", cli.Sanitize(words.Omission(omission)), c.remedyFor(omission, r))
+		e.Note("note: %s%s", cli.Sanitize(words.Omission(omission)), c.remedyFor(e, omission, r))
 	}
 	if o.hasCollected && r.LosesCollected() {
 		e.Note("note: some of these effects have been collected, so they lack their references, business key, approvers, "+
@@ -48,7 +48,7 @@ func (c *ListCmd) noteOmissions(e *cli.Env, r wire.ListRequest, o listOutcome) {
 	}
 }
 
-func (c *ListCmd) remedyFor(o wire.Omission, r wire.ListRequest) string {
+func (c *ListCmd) remedyFor(e *cli.Env, o wire.Omission, r wire.ListRequest) string {
 	switch {
 	case o == wire.OmitsRestricted:
 		return `; to see the others, use --as NAME with a user whom the policy permits "observe"`
@@ -57,7 +57,7 @@ func (c *ListCmd) remedyFor(o wire.Omission, r wire.ListRequest) string {
 	case o == wire.OmitsUnindexed:
 		return "; repeat it later"
 	case o == wire.OmitsUnreadable:
-		return "; to check the archive, run: effectd doctor"
+		return "; to check the archive, run: " + e.Suggest(hint.New("doctor", ""))
 	case o != wire.OmitsCollected:
 		return ""
 	case c.AsOf != "":
@@ -65,7 +65,7 @@ func (c *ListCmd) remedyFor(o wire.Omission, r wire.ListRequest) string {
 	case r.HasFieldFilter():
 		return "; --field finds them without --search, --reason and --approved-by"
 	}
-	return "; to find them by an exposed field, run: effectd list --field NAME=VALUE"
+	return "; to find them by an exposed field, run: " + e.Suggest(hint.New("list", "--field NAME=VALUE"))
 }
 
 // fieldSupport tells whether --field would work for the caller.
@@ -76,6 +76,8 @@ func probeFieldSupport(ctx context.Context, l *client.Client) fieldSupport {
 	return fieldSupport{isOldNode: isUnknownFieldMember(err), isForbidden: slices.Contains(page.MayOmit, wire.OmitsFields)}
 }
 
-// oldNodeNote stands in for the omissions that a node before version 0.7.0 does not report.
-const oldNodeNote = "this node is too old to tell whether the list omits effects that have been collected, or that the policy hides from " +
-	"you; to find a collected effect, run: effectd get --run-id RUN --step STEP"
+// describeOldNode stands in for the omissions that a node before version 0.7.0 does not report.
+func describeOldNode(e *cli.Env) string {
+	return "this node is too old to tell whether the list omits effects that have been collected, or that the policy hides from " +
+		"you; to find a collected effect, run: " + e.Suggest(hint.New("get", "--run-id RUN --step STEP"))
+}

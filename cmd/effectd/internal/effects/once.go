@@ -230,7 +230,7 @@ func (c *OnceCmd) explainNotRun(e *cli.Env, err error, x *wire.Effect) error {
 	code, status, next := cli.CodeFailed, cli.ExitUnknown, ""
 	switch {
 	case isRefusal && errors.Is(err, client.ErrInvalid):
-		return clierr.Usage(refusal.Field+": "+refusal.Message, "effectd once --help")
+		return clierr.Usage(refusal.Field+": "+refusal.Message, "")
 	case errors.Is(err, client.ErrMismatch):
 		return explainMismatch(err, refusal)
 	case errors.Is(err, client.ErrAlreadyDone) && isRefusal:

@@ -43,7 +43,8 @@ func (c *PendingCmd) Run(e *cli.Env) error {
 				e.Show(list, func(p *cli.Page) { PrintPending(p, list.Pending, e.Now()) })
 				if len(list.Pending) == 0 && cursor == "" && !e.JSON {
 					e.Note("  → effects waiting for a different group or approver are not listed; to check as another "+
-						"approver, run effectd pending --as NAME; to list all prepared effects visible to you, run: %s", hint.New("list", "--state prepared"))
+						"approver, run %s; to list all prepared effects visible to you, run: %s",
+						hint.New("pending", "--as NAME"), hint.New("list", "--state prepared"))
 				}
 			}
 			return list.Cursor, err

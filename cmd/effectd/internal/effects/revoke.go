@@ -59,7 +59,7 @@ func (c *RevokeCmd) validateState() error {
 	case c.Dropped, c.Effect+c.CausalID != "":
 		return clierr.Usage("specify only one of an effect, --dropped and --state", "")
 	case c.Task == "":
-		return clierr.Usage("--state requires --task", seeAttention)
+		return clierr.UsageWithCommand("--state requires --task", toSeeAttention, showAttention)
 	case c.Resource != nil && *c.Resource == "", c.Principal != nil && *c.Principal == "":
 		return clierr.Usage("the value of --resource or --principal is empty", "specify a name, or omit the flag")
 	}

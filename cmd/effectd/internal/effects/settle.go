@@ -92,7 +92,7 @@ func (c *SettleCmd) Run(e *cli.Env) error {
 		}
 		err := c.settle(e, who, l)
 		if refusal := (*wire.Error)(nil); errors.As(err, &refusal) && refusal.Code == wire.RevisionMismatch {
-			return clierr.Hint(err, "%s", e.CollectPlaceholders(refusal.Effect).Expand("before you decide again, see what has changed: effectd history EFFECT"))
+			return clierr.Hint(err, "before you decide again, see what has changed: %s", e.AddEffect(hint.New("history", ""), refusal.Effect))
 		}
 		return err
 	})

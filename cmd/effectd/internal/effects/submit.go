@@ -169,7 +169,7 @@ func (c *SubmitCmd) submit(e *cli.Env) error {
 		return c.submitFile(e)
 	}
 	if c.Payload == "" {
-		return clierr.Usage(`expected "<payload>" or --from FILE`, "effectd submit --help")
+		return clierr.Usage(`expected "<payload>" or --from FILE`, "")
 	}
 	r, err := c.buildRequest(e, c.Payload)
 	if err != nil {
@@ -198,7 +198,7 @@ func (c *SubmitCmd) submitAndWait(ctx context.Context, e *cli.Env, l *client.Cli
 		return x, err
 	}
 	if x.Permit != nil && x.Permit.State == wire.PermitPendingState {
-		e.Note("the effect is waiting for approval; run \"effectd pending\" to review it, then approve it with: %s", hint.New("approve", "%s", x.EffectID))
+		e.Note("the effect is waiting for approval; run \"%s\" to review it, then approve it with: %s", hint.New("pending", ""), hint.New("approve", "%s", x.EffectID))
 	}
 	id, repeat := x.EffectID, x.Repeat
 	// The second request is sent only to wait for the result. It sets neither Retry nor Replaces,

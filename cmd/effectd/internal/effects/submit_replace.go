@@ -69,7 +69,8 @@ func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.C
 	if x.LatestAttempt != "" {
 		x, err = l.Get(ctx, wire.GetRequest{EffectID: x.LatestAttempt})
 	}
-	if isMissing := x.EffectID == "" || x.Reason == events.ReasonDuplicate; err == nil && isMissing {
+	hasOwnRequest := x.EffectID != "" && x.Reason != events.ReasonDuplicate
+	if err == nil && !hasOwnRequest {
 		err = c.checkStepName(ctx, e, l, r)
 	}
 	if err != nil {

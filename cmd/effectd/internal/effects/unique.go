@@ -122,7 +122,7 @@ func explainDuplicate(e *cli.Env, err error) error {
 		caveat += "; "
 	}
 	return clierr.Hint(err, "%sthis effect was not sent, because an earlier effect holds its business key (see %s); %s",
-		caveat, hint.New("get", "%s", first.EffectID), cli.DescribeRemedy(&first, remedies[i]))
+		caveat, hint.New("get", "%s", first.EffectID), e.DescribeRemedy(&first, remedies[i]))
 }
 
 // isFailureWithCost reports whether an effect or its job failed but still incurred a cost. It

@@ -2,8 +2,10 @@ package effects
 
 import (
 	"context"
+	"errors"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -24,6 +26,20 @@ func (c *WithdrawCmd) Run(e *cli.Env) error {
 			return err
 		}
 		x, err := l.Withdraw(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
-		return showEffect(e, &x, cli.MarkOutcomeUnknown(err), false)
+		return showEffect(e, &x, explainLateWithdrawal(e, cli.MarkOutcomeUnknown(err)), false)
 	})
+}
+
+// explainLateWithdrawal adds a hint if a withdrawal came after its attempt had ended, but was recorded.
+func explainLateWithdrawal(e *cli.Env, err error) error {
+	refusal, isRefusal := errors.AsType[*wire.Error](err)
+	if !isRefusal || refusal.Code != wire.TooLate || refusal.Effect == nil {
+		return err
+	}
+	x := refusal.Effect
+	isWithdrawn := x.StepEnded != nil && x.StepEnded.Reason == events.ReasonWithdrawn
+	if !isWithdrawn || !x.State.Terminal() || x.LatestAttempt != "" {
+		return err
+	}
+	return clierr.Hint(err, "the attempt had already ended, but the withdrawal is recorded, so no retry can send its request again\n  → %s", e.EffectHint(x))
 }

@@ -65,6 +65,11 @@ func Run(ctx context.Context, args []string, e *cli.Env) (code int) {
 	}()
 	chosen, err := parser.Parse(args)
 	if err != nil {
+		parse, isParseError := errors.AsType[*kong.ParseError](err)
+		if bad, ok := errors.AsType[*clierr.UsageError](err); ok && isParseError && bad.Command.Name != "" {
+			e.SetCommand(parse.Context) // the error is from a Validate method, so the flags have their values
+			return e.ReportError(bad)
+		}
 		return e.ReportError(cmp.Or(explainUnknownCommand(args), toUsageError(err)))
 	}
 	e.JSON = parser.Model.Target.FieldByName("JSON").Bool()

@@ -339,9 +339,9 @@ wrong clock reaches the service:
 
 hint expands the run ID:
   guarantee: A hint names the same run
-  file: cmd/effectd/internal/cli/hints.go
-  old: "*wire.Error)), next)"
-  new: "*wire.Error)), n.Expand(HintTemplate(next)))"
+  file: cmd/effectd/internal/cli/hints_effect.go
+  old: 'return strings.Join(lines, "\n  → ")'
+  new: 'return strings.ReplaceAll(strings.Join(lines, "\n  → "), "RUN", string(x.RunID))'
   test: cmd/effectd/internal/e2e.TestRetryHintNamesSameStep
 
 loser of the claim sends:
