@@ -26,7 +26,10 @@ func (s *State) hasOtherAuthSource(e *Effect, tokenID string) bool {
 // checkToken refuses a request whose bearer token has been revoked or has expired since the node
 // checked it.
 func (t *draft) checkToken(c Caller, id string) *wire.Error {
-	if token, known := t.s.Token(id); id != "" && (!known || token.User != c.Actor() || token.Expired(t.s.wallNow(t.in.At))) {
+	if id == "" {
+		return nil
+	}
+	if token, known := t.s.Token(id); !known || token.User != c.Actor() || token.Expired(t.s.wallNow(t.in.At)) {
 		return wire.NewError(wire.Unauthenticated, "the token has expired or was revoked")
 	}
 	return nil

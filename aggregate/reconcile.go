@@ -144,7 +144,8 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 	evidence := t.s.trimInconclusive(result).Evidence
 	// The service's result is stored with the settlement or completion, not with the attempt.
 	evidence.Result, evidence.ResultSealed = nil, ""
-	if result.Outcome == events.OutcomeUnknown || settled && !result.isFinal() {
+	lacksFinalOutcome := settled && !result.isFinal()
+	if result.Outcome == events.OutcomeUnknown || lacksFinalOutcome {
 		e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
 			Unanswered: c.Unanswered && t.s.Format() >= 2})
 		t.d.Repeat = false

@@ -83,10 +83,15 @@ func checkResubmittable(e *Effect, c *operation.Contract, deadline events.Instan
 // recall its request.
 func (s *State) checkNoResubmissionUnderway(e *Effect, at events.Instant) *wire.Error {
 	for _, a := range slices.Backward(e.Attempts) {
-		// The state of log format 1 does not say who ended an inconclusive attempt.
-		isCutShort := a.Result == events.AttemptSuperseded ||
-			a.Result == events.AttemptInconclusive && (a.Evidence == nil || a.Evidence.Source == "ledger")
-		if a.Method == events.MethodResubmitSameKey && (a.Result == "" || isCutShort && at < a.Deadline && !s.hasIncarnationEnded(a.Dispatcher)) {
+		if a.Method != events.MethodResubmitSameKey {
+			continue
+		}
+		isCutShort := a.Result == events.AttemptSuperseded
+		if a.Result == events.AttemptInconclusive {
+			isCutShort = a.Evidence == nil || a.Evidence.Source == "ledger" // the state of log format 1 does not say who ended it
+		}
+		mayStillArrive := isCutShort && at < a.Deadline && !s.hasIncarnationEnded(a.Dispatcher)
+		if a.Result == "" || mayStillArrive {
 			return wire.NewError(wire.AttemptInProgress, "a resubmission may be on its way to the service until "+s.head.Clock.WallTime(a.Deadline).String()+
 				", and can still perform the action; check the service's records again once it has ended")
 		}

@@ -36,7 +36,10 @@ func (c Report) decide(t *draft) *wire.Error {
 			AuditIncomplete: c.AuditIncomplete})
 		t.d.Repeat = false
 	}
-	if c.AuditIncomplete && (!known || t.wasStoredLate(e, c.Result)) {
+	if !c.AuditIncomplete {
+		return nil
+	}
+	if !known || t.wasStoredLate(e, c.Result) {
 		t.markSpooled(t.s.Effect(e.ID), c.Result.Outcome, passing)
 	}
 	return nil
@@ -126,10 +129,13 @@ func (t *draft) markSpooled(e *Effect, o events.Outcome, evidence events.Evidenc
 // hasEvidence reports whether the log already contains the evidence, in which case a spooled result
 // is only a duplicate.
 func (e *Effect) hasEvidence(evidence events.Evidence) bool {
-	return e.Unknown != nil && e.Unknown.Evidence != nil && isSameEvidence(*e.Unknown.Evidence, evidence) ||
-		e.Settled != nil && isSameEvidence(e.Settled.Evidence, evidence) ||
-		e.Corroborated != nil && isSameEvidence(e.Corroborated.Evidence, evidence) ||
-		slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return isSameEvidence(c.Evidence, evidence) })
+	switch {
+	case e.Unknown != nil && e.Unknown.Evidence != nil && isSameEvidence(*e.Unknown.Evidence, evidence),
+		e.Settled != nil && isSameEvidence(e.Settled.Evidence, evidence),
+		e.Corroborated != nil && isSameEvidence(e.Corroborated.Evidence, evidence):
+		return true
+	}
+	return slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return isSameEvidence(c.Evidence, evidence) })
 }
 
 // isSameEvidence reports whether a and b are equal. The timestamp of operator evidence is ignored,

@@ -43,7 +43,8 @@ func (d *Dispatcher) winClaim(ctx context.Context, t scheduler.Ticket, e *aggreg
 	}
 	if won.Refusal != nil && won.Refusal.Code == wire.Paused {
 		isOvertaken := won.State.HoldOfVersion(t.Operation, t.Route.Version).Untried.Probe != ""
-		if t.IsPaced && won.State.IsHeld(e) && (!t.IsProbe || isOvertaken) { // the hold or a probe has just begun, and may end as quickly
+		hasNoProbe := !t.IsProbe || isOvertaken
+		if t.IsPaced && won.State.IsHeld(e) && hasNoProbe { // the hold or a probe has just begun, and may end as quickly
 			return nil, actionRequeue
 		}
 		return nil, d.chooseActionAfterPausedClaim(e)

@@ -99,7 +99,10 @@ func isPaced(s *aggregate.State, e *aggregate.Effect) bool {
 func (d *Dispatcher) awaitUnscannedState(ctx context.Context, scanned uint64) {
 	// Get the channels before the check, so that no change is lost.
 	roleChanged, stateChanged := d.roleChanged(), d.stateChanged()
-	if roleChanged == nil || d.awaitsRestore() || d.isLeader() && d.ledger.State().Seq() != scanned {
+	if roleChanged == nil || d.awaitsRestore() {
+		return
+	}
+	if d.isLeader() && d.ledger.State().Seq() != scanned {
 		return
 	}
 	select {
