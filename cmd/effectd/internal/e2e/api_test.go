@@ -57,6 +57,7 @@ func TestCommandsOverHTTP(t *testing.T) {
 		t.Errorf("effect = %+v, want a repeat of %s", again, first.EffectID)
 	}
 	remote.run(t, "ledger", "usage").want(t, 1).wantStderr(t, "forbidden", "operator role", "EFFECTD_URL and EFFECTD_TOKEN environment variables", "--data DIR")
+	remote.run(t, "list", "--not-done").want(t, 0).wantStderr(t, "their producer can look one up")
 	remote.run(t, "list", "--as", "operator").want(t, 2).wantStderr(t, "belongs to main/producer")
 	remote.run(t, "verify").want(t, 2).wantStderr(t, "not available through the HTTP API")
 	remote.run(t, "verify", "--data", dir).want(t, 0)

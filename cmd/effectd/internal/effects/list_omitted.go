@@ -3,6 +3,7 @@ package effects
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
@@ -80,8 +81,12 @@ func (c *ListCmd) noteOmittedSteps(e *cli.Env, r wire.ListRequest, list func(wir
 // none.
 func (c *ListCmd) noteOmittedRequests(ctx context.Context, e *cli.Env, l *client.Client, r wire.ListRequest) {
 	if e.IsForbidden(wire.DenialsRead) {
-		e.Note("note: this list omits requests that are still in the queue or were denied there; their producer can look one up: %s",
-			hint.New("get", "--run-id RUN --step STEP"))
+		noteOmissionsToProducer(e)
+		return
+	}
+	page, err := l.Denials(ctx, wire.DenialListRequest{Limit: view.DefaultPageRows})
+	if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.Forbidden { // the role of a remote user is not known earlier
+		noteOmissionsToProducer(e)
 		return
 	}
 	if status, err := l.Status(ctx); err != nil || !status.Intake.Serving || status.Intake.Waiting > 0 {
@@ -89,7 +94,6 @@ func (c *ListCmd) noteOmittedRequests(ctx context.Context, e *cli.Env, l *client
 			"minute, %s gives their number and the reason", showAttention)
 	}
 	filter := denialFilter{Operation: c.Operation, RunID: c.RunID, User: string(r.Principal)}
-	page, err := l.Denials(ctx, wire.DenialListRequest{Limit: view.DefaultPageRows})
 	isOmitted := func(d wire.Denial) bool { return d.RequestSeq != 0 && d.EffectID == "" && filter.matches(&d) }
 	if err == nil && page.Cursor == "" && !slices.ContainsFunc(page.Items, isOmitted) {
 		return
@@ -100,6 +104,11 @@ func (c *ListCmd) noteOmittedRequests(ctx context.Context, e *cli.Env, l *client
 	}
 	e.Note("note: this list omits requests that were denied in the queue, because they have no effect; to find them in the list of denials%s, "+
 		"run: %s", caveat, filter.addTo(denials).With("--all"))
+}
+
+func noteOmissionsToProducer(e *cli.Env) {
+	e.Note("note: this list omits requests that are still in the queue or were denied there; their producer can look one up: %s",
+		hint.New("get", "--run-id RUN --step STEP"))
 }
 
 // addFilters adds the flags that select effects, apart from their state, outcome and cost.
