@@ -155,6 +155,10 @@ func (p *Page) Field(name, value string) {
 	}
 }
 
+// Message is like [Page.Field], for the ledger's own words. Without the connection flags, a command in them
+// would act on another ledger.
+func (p *Page) Message(name, text string) { p.Field(name, p.AddConnectionFlags(text)) }
+
 // Line flushes the current table and prints text on a separate line.
 func (p *Page) Line(text string) {
 	p.Flush()

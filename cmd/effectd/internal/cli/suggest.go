@@ -123,7 +123,22 @@ func (e *Env) formatInheritedFlags(command *kong.Node, role events.Role, hasFlag
 			flags += " --" + f.Name + " " + hint.Quote(f.Target.String())
 		}
 	}
+	if e.lacksKeyFor(command.Path()) && !hasFlag("nkey") {
+		flags += " --nkey FILE"
+	}
 	return flags
+}
+
+// signingCommands sign a decision with the user's key.
+var signingCommands = []string{"approve", "deny", "settle", "correct"}
+
+// lacksKeyFor reports whether the command is one of [signingCommands], and the caller has only a token.
+func (e *Env) lacksKeyFor(command string) bool {
+	isGiven := func(name string) bool {
+		return slices.ContainsFunc(e.ConnectionFlags, func(f *kong.Flag) bool { return f.Name == name })
+	}
+	usesToken := isGiven("api-url") || isGiven("api-token-file")
+	return usesToken && slices.Contains(signingCommands, command) && !isGiven("nkey") && !isGiven("creds")
 }
 
 // supervisorVerbs has the requests of the commands that only operators and auditors may run.

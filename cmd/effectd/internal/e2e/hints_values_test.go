@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/effects"
 	"github.com/effectd/effectd/cmd/effectd/internal/root"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/hint"
@@ -79,6 +81,22 @@ func TestHintsKeepUsersValues(t *testing.T) {
 	}
 }
 
+// Without the flags, such a command would resume or upgrade another ledger.
+func TestLedgersWordsAboutAnEffectNameItsLedger(t *testing.T) {
+	t.Parallel()
+	e, printed := newEnvOf(t, strings.Fields("get E --data /d")...)
+	p := e.NewPage(e.Out)
+	effects.Print(p, &wire.Effect{EffectID: "E", State: wire.StateAdmitted, Resource: "effectd pause",
+		HeldBy: wire.HeldByFailing, HeldDetail: "effectd resume --operation sms ends their holds",
+		AdmitError: &wire.AdmitError{Code: wire.Unsupported, Message: "run effectd ledger upgrade"}}, time.Time{})
+	p.Flush()
+	for _, want := range []string{"effectd resume --data /d --operation sms", "effectd ledger upgrade --data /d", "effectd pause\n"} {
+		if !strings.Contains(printed.String(), want) {
+			t.Errorf("the effect is shown as\n%s\nwant %q in it", printed, want)
+		}
+	}
+}
+
 // A command that is suggested in a hint inherits the current command's connection flags, but only
 // those that it accepts.
 func TestHintsInheritConnectionFlags(t *testing.T) {
@@ -105,6 +123,8 @@ func TestHintsInheritConnectionFlags(t *testing.T) {
 		{"submit --as main/bob -t t -o o 1", "effectd admit X; effectd approve X", "effectd admit --as main/bob X; effectd approve X"},
 		{"submit -t t -o o 1" + remote + producer, "effectd admit X; effectd approve X", "effectd admit" + remote + producer + " X; effectd approve" + remote + "FILE X"},
 		{"get x" + remote + key, "effectd reconcile X; effectd serve; effectd doctor", "effectd reconcile" + remote + key + " X; effectd serve; effectd doctor"},
+		{"get x --api-url http://h --api-token-file " + key, "effectd settle X", "effectd settle --api-url http://h --api-token-file FILE --nkey FILE X"},
+		{"list --api-url http://h --api-token-file " + key, "effectd list", "effectd list --api-url http://h --api-token-file " + key},
 		{"doctor --data /d --config /c", "effectd serve; effectd user list", "effectd serve --data /d --config /c; effectd user list --data /d"},
 	} {
 		chosen, err := parser.Parse(strings.Fields(c.args))

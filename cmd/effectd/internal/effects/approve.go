@@ -255,7 +255,7 @@ func PrintStatement(p *cli.Page, s *policy.Statement, x *wire.Pending, now time.
 	p.Field("ledger", string(s.LedgerID))
 	p.Field("signed by", string(s.Approver))
 	for _, w := range approvalWarnings(p, s.Decision, x) {
-		p.Field("WARNING", w)
+		p.Message("WARNING", w)
 	}
 }
 

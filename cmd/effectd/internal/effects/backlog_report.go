@@ -33,7 +33,7 @@ func (b backlog) names() (names []view.StepName) {
 func (b backlog) printSkipped(e *cli.Env, p *cli.Page, label string) {
 	why := func(s *backlogStep) string { return e.RestateRefusal(s.Error) + " (" + string(s.Error.Code) + ")" }
 	b.skipped().eachGroup(why, func(text string, group backlog) {
-		p.Field(label, group.describe(p)+": "+text)
+		p.Field(label, group.describe(p)+": "+p.AddConnectionFlags(text))
 		view.PrintStepNames(p, group.names(), "--json lists them all")
 	})
 }

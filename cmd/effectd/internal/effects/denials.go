@@ -115,7 +115,8 @@ func PrintDenials(p *cli.Page, denials []wire.Denial) {
 		if d.Advice != "" {
 			message = "(may have taken effect; check the service's records) " + message
 		}
-		row(display.Time(d.Time), string(d.Principal), cmp.Or(d.TokenID, "-"), string(d.Verb), string(d.Code), formatDeniedRequestLabel(d), message)
+		row(display.Time(d.Time), string(d.Principal), cmp.Or(d.TokenID, "-"), string(d.Verb), string(d.Code), formatDeniedRequestLabel(d),
+			p.AddConnectionFlags(message))
 	}
 }
 

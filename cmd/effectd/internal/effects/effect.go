@@ -34,7 +34,7 @@ func Print(p *cli.Page, x *wire.Effect, now time.Time) {
 	if x.Outcome == events.OutcomeNoEffect && x.Reason != events.ReasonClassified {
 		p.Field("reason", string(x.Reason))
 	}
-	p.Field("held by", view.DescribeHold(x.HeldBy, x.HeldUntil, x.HeldDetail, now))
+	p.Message("held by", view.DescribeHold(x.HeldBy, x.HeldUntil, x.HeldDetail, now))
 	if x.Operation != "" {
 		p.Field("operation", string(x.Operation)+" v"+strconv.FormatInt(x.Version, 10))
 	}
@@ -256,7 +256,7 @@ func printProblems(p *cli.Page, x *wire.Effect, now time.Time) {
 	}
 	printLaterEvidence(p, x, now)
 	if x.AdmitError != nil {
-		p.Field("not admitted", string(x.AdmitError.Code)+": "+p.AllUnits().AdmitError(x.AdmitError))
+		p.Message("not admitted", string(x.AdmitError.Code)+": "+p.AllUnits().AdmitError(x.AdmitError))
 		p.Field("since", cli.FormatTime(x.AdmitError.At, now))
 	}
 	if x.Late {

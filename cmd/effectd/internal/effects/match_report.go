@@ -121,7 +121,7 @@ func printMatchFindings(p *cli.Page, result *match.Result) {
 				continue
 			}
 			l := result.Describe(f)
-			p.Row(string(class), l.Key, l.JoinLines(), figure(l.Ledger), figure(l.Statement), cmp.Or(l.JoinEffects(), "-"), l.Detail)
+			p.Row(string(class), l.Key, l.JoinLines(), figure(l.Ledger), figure(l.Statement), cmp.Or(l.JoinEffects(), "-"), p.AddConnectionFlags(l.Detail))
 		}
 	}
 	if omitted > 0 {

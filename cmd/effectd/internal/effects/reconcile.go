@@ -210,7 +210,7 @@ func printReconcileSummary(p *cli.Page, all ReconcileSummary) {
 		p.Row("EFFECT", "RESOURCE", "RESULT")
 	}
 	for _, a := range all.Items {
-		p.Row(string(a.EffectID), a.effect.Resource, a.result)
+		p.Row(string(a.EffectID), a.effect.Resource, p.AddConnectionFlags(a.result))
 	}
 	p.Line(fmt.Sprintf("%d processed: %d settled, %d still unknown, %d not attempted", len(all.Items), all.Settled, all.Unknown, all.Refused))
 }

@@ -39,7 +39,7 @@ func (c *RetryCmd) printConsequences(p *cli.Page, open backlog) {
 		}
 	}
 	for _, line := range order {
-		p.Field(line.label, groups[line].describe(p)+": "+line.text)
+		p.Field(line.label, groups[line].describe(p)+": "+p.AddConnectionFlags(line.text))
 	}
 }
 

@@ -163,7 +163,7 @@ func (c *RevokeCmd) revokeSelected(ctx context.Context, e *cli.Env, l *client.Cl
 	all, err := c.revokeEach(ctx, l, steps)
 	e.Show(all, func(p *cli.Page) {
 		for _, r := range all.Refused {
-			p.Row(string(r.EffectID), string(r.Error.Code)+": "+r.Error.Message)
+			p.Row(string(r.EffectID), string(r.Error.Code)+": "+p.AddConnectionFlags(r.Error.Message))
 		}
 		p.Line(fmt.Sprintf("%s revoked, %d refused", words.Count(all.Revoked, kind+" step", kind+" steps"), len(all.Refused)))
 	})

@@ -29,7 +29,7 @@ type settleCounts struct {
 func (n *settleCounts) skip(e *cli.Env, row match.ListedReview, refusal *wire.Error) {
 	n.Skipped++
 	e.Show(map[string]any{"line": row.Line, "effect_id": row.ID, "error": refusal}, func(p *cli.Page) {
-		p.Line(fmt.Sprintf("line %d: skipped %s: %s", row.Line, row.ID, refusal.Message))
+		p.Line(fmt.Sprintf("line %d: skipped %s: %s", row.Line, row.ID, p.AddConnectionFlags(refusal.Message)))
 	})
 }
 

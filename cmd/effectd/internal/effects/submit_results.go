@@ -62,7 +62,7 @@ func printRowSummary(p *cli.Page, s batch.Summary) {
 	p.Field("amounts", strings.Join(s.Readings, "; "))
 	p.Field("unused columns", strings.Join(s.Unused, ", "))
 	for _, warning := range s.Warnings {
-		p.Field("warning", warning)
+		p.Message("warning", warning)
 	}
 }
 
@@ -120,6 +120,6 @@ func printNotableRows(p *cli.Page, plan *batch.Plan) {
 		p.Line(fmt.Sprintf("and %d more; --out FILE lists every row", n-view.MaxRowsShown))
 	}
 	for _, remark := range slices.Sorted(maps.Keys(remarks)) {
-		p.Line(words.Count(remarks[remark], "row", "rows") + ": " + remark)
+		p.Line(words.Count(remarks[remark], "row", "rows") + ": " + p.AddConnectionFlags(remark))
 	}
 }

@@ -112,10 +112,10 @@ func PrintStatus(p *cli.Page, s *wire.Status) {
 		p.Row("", "→ to lift the pause: "+p.AddConnectionFlags(words.ResumeCommand(pause.PauseScope)))
 	}
 	for _, trouble := range s.Troubles {
-		p.Field("trouble", p.AddConnectionFlags(trouble))
+		p.Message("trouble", trouble)
 	}
 	for _, w := range s.Warnings {
-		p.Field("warning", p.AddConnectionFlags(w))
+		p.Message("warning", w)
 	}
 	for _, h := range s.Held {
 		p.Field("held", words.Count(h.Effects, "effect", "effects")+" of operation "+string(h.Operation)+": "+view.DescribeHold(h.HeldBy, h.Until, p.AddConnectionFlags(h.Detail), s.WallTime().Time()))
