@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -115,6 +116,8 @@ func (e *Env) describeWait(x *wire.Effect) string {
 // describeAdmission explains why a permitted effect has not been admitted.
 func (e *Env) describeAdmission(x *wire.Effect) string {
 	switch refusal := x.AdmitError; {
+	case hasFinishedRun(x):
+		return "the effect will never be sent, because its run has finished"
 	case refusal == nil && x.ByCaller:
 		return "the action has not begun, and begins only when its producer calls again with the same key"
 	case refusal == nil:
@@ -122,11 +125,20 @@ func (e *Env) describeAdmission(x *wire.Effect) string {
 			"(key or token) that prepared it"
 	case refusal.Code == wire.EffectContextMismatch:
 		return "repeating this request will not send the effect; use the context flags and the kind of credentials of the first request"
-	case refusal.Code == wire.RunFinished:
-		return "the effect will never be sent, because its run has finished"
 	default:
 		return "the effect will not be sent automatically; " + e.admissionRemedy(refusal)
 	}
+}
+
+// hasFinishedRun reports whether the run of a permitted effect has finished. The effect keeps its last
+// refusal, so only the verdict's obstacles show that the run has finished since then.
+func hasFinishedRun(x *wire.Effect) bool {
+	if x.AdmitError != nil && x.AdmitError.Code == wire.RunFinished {
+		return true
+	}
+	return x.Verdict != nil && slices.ContainsFunc(x.Verdict.Obstacles, func(o wire.Obstacle) bool {
+		return o.Why == "its run has finished" || o.Why == "its run has ended"
+	})
 }
 
 // describeEnd explains the advice for an attempt that is not waiting, and leaves the next step to the remedies.

@@ -23,6 +23,10 @@ func describeMismatch(m *wire.Mismatch) string {
 			hint.Quote(string(m.LatestAttempt)) + " only to undo the correction"
 	case m.Superseded:
 		return "this request is out of date, so do not submit it under another step"
+	case m.Advice == wire.AdviceRepeat && !m.Replaceable:
+		return "the earlier request has not been admitted, and cannot be replaced"
+	case m.Advice == wire.AdviceWait && !m.Replaceable: // a correction that is refused can still stop the request
+		return "the earlier request is underway, and cannot be replaced now; if it is wrong, submit this one with --replace, which may still stop it"
 	case m.Advice == wire.AdviceWait, m.Advice == wire.AdviceRepeat:
 		return "the earlier request is underway; if this one corrects it, submit it with --replace"
 	case m.Replaceable:
