@@ -65,7 +65,7 @@ func (b *builder) describeEffects(advice groupAdvice) Item {
 		Summary: words.Count(int(g.Count), "effect", "effects") + " " + words.Cause(g.Cause),
 		Details: slices.Concat([]string{b.nameOrigin(g), item.resources}, b.describeDetails(advice), []string{describeGap(advice), b.describeExpiry(g)}),
 		Choices: slices.Concat(adviseOnCorrections(g, samples), b.adviseOnPace(g), b.adviseOnDelays(g, samples), advice.adviseOnStall(),
-			advice.adviseOnRefusedRequests(), advice.adviseOnOtherStep(), advice.room, advice.addMatch(advice.continuations()), advice.closings(), []choice{list})}
+			advice.adviseOnRefusedRequests(), advice.adviseOnOtherStep(), advice.room, b.addMatch(advice, advice.continuations()), advice.closings(), []choice{list})}
 	if g.Uncosted == 0 {
 		item.Corrected = g.Corrected
 	}

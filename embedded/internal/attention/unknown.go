@@ -45,7 +45,7 @@ func reconcileAll(name events.OperationName, m events.Method) hint.Command {
 }
 
 // addMatch offers the service's statement before the choice that settles one effect at a time.
-func (a groupAdvice) addMatch(choices []choice) []choice {
+func (b *builder) addMatch(a groupAdvice, choices []choice) []choice {
 	at := slices.IndexFunc(choices, func(c choice) bool { return c.Verb == wire.EffectSettle })
 	if at < 0 || !hasSeveralUnknown(a.group) {
 		return choices
@@ -53,6 +53,35 @@ func (a groupAdvice) addMatch(choices []choice) []choice {
 	match := hint.New("match", "FILE --operation %s --by KIND --key-column NAME", a.group.Operation)
 	if len(a.group.Amounts) > 0 {
 		match = match.With("--amount-column NAME")
+		if unit := b.statementUnit(a.group.Operation); unit != "" {
+			match = match.With("--unit %s", unit)
+		}
 	}
 	return slices.Insert(choices, at, suggest("settle those that are in the service's statement", match.With("--settle")))
+}
+
+// statementUnit returns the value of --unit that `match` needs for an operation, or "" if its default
+// applies. That default is the only currency of all versions. If there is a choice, the value is a placeholder.
+func (b *builder) statementUnit(name events.OperationName) string {
+	var used []events.Unit
+	for _, o := range b.state.Operations() {
+		if o.Contract.Name == name {
+			used = append(used, o.Contract.Units...)
+		}
+	}
+	slices.Sort(used)
+	used = slices.Compact(used)
+	currencies := slices.DeleteFunc(slices.Clone(used), func(unit events.Unit) bool {
+		_, hasCurrency := b.Units.Currency(unit)
+		return !hasCurrency
+	})
+	switch {
+	case len(currencies) == 1:
+		return ""
+	case len(currencies) > 1:
+		return "CURRENCY"
+	case len(used) == 1:
+		return string(used[0])
+	}
+	return "UNIT"
 }
