@@ -22,7 +22,7 @@ func (doc *Doctor) diagnoseAll(f findings, tenants []tenant) []Diagnosis {
 			found = append(found, newOKDiagnosis("ends", describeEnd(e, hasSeveralTenants)))
 		}
 	}
-	return found
+	return doc.nameUsers(found)
 }
 
 func (doc *Doctor) isAnnounced(e wire.End) bool {
@@ -56,5 +56,5 @@ func (doc *Doctor) checkSavedEnds(h *home.Home) (found []Diagnosis) {
 		}
 		found = append(found, d)
 	}
-	return found
+	return doc.nameUsers(found)
 }
