@@ -50,8 +50,8 @@ var ExactSuggestions = map[string]string{
 
 // explainUnknownCommand returns an error that names the command that the user probably meant, or nil
 // if the arguments name a command that exists, or there is no good guess. It never runs the guess.
-func explainUnknownCommand(args []string) error {
-	args = slices.DeleteFunc(slices.Clone(args), func(a string) bool { return a == "--json" })
+func explainUnknownCommand(typed []string) error {
+	args := slices.DeleteFunc(slices.Clone(typed), func(a string) bool { return a == "--json" })
 	if i := slices.IndexFunc(args, func(a string) bool { return strings.HasPrefix(a, "-") }); i >= 0 {
 		args = args[:i]
 	}
@@ -63,7 +63,11 @@ func explainUnknownCommand(args []string) error {
 	if meant == nil {
 		return nil
 	}
-	return clierr.Usage(`there is no command "`+cli.Sanitize(strings.Join(args[:length], " "))+`"`, "did you mean effectd "+meant.Path()+"? "+meant.Help)
+	flags := cli.Sanitize(cli.FormatTypedFlags(meant, typed))
+	if flags != "" {
+		flags += " " // keeps the question mark out of the last value
+	}
+	return clierr.Usage(`there is no command "`+cli.Sanitize(strings.Join(args[:length], " "))+`"`, "did you mean effectd "+meant.Path()+flags+"? "+meant.Help)
 }
 
 // GuessCommand returns the command that the first words probably mean, and the number of those words.
