@@ -45,7 +45,7 @@ func TestRetryAndDismissActOnWhatTheyShowed(t *testing.T) {
 	b.do("retry", "-o", "pay").want(t, 1).wantStderr(t, "1 step for USD 50.00", "nothing was changed")
 
 	var newer string
-	b.confirmAfter(func() { newer = b.pay("c", "C", http.StatusTooManyRequests) }, "retry", "-o", "pay").want(t, 0).wantStdout(t, declined, "retry --replace")
+	b.confirmAfter(func() { newer = b.pay("c", "C", http.StatusTooManyRequests) }, "retry", "-o", "pay").want(t, 0).wantStdout(t, declined, b.hint("retry", "--replace"))
 	b.awaitSuccess("b")
 	b.do("retry", throttled, "--yes").want(t, 0).wantStderr(t, "no new one was made")
 	b.do("retry", "--step", "c").want(t, 2).wantStderr(t, "--step needs --run-id")
@@ -141,7 +141,7 @@ func TestRetryLeavesWorkThatItsProducerHasTakenUp(t *testing.T) {
 	b.do(payArgs("b", "B2", "--queue")...).want(t, 0)
 	b.do("get", "--as", "main/producer", "--run-id", "r", "--step", "b", "--wait", "terminal").want(t, 1)
 
-	b.do("retry", "-o", "pay", "--yes").want(t, 1).wantStdout(t, "retried  1 step", moved, "a later step", corrected, "dismiss --cause denied")
+	b.do("retry", "-o", "pay", "--yes").want(t, 1).wantStdout(t, "retried  1 step", moved, "a later step", corrected, b.hint("dismiss", "--cause denied"))
 	b.do("dismiss", "--cause", "denied", "--reason", "a typo", "--yes").want(t, 0)
 	b.do("retry", corrected, "--yes").want(t, 0).wantStderr(t, "without a business key")
 	b.do("get", corrected, "--wait", "terminal").want(t, 0)

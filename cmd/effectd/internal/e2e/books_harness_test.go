@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -97,6 +98,11 @@ func (b *books) addService(unique, policy string) {
 func (b *books) do(args ...string) cmdResult {
 	b.t.Helper()
 	return effectd(b.t, append(args, "--data", b.dir)...)
+}
+
+// hint returns a command as it is suggested after [books.do].
+func (b *books) hint(command string, args ...string) string {
+	return "effectd " + command + " --data " + hint.Quote(b.dir) + " " + strings.Join(args, " ")
 }
 
 // payArgs returns the arguments that request a payment of 5000 cents for an invoice.

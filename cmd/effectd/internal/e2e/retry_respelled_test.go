@@ -19,10 +19,10 @@ func TestRetrySkipsStepThatIsPaidUnderAnotherSpelling(t *testing.T) {
 	byKey := b.pay("row-1", "Acme GmbH/INV-1", http.StatusTooManyRequests)
 	paidName, paidKey := b.pay("O’Brien/INV-1", "b", http.StatusCreated), b.pay("row-2", "Acme/INV-1", http.StatusCreated)
 
-	b.do("retry", "--operation", "pay", "--yes").want(t, 1).wantStdout(t, paidKey, "effectd retry "+byKey+" --again;")
+	b.do("retry", "--operation", "pay", "--yes").want(t, 1).wantStdout(t, paidKey, b.hint("retry", byKey, "--again;"))
 	b.do("retry", "--replace", "--run-id", "r", "--step", "O'Brien/INV-1", "--yes").want(t, 1)
 	b.do("retry", "--replace", "--operation", "pay", "--yes").want(t, 1).
-		wantStdout(t, paidName, "effectd retry "+byName+" --again --replace;", "effectd revoke "+byName)
+		wantStdout(t, paidName, b.hint("retry", byName, "--again --replace;"), b.hint("revoke", byName))
 
 	b.do("revoke", byKey).want(t, 0)
 	b.do("retry", byName, "--replace", "--yes").want(t, 1).wantStdout(t, paidName)
@@ -41,7 +41,7 @@ func TestRetrySkipsSelectedStepsThatRespellEachOther(t *testing.T) {
 	corrected := b.pay("Müller/9", "d", http.StatusTooManyRequests)
 	b.do("submit", "-t", "shop", "-o", "pay", "--run-id", "r", "--step", "Muller/9", `{"invoice":"e","amount":1}`, "--wait", "terminal").want(t, 0)
 
-	b.do("retry", "--operation", "pay", "--yes").want(t, 0).wantStdout(t, "retried  1 step", "effectd retry "+first, "effectd retry "+second, "effectd retry "+corrected)
+	b.do("retry", "--operation", "pay", "--yes").want(t, 0).wantStdout(t, "retried  1 step", b.hint("retry", first), b.hint("retry", second), b.hint("retry", corrected))
 	b.pay("Müller/8", "c", http.StatusCreated)
 	b.do("retry", first, "--again", "--yes").want(t, 0)
 	b.do("retry", "--operation", "pay", "--yes").want(t, 1)
@@ -61,7 +61,7 @@ func TestCorrectionOfAStepThatIsPaidUnderAnotherSpelling(t *testing.T) {
 	b.do(payArgs("O'Brien/INV-1", "d", "--replace")...).want(t, 1).wantStderr(t, "another spelling", "O’Brien/INV-1", "is done", "--again")
 	b.do(payArgs("O'Brien/INV-1", "d", "--replaces", declined)...).want(t, 1).wantStderr(t, "another spelling")
 	b.do(payArgs("O'Brien/INV-3", "f", "--retry")...).want(t, 1).wantStderr(t, "another spelling")
-	b.do("retry", declined, "--yes").want(t, 1).wantStdout(t, "effectd retry "+declined+" --again --replace")
+	b.do("retry", declined, "--yes").want(t, 1).wantStdout(t, b.hint("retry", declined, "--again --replace"))
 	b.pay("O'Brien/INV-2", "e", http.StatusCreated, "--replace")
 	b.wantPayments(3)
 	b.pay("O'Brien/INV-1", "d", http.StatusCreated, "--replace", "--again")

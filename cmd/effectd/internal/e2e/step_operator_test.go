@@ -86,7 +86,7 @@ func TestOperatorFinishesWorkWithoutItsProducer(t *testing.T) {
 	lost := k.request("lost", 100, "--wait", "terminal")
 	k.do(withEvidence("1", "settle", lost, "--outcome", "no_effect", "--yes")...).want(t, 0).wantStderr(t, "effectd retry "+lost+" --replace")
 	k.decline("declined", 200)
-	k.do("retry", "-o", "pay", "--yes").want(t, 1).wantStdout(t, "0 steps", "retry --replace")
+	k.do("retry", "-o", "pay", "--yes").want(t, 1).wantStdout(t, "0 steps", k.hint("retry", "--replace"))
 	k.do("retry", "--replace", "-o", "pay", "--yes").want(t, 0).wantStdout(t, "2 steps").wantStderr(t, "2 steps for USD 3.00: the producer may have been given a final answer")
 	k.awaitSuccess("lost", "declined")
 
