@@ -36,10 +36,12 @@ func isCorrection(r wire.Remedy) bool { return r.Verb == wire.EffectSubmit && r.
 // repeatsRefusedRequest reports whether r sends a request again unchanged, although the service's final
 // answer to it was no. That helps only after a change at the service, so a correction comes first.
 func repeatsRefusedRequest(x *wire.Effect, r wire.Remedy) bool {
+	if r.Verb != wire.EffectRetry || r.Version != 0 || x.ByCaller {
+		return false
+	}
 	isDeclined := x.Verdict.Attention == wire.AttentionCause(wire.NotDoneFailed)
 	isRejected := x.Verdict.Attention == wire.AttentionRejected && x.Reason == events.ReasonClassified
-	isUnchanged := r.Verb == wire.EffectRetry && r.Version == 0 && !x.ByCaller
-	return isUnchanged && (isDeclined || isRejected)
+	return isDeclined || isRejected
 }
 
 func repeatsPlainRetry(v *wire.StepVerdict, r wire.Remedy) bool {
