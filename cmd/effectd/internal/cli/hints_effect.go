@@ -116,7 +116,7 @@ func (e *Env) describeWait(x *wire.Effect) string {
 // describeAdmission explains why a permitted effect has not been admitted.
 func (e *Env) describeAdmission(x *wire.Effect) string {
 	switch refusal := x.AdmitError; {
-	case hasFinishedRun(x):
+	case HasFinishedRun(x):
 		return "the effect will never be sent, because its run has finished"
 	case refusal == nil && x.ByCaller:
 		return "the action has not begun, and begins only when its producer calls again with the same key"
@@ -130,9 +130,9 @@ func (e *Env) describeAdmission(x *wire.Effect) string {
 	}
 }
 
-// hasFinishedRun reports whether the run of a permitted effect has finished. The effect keeps its last
+// HasFinishedRun reports whether the run of a permitted effect has finished. The effect keeps its last
 // refusal, so only the verdict's obstacles show that the run has finished since then.
-func hasFinishedRun(x *wire.Effect) bool {
+func HasFinishedRun(x *wire.Effect) bool {
 	if x.AdmitError != nil && x.AdmitError.Code == wire.RunFinished {
 		return true
 	}

@@ -25,7 +25,8 @@ func (c *PrepareCmd) Run(e *cli.Env) error {
 	return c.Call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
 		x, err := l.Prepare(ctx, r)
 		err = batch.ExplainMissingTask(ctx, l, r, err)
-		if err = showEffect(e, &x, cli.MarkOutcomeUnknown(err), false); err == nil && !e.JSON && !x.State.Terminal() {
+		err = showEffect(e, &x, cli.MarkOutcomeUnknown(err), false)
+		if err == nil && !e.JSON && !x.State.Terminal() && !cli.HasFinishedRun(&x) {
 			e.Note("to admit and send the effect, run: %s", c.addOptionalFlags(hint.New("admit", "%s", x.EffectID)))
 		}
 		return err
