@@ -25,8 +25,9 @@ type link struct {
 	pause    time.Duration // between two rounds of reconnect attempts
 	address  string        // the address for the next dial, if any
 	socket   net.Conn
-	attempts int // since the connection was lost
-	redials  int // consecutive reconnects to an avoided server
+	first    route // the ledger connection's server at the last attempt
+	attempts int   // since the connection was lost, or first changed
+	redials  int   // consecutive reconnects to an avoided server
 }
 
 // open connects to the first URL that works. The address, if any, belongs to the first URL.
@@ -73,6 +74,9 @@ func (l *link) chooseServer(servers []nats.Server, _ nats.ServerInfo) (*nats.Ser
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if routes[0] != l.first { // the ledger connection has found another server (invariant S1)
+		l.first, l.attempts = routes[0], 0
+	}
 	var pause time.Duration
 	if l.attempts > 0 && l.attempts%len(routes) == 0 {
 		pause = l.pause

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -151,6 +152,30 @@ func TestConnectionsReconnectToOneServer(t *testing.T) {
 	n := openNode(t, urls)
 	sites[0].Stop()
 	n.awaitServer(is("s1"))
+}
+
+// The ledger connection may find a server between two attempts of another connection (invariant S1).
+func TestReconnectingConnectionFollowsTheLedgerConnection(t *testing.T) {
+	t.Parallel()
+	p := &Pool{}
+	var servers []nats.Server
+	for _, host := range []string{"s0", "s1", "s2", "s3"} {
+		u := &url.URL{Scheme: "nats", Host: host}
+		p.given, servers = append(p.given, u.String()), append(servers, nats.Server{URL: u})
+	}
+	for failed := range 2 * len(servers) {
+		l := &link{pool: p, pause: time.Hour}
+		p.current = route{url: "nats://s0"}
+		for range failed {
+			l.chooseServer(servers, nats.ServerInfo{})
+		}
+		p.current = route{url: "nats://s1"}
+		for _, want := range []string{"s1", "s0", "s2", "s3"} {
+			if got, pause := l.chooseServer(servers, nats.ServerInfo{}); got.URL.Host != want || pause != 0 {
+				t.Errorf("after %d failed attempts, server and pause = %s and %v, want %s at once", failed, got.URL.Host, pause, want)
+			}
+		}
+	}
 }
 
 func TestConnectionsStay(t *testing.T) {
