@@ -2,6 +2,7 @@ package leadership
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -65,7 +66,7 @@ func runClusterTest(t *testing.T, seed uint64, test func(*cluster)) {
 	base := baseLedger()
 	synctest.Test(t, func(t *testing.T) {
 		net := &network{log: eventlog.NewMemory(rehearsal.LedgerID, time.Now()), changed: make(chan struct{}),
-			subscriptions: map[string][]*subscription{}, inboxes: map[string]func(*nats.Msg){}}
+			subscriptions: map[string][]*subscription{}, inboxes: map[string]func(*nats.Msg){}, lostReplies: map[string]bool{}}
 		for _, entry := range base.Entries {
 			if err := net.log.Append(t.Context(), entry); err != nil {
 				t.Fatal(err)
@@ -197,6 +198,7 @@ func (c *cluster) takeOver(p *process) {
 
 func (c *cluster) pause(p *process, d time.Duration) { c.isolate(p, "paused", &p.link.paused, d) }
 func (c *cluster) partition(p *process, d time.Duration) {
+	c.net.update(func() { p.link.isPartitionBrief = d < c.timers.withDefaults().LeaderTimeout })
 	c.isolate(p, "partitioned", &p.link.partitioned, d)
 }
 
@@ -221,6 +223,9 @@ func (c *cluster) injectFault(fault *bool, d time.Duration) {
 	time.AfterFunc(d, func() { c.net.update(func() { *fault = false }) })
 }
 
+// replyLost is the code of a request that is unanswered because of [errReplyLost].
+const replyLost wire.Code = "reply lost"
+
 // sendRequest sends a command or a read request. The `answered` result is false if no reply arrives
 // within `maxReplyTime`.
 func (c *cluster) sendRequest(isCommand bool) (code wire.Code, answered bool) {
@@ -234,6 +239,9 @@ func (c *cluster) sendRequest(isCommand bool) (code wire.Code, answered bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), maxReplyTime)
 	defer cancel()
 	reply, err := c.client.RequestWithContext(ctx, requestSubject, []byte(id))
+	if errors.Is(err, errReplyLost) {
+		return replyLost, false
+	}
 	if err != nil {
 		return "", false
 	}
@@ -264,6 +272,7 @@ func (c *cluster) withTraffic(want expectation, f func()) {
 			c.pending.Go(func() {
 				switch code, answered := c.sendRequest(isCommand); {
 				case want == expectNothing:
+				case code == replyLost: // no node can know (invariant L5)
 				case !answered:
 					c.t.Errorf("the request at %s (command: %t) had no reply within %s", sent, isCommand, maxReplyTime)
 				case code != "" && (want == expectSuccess || !isCommand):

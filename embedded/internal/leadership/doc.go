@@ -31,7 +31,8 @@
 //	L4  A takeover as described in L3, or a takeover at startup, can replace only the leader that
 //	    failed to reply.
 //	L5  With the default timers, every request gets a reply within 5 seconds, provided that only one
-//	    node fails at a time and another node is serving requests.
+//	    node fails at a time and another node is serving requests. A reply that the network drops is
+//	    not repeated unless its node falls silent, because no node learns of the loss.
 //	L6  Once a node distrusts the log, it does so permanently, even if its role changes.
 //	L7  A leader whose appends keep failing says so in its probe replies, and a standby then takes
 //	    over. A takeover is itself an append, so it succeeds only on a node that can append.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // failoverWaitTime is long enough for a failover to complete with the default timers.
@@ -61,6 +62,22 @@ func TestRequestsGetRepliesDuringFailovers(t *testing.T) {
 		}
 		c.requireSingleLeader()
 	})
+}
+
+// If the network drops a reply, another node replies instead once the first has fallen silent. After
+// a briefer partition, the first node reports the request as answered (invariant L5).
+func TestDroppedReplyIsReplacedOnlyIfItsNodeFallsSilent(t *testing.T) {
+	for outage, want := range map[time.Duration]wire.Code{10 * time.Millisecond: replyLost, 3 * time.Second: wire.CommitUnknown} {
+		t.Run(outage.String(), func(t *testing.T) {
+			runClusterTest(t, 1, func(c *cluster) {
+				leader := c.startAll("a", "b")[0]
+				leader.beforeReply = func() { c.partition(leader, outage) }
+				if code, _ := c.sendRequest(true); code != want {
+					c.t.Errorf("code = %q, want %q", code, want)
+				}
+			})
+		})
+	}
 }
 
 // When faults overlap, requests may go unanswered. Even so, a superseded leader never writes

@@ -28,7 +28,11 @@ type network struct {
 	subscriptions map[string][]*subscription
 	inboxes       map[string]func(*nats.Msg)
 	requests      int
+	lostReplies   map[string]bool // the inboxes whose reply was dropped in a brief partition
 }
+
+// errReplyLost is the timeout of a request whose reply was dropped in a brief partition.
+var errReplyLost = fmt.Errorf("the reply was lost: %w", context.DeadlineExceeded)
 
 // update applies a change to the active faults, and wakes every goroutine that is blocked by a
 // fault.
@@ -68,6 +72,8 @@ type link struct {
 	// These fields are guarded by net.mu. The server does not notice a pause or a partition, so the
 	// affected process's subscriptions remain active.
 	paused, partitioned, closed bool
+	// isPartitionBrief means that the partition ends before other nodes must consider the process gone.
+	isPartitionBrief bool
 	// dropsAppends loses every append while reads and messages still flow. dropsCommands loses only
 	// the appends that are not takeovers, and rejectsAppends fails them at once.
 	dropsAppends, dropsCommands, rejectsAppends bool
@@ -155,6 +161,9 @@ func (l *link) PublishMsg(msg *nats.Msg) error {
 	case l.closed:
 		return nats.ErrConnectionClosed
 	case l.partitioned:
+		if l.isPartitionBrief && l.net.inboxes[msg.Subject] != nil {
+			l.net.lostReplies[msg.Subject] = true
+		}
 		return nil
 	case l.net.inboxes[msg.Subject] != nil:
 		deliver := l.net.inboxes[msg.Subject]
@@ -197,10 +206,19 @@ func (l *link) RequestWithContext(ctx context.Context, subject string, body []by
 	}
 	time.Sleep(l.latency)
 	l.waitWhilePaused()
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) && l.net.hasLostReply(inbox) {
+		return nil, errReplyLost
+	}
 	if err = cmp.Or(ctx.Err(), err); err != nil {
 		return nil, err
 	}
 	return reply, nil
+}
+
+func (n *network) hasLostReply(inbox string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.lostReplies[inbox]
 }
 
 // simulateNetworkHop simulates the network delay in one direction between the process and the log.

@@ -29,14 +29,15 @@ const requestSubject = "requests"
 // A process is one incarnation of a node. It uses a real member, roster and writer, and starts and
 // stops them in the same order as package embedded.
 type process struct {
-	self       Identity
-	link       *link
-	authority  *Authority
-	member     *Member
-	projection projection
-	loadTime   time.Duration // how long loading the configuration files takes
-	clockError atomic.Int64  // how far the wall clock is ahead
-	promotions atomic.Int64  // the takeovers that the process has completed as a standby
+	self        Identity
+	link        *link
+	authority   *Authority
+	member      *Member
+	projection  projection
+	loadTime    time.Duration // how long loading the configuration files takes
+	clockError  atomic.Int64  // how far the wall clock is ahead
+	promotions  atomic.Int64  // the takeovers that the process has completed as a standby
+	beforeReply func()        // if set, runs before each reply to a client
 
 	cancel   context.CancelFunc
 	resign   context.CancelFunc
@@ -121,6 +122,9 @@ func (p *process) handleRequest(router endpoint.Shared, request *nats.Msg) {
 				code = refusal.Code
 			} else if verb == wire.TaskOpen {
 				code = p.openTask(events.TaskID(request.Data))
+			}
+			if p.beforeReply != nil {
+				p.beforeReply()
 			}
 			// Publishing fails after the process has been killed.
 			_ = p.link.PublishMsg(&nats.Msg{Subject: request.Reply, Data: []byte(code)})
