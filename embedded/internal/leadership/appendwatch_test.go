@@ -30,15 +30,15 @@ func TestBlockedLeaderIsReplaced(t *testing.T) {
 					heals = append(heals, c.blockAppends(p))
 				}
 			}
-			before, began := c.takeOvers, time.Now()
+			before, began := c.countTakeOvers(), time.Now()
 			c.withTraffic(expectReply, func() {
 				c.sendRequest(true)
 				if time.Sleep(maxBlockedTime - time.Since(began)); !healthy.authority.IsLeader() {
 					c.t.Errorf("%s does not lead after %s, want it to", healthy.self.Incarnation, maxBlockedTime)
 				}
 			})
-			if c.requireSingleLeader(); c.takeOvers != before+1 {
-				c.t.Fatalf("%d takeovers, want 1", c.takeOvers-before)
+			if c.requireSingleLeader(); c.countTakeOvers() != before+1 {
+				c.t.Fatalf("%d takeovers, want 1", c.countTakeOvers()-before)
 			}
 			for _, heal := range heals {
 				heal()
@@ -56,8 +56,8 @@ func TestLeadershipStaysIfNoNodeCanAppend(t *testing.T) {
 			heals = append(heals, c.blockAppends(c.nodes[node]))
 		}
 		c.withTraffic(expectReply, func() { time.Sleep(c.randomDuration(30*time.Second, time.Minute)) })
-		if c.takeOvers != 1 {
-			c.t.Errorf("%d takeovers, want only the one at the start", c.takeOvers)
+		if n := c.countTakeOvers(); n != 1 {
+			c.t.Errorf("%d takeovers, want only the one at the start", n)
 		}
 		for _, heal := range heals {
 			heal()
@@ -83,7 +83,7 @@ func TestLeadershipRestsIfOnlyTakeOversSucceed(t *testing.T) {
 			c.net.update(func() { p.link.dropsCommands = true })
 		}
 		c.withTraffic(expectNothing, func() { time.Sleep(2 * time.Minute) })
-		if moves := c.takeOvers - 1; moves > len(nodes) {
+		if moves := c.countTakeOvers() - 1; moves > len(nodes) {
 			c.t.Errorf("leadership moved %d times, want at most %d", moves, len(nodes))
 		}
 	})

@@ -114,7 +114,7 @@ func TestJumpOfAClock(t *testing.T) {
 			}
 			c.confirmClock(standby)
 			c.requireLeader(standby)
-			if !c.isConfirmed {
+			if !c.hasConfirmedClock() {
 				c.t.Error("the log has no confirmation of the clock, want one")
 			}
 		},

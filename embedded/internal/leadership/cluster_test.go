@@ -122,6 +122,18 @@ func (c *cluster) checkEntry(entry events.Stored) error {
 	return nil
 }
 
+func (c *cluster) countTakeOvers() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.takeOvers
+}
+
+func (c *cluster) hasConfirmedClock() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.isConfirmed
+}
+
 // allowTakeOver permits another node to take over from p within the duration d without failing the
 // test.
 func (c *cluster) allowTakeOver(p *process, d time.Duration) {

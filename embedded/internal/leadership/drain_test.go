@@ -29,8 +29,8 @@ func TestStoppingNodesServeUntilTheLastHasFinished(t *testing.T) {
 			}
 			time.Sleep(time.Duration(len(nodes)-1) * 10 * time.Second)
 		})
-		if most := 2 * len(nodes); c.takeOvers > most {
-			c.t.Errorf("%d takeovers, want at most %d", c.takeOvers, most)
+		if n, most := c.countTakeOvers(), 2*len(nodes); n > most {
+			c.t.Errorf("%d takeovers, want at most %d", n, most)
 		}
 	})
 }

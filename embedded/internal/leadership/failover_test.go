@@ -178,8 +178,8 @@ func TestOnlyOneSimultaneousTakeOverSucceeds(t *testing.T) {
 		time.Sleep(failoverWaitTime)
 		c.pause(c.requireSingleLeader(), 20*time.Second)
 		time.Sleep(20*time.Second + failoverWaitTime)
-		if c.requireSingleLeader(); c.takeOvers != 2 {
-			c.t.Errorf("%d takeovers, want one at the start and one after the pause", c.takeOvers)
+		if c.requireSingleLeader(); c.countTakeOvers() != 2 {
+			c.t.Errorf("%d takeovers, want one at the start and one after the pause", c.countTakeOvers())
 		}
 	})
 }
@@ -242,8 +242,8 @@ func TestPartitionedStandbyDoesNotDeposeLeader(t *testing.T) {
 			c.partition(standby, d)
 			time.Sleep(d + 2*time.Second)
 		}
-		if c.takeOvers != 1 {
-			c.t.Errorf("%d takeovers", c.takeOvers)
+		if n := c.countTakeOvers(); n != 1 {
+			c.t.Errorf("%d takeovers", n)
 		}
 	})
 }
