@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/natsconn"
 )
 
@@ -42,10 +44,14 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 	if doc.Replicas {
 		unchecked = newFaultDiagnosis
 	}
+	// These checks do not need the log, so they also run while its servers elect a leader.
+	if err == nil || errors.Is(err, eventlog.ErrUnavailable) {
+		found = slices.Concat(found, checkPermissions(ctx, h, o), doc.checkSync(ctx, report.Replicas))
+	}
 	if err != nil {
 		return append(found, unchecked("replicas", "the log replicas were not compared: "+err.Error(), ""))
 	}
-	found = slices.Concat(found, checkPermissions(ctx, h, o), doc.checkSync(ctx, report.Replicas), describeErasing(ctx, h))
+	found = slices.Concat(found, describeErasing(ctx, h))
 	var intact []string
 	for _, r := range report.Replicas {
 		switch {

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -110,7 +111,7 @@ func TestManualAddsLedgerToRunningServers(t *testing.T) {
 	flags := []string{"--nats", c.servers[0].ClientURL(), "--nkey", x.keyPath("ledger.nk")}
 	eventually(t, "init succeeds, as in step 4 of the set-up", func() bool { return x.runCommand(append([]string{"init"}, flags...)...).code == 0 })
 	setUpChargeService(t, x.dir)
-	serve(t, x.dir, flags...)
+	node := serve(t, x.dir, flags...)
 	x.runCommand("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	x.charge("first")
 
@@ -128,4 +129,13 @@ func TestManualAddsLedgerToRunningServers(t *testing.T) {
 		t.Errorf("status = %v after the last reload, want a reply", err)
 	}
 	x.runCommand("doctor").want(t, 0).wantStdout(t, "5 of 5 users")
+
+	// The users' access does not depend on the log, so it is also checked while the log has no leader.
+	node.signalAndWait(t, syscall.SIGTERM)
+	for _, s := range c.servers {
+		s.Stop()
+	}
+	c.start(0)
+	x.runCommand("doctor", "--nats", c.servers[0].ClientURL(), "--nkey", x.keyPath("ledger.nk")).
+		wantStdout(t, "5 of 5 users", "the log replicas were not compared")
 }
