@@ -40,3 +40,24 @@ func TestHintsNameNoRemedyThatAFinishedRunPrevents(t *testing.T) {
 		}
 	}
 }
+
+func TestSuggestedCorrectionStopsRequestThatCannotBeReplaced(t *testing.T) {
+	t.Parallel()
+	w := rehearsal.New()
+	w.Do(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+	w.Do(aggregate.RegisterOperation{Contract: rehearsal.Bill(4)})
+	w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Budgets: events.Amounts{"usd_cents": 100}}))
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"a","amount":9}`, "run", "s")).EffectID
+	if d := w.Do(aggregate.FinishRun{Caller: rehearsal.Producer, RunID: "run", Outcome: "application_failed"}); d.Refusal != nil {
+		t.Fatalf("finishing the run: %v", d.Refusal)
+	}
+	other := rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"a","amount":8}`, "run", "s")
+	if got, want := describeMismatch(w.Do(other).Refusal.Mismatch), "--replace, which may still stop it"; !strings.Contains(got, want) {
+		t.Fatalf("hint = %q, want %q", got, want)
+	}
+	other.Replaces = id
+	w.Do(other)
+	if got := w.State.View(w.State.Effect(id), w.At); got.Fate != wire.FateSuperseded {
+		t.Errorf("the fate after the suggested correction is %q, want %q", got.Fate, wire.FateSuperseded)
+	}
+}
