@@ -3,7 +3,6 @@ package doctor
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"os"
 	"slices"
@@ -12,7 +11,6 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/natsconn"
 )
 
@@ -44,10 +42,8 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 	if doc.Replicas {
 		unchecked = newFaultDiagnosis
 	}
-	// These checks do not need the log, so they also run while its servers elect a leader.
-	if err == nil || errors.Is(err, eventlog.ErrUnavailable) {
-		found = slices.Concat(found, checkPermissions(ctx, h, o), doc.checkSync(ctx, report.Replicas))
-	}
+	// These checks do not need the log, and each reports why it could not be made.
+	found = slices.Concat(found, checkPermissions(ctx, h, o), doc.checkSync(ctx, report.Replicas))
 	if err != nil {
 		return append(found, unchecked("replicas", "the log replicas were not compared: "+err.Error(), ""))
 	}

@@ -136,6 +136,10 @@ func TestManualAddsLedgerToRunningServers(t *testing.T) {
 		s.Stop()
 	}
 	c.start(0)
-	x.runCommand("doctor", "--nats", c.servers[0].ClientURL(), "--nkey", x.keyPath("ledger.nk")).
-		wantStdout(t, "5 of 5 users", "the log replicas were not compared")
+	doctor := []string{"doctor", "--nats", c.servers[0].ClientURL(), "--nkey", x.keyPath("ledger.nk")}
+	x.runCommand(doctor...).wantStdout(t, "5 of 5 users", "the log replicas were not compared")
+
+	// Without a server, doctor names each check that it could not make.
+	c.servers[0].Stop()
+	x.runCommand(doctor...).wantStdout(t, "not checked: cannot use the NATS server", "not checked: a client cannot tell", "the log replicas were not compared")
 }
