@@ -104,3 +104,27 @@ func TestLateCorrectionIsListedAfterTheSendSucceeds(t *testing.T) {
 	}
 	checkConcerns(t, w, p)
 }
+
+// A rebuild, or a standby that catches up, can store an effect's success together with its collection.
+func TestLateCorrectionIsListedWhereverABatchEnds(t *testing.T) {
+	w := rehearsal.New()
+	w.Do(aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()})
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":9}`, "run", "s")).EffectID
+	w.Do(w.Claim(id))
+	correction := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":6}`, "run", "s")
+	correction.Replaces = id
+	w.Do(correction)
+	w.Do(w.Report(id, events.OutcomeSucceeded, nil))
+	w.Tick(49 * time.Hour)
+	w.Do(aggregate.Collect{Limit: aggregate.MaxCollected})
+	if all := concernsInState(w); w.State.Effect(id) != nil || len(all) != 1 || all[0].Cause != causeSuperseded {
+		t.Fatalf("concerns = %v, want one with the cause %s, about a collected effect", all, causeSuperseded)
+	}
+	for end := 1; end < len(w.Entries); end++ {
+		p := newTestProjection(t)
+		mustApply(t, p, w.Entries[:end]...)
+		mustDigest(t, p) // stores the rows
+		mustApply(t, p, w.Entries[end:]...)
+		checkConcerns(t, w, p)
+	}
+}

@@ -72,11 +72,13 @@ func (p *Projection) writeNotDone(rows pebble.Reader, b *pebble.Batch, from, to 
 			ids[id] = struct{}{}
 		}
 	}
-	if len(ids) > 0 { // a replacement can reopen a duplicate without an event about it
-		for k := range p.changed {
-			if id := events.EffectID(k.ID); k.Kind == aggregate.KindEffect && to.IsUndecided(id) {
-				ids[id] = struct{}{}
-			}
+	hasSuspects := len(ids) > 0
+	for k := range p.changed {
+		switch id := events.EffectID(k.ID); {
+		case k.Kind == aggregate.KindNotDone: // the effect may have changed before the same batch collected it
+			ids[id] = struct{}{}
+		case hasSuspects && k.Kind == aggregate.KindEffect && to.IsUndecided(id): // a replacement can reopen a duplicate without an event about it
+			ids[id] = struct{}{}
 		}
 	}
 	if err := p.addDependents(rows, ids, affectsEveryStep(from, to)); err != nil {

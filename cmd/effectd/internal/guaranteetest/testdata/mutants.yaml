@@ -869,6 +869,13 @@ attention is counted from a stale cache:
   new: p.concernChanges = 0
   test: projector.TestNotDoneIndexMatchesState
 
+attention misses an effect that its batch collects:
+  guarantee: The list of what needs attention
+  file: projector/notdoneindex.go
+  old: "case k.Kind == aggregate.KindNotDone:"
+  new: "case false:"
+  test: projector.TestLateCorrectionIsListedWhereverABatchEnds
+
 denied correction is hidden by its effect:
   guarantee: A queued request that is denied or stuck
   file: embedded/internal/attention/denied.go
