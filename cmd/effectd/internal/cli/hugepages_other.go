@@ -3,3 +3,5 @@
 package cli
 
 func adviseHugePages(int64) {}
+
+func suspendHugePages(bool) {}

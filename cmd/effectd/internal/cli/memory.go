@@ -56,13 +56,22 @@ func StartMemoryLimiter() {
 				limit = want
 				debug.SetMemoryLimit(limit)
 			}
+			suspendHugePages(isNearLimit(limit))
 		}
 	}()
 }
 
+// isNearLimit reports whether the runtime is about to release scattered pages to keep within its limit.
+// New huge pages would fill those gaps again, with memory that the runtime does not count.
+func isNearLimit(limit int64) bool {
+	memory := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(memory)
+	return int64(memory[0].Value.Uint64()-memory[1].Value.Uint64()) > limit/10*9
+}
+
 // UseHugePages saves a node page faults and TLB misses, which are costly in a virtual machine. It covers
-// only the bottom of the heap, which the runtime fills first and releases last, so a busy node needs no
-// more memory. It does nothing unless [StartMemoryLimiter] manages the memory.
+// only the bottom of the heap, which the runtime fills first and releases last. It does nothing unless
+// [StartMemoryLimiter] manages the memory.
 func UseHugePages() {
 	if isMemoryLimited.Load() {
 		adviseHugePages(min(memoryFloor.Load()*2/3, 384<<20))
