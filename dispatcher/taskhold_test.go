@@ -240,6 +240,37 @@ func TestProbeLooksBeyondARunOfBrokenTasks(t *testing.T) {
 	}
 }
 
+// The first probe is of the task that was answered last, and the second of the one whose work arrived last.
+func TestNewLeaderContinuesTheRotationOfProbes(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		runWithContract(t, accountContract("concurrency: 4"), func(_ *testing.T, p *pacedHarness) {
+			p.respondByAccount(func(account string) operation.Response {
+				if strings.HasPrefix(account, "bad") && time.Since(p.epoch) > 0 {
+					return operation.Response{Status: 500}
+				}
+				return operation.Response{Status: 200}
+			})
+			_, stop := p.startDispatcher()
+			for i := range 15 {
+				p.submitIn(taskName("bad", i), 1)
+			}
+			p.sleepAndGetRequests(time.Second)
+			p.submitIn("bad0", 5)
+			p.sleepAndGetRequests(time.Second)
+			for i := range 15 {
+				p.submitIn(taskName("bad", i), 2)
+			}
+			healthy := p.submitIn("good", 1)
+			p.sleepAndGetRequests(firstTestDelay)
+			if restarts {
+				p.restart(stop)
+			}
+			p.sleepAndGetRequests(2 * firstTestDelay)
+			p.assertAllSucceeded(healthy)
+		})
+	}
+}
+
 // Its recipients may be those that have just failed for another task.
 func TestProbePrefersAnotherTaskToAnotherResource(t *testing.T) {
 	runWithContract(t, accountContract("concurrency: 1"), func(_ *testing.T, p *pacedHarness) {

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"math/bits"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -17,6 +18,12 @@ type Hold struct {
 // hasTried reports whether the hold prefers other resources for its probes.
 func (h *Hold) hasTried(resource string) bool {
 	return h.Logged.Untried.ProbeAt != 0 && !h.Logged.IsUntried(resource)
+}
+
+// countProbes returns how many probes of untried resources have doubled their delay. With that, a new
+// leader continues their rotation, and does not repeat a choice that has just failed.
+func (h *Hold) countProbes() int {
+	return bits.Len64(uint64(h.Logged.Untried.DelayMS / (2 * firstTestDelay).Milliseconds()))
 }
 
 // probeTime is [aggregate.Hold.ProbeTime] on the dispatcher's clock. It is zero without a hold.
@@ -55,7 +62,7 @@ func (n *lane) observeHold(now time.Time) {
 	}
 	s.isHeld = n.Hold.IsInForce
 	if since := n.Hold.Logged.Since; n.Hold.IsInForce && s.heldSince != since {
-		s.heldSince, s.probes, s.hasProbedTried = since, 0, false
+		s.heldSince, s.probes, s.hasProbedTried = since, n.Hold.countProbes(), false
 	}
 	for _, resource := range n.Hold.Logged.Resources {
 		if key := n.Route.resourceScope(resource); s.health.records[key] == nil {
