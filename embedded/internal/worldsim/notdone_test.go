@@ -174,12 +174,13 @@ func (w *world) listUnaccounted() {
 func (w *world) isAccountedFor(s *step) bool {
 	e := s.latest()
 	isBelievedPaid := e.outcome == events.OutcomeSucceeded && e.released == 0 // the ledger has not heard otherwise
+	isCharged := s.booked() > 0                                               // perhaps by an operator's mistake, and for an earlier attempt
 	isOpen := w.isIn(wire.StatePrepared)(e) || w.isIn(wire.StatePermitted)(e)
 	// Such a duplicate has taken the key, so the specification lists neither it nor the earlier steps.
 	isStoppedDuplicate := e.admitted != 0 && e.reason == events.ReasonDuplicate
 	isDecided := e.isRefused() || e.isCorrected || w.isCalledOff(e) || isStoppedDuplicate
 	isUnknown := w.advice(e) == wire.AdviceAskOperator || w.mayHaveBeenRepeated(e)
-	return s.taken() > 0 || isBelievedPaid || isOpen || isDecided || isUnknown || e.isForgotten
+	return s.taken() > 0 || isBelievedPaid || isCharged || isOpen || isDecided || isUnknown || e.isForgotten
 }
 
 func (w *world) compare(expected map[events.EffectID]expectation, got []*wire.Effect) map[*invoice]bool {
