@@ -109,7 +109,8 @@ func (w *world) finishWork() {
 			}
 		}
 		w.reviewCarefully()
-		if w.drain(); w.observed == before {
+		w.drain()
+		if w.settleRefusedKeys(); w.observed == before {
 			break
 		}
 	}
@@ -118,6 +119,19 @@ func (w *world) finishWork() {
 			w.violate("X11", "%s is unpaid, want the advice to get it paid: %s", s.invoice.id, w.describe(s))
 		}
 		w.countIf(s.taken() > 0 && s.origin != s && slices.ContainsFunc(s.origin.charges, (*charge).isReturned), returnRepaid)
+	}
+}
+
+// settleRefusedKeys lets an operator settle a replacement as failed, so that the next one has a new key, if
+// the service remembers the failure of an attempt that was wrongly settled as having had no effect.
+func (w *world) settleRefusedKeys() {
+	for _, e := range filter(w.effects, w.isIn(wire.StateUnknown)) {
+		if slices.ContainsFunc(e.step.charges, func(c *charge) bool {
+			isWronglySettled := c.status == statusFailed && c.effect.outcome == events.OutcomeNoEffect && c.effect.isWrittenOff
+			return isWronglySettled && c.effect.key == e.key && c.effect.amount != e.amount
+		}) {
+			w.settle(e, wire.SettleRequest{Outcome: events.OutcomeFailed, Cost: events.Amounts{cents: 0}})
+		}
 	}
 }
 
