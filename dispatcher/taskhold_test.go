@@ -357,7 +357,7 @@ func TestRetryAfterOfAHeldTaskDelaysNoOther(t *testing.T) {
 
 // A new leader tests each hold once, and then continues its delay (invariant D24).
 func TestNewLeaderRestoresHolds(t *testing.T) {
-	for _, way := range []string{"restart", "failover", "unreadable log"} {
+	for _, way := range []string{"restart", "failover", "slow log", "unreadable log"} {
 		runWithContract(t, accountContract("per_resource: {concurrency: 1}"), func(t *testing.T, p *pacedHarness) {
 			p.breakAccounts(0, operation.Response{Status: 500})
 			var standbyLeads atomic.Bool
@@ -377,10 +377,15 @@ func TestNewLeaderRestoresHolds(t *testing.T) {
 			switch way {
 			case "failover":
 				standbyLeads.Store(true)
+			case "slow log": // the work is always ready before the holds are known
+				p.cfg.ReadLog = func(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
+					time.Sleep(100 * time.Millisecond)
+					return cfg.ReadLog(ctx, from, limit)
+				}
 			case "unreadable log": // as if other traffic had pushed the failures out of the recent entries
 				p.cfg.ReadLog = func(context.Context, uint64, int) ([]events.Stored, error) { return nil, errors.New("no reply") }
-				fallthrough
-			default:
+			}
+			if way != "failover" {
 				p.startDispatcher()
 			}
 			healthy := p.submitIn("good", 1)
