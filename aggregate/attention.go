@@ -292,7 +292,10 @@ func (s *State) concernOf(e *Effect, wait Wait, at, by events.Instant) *Concern 
 	if s.Format() < 6 || s.contract(&e.Prepared.Binding) == nil {
 		return nil
 	}
-	from := s.attentionFrom(e, wait, at)
+	from, doubtedBy := s.attentionFrom(e, wait, at), s.quietDoubtOf(e, at)
+	if doubtedBy != "" {
+		from = e.UpdatedAt
+	}
 	if from == Never || from > by {
 		return nil
 	}
@@ -301,6 +304,9 @@ func (s *State) concernOf(e *Effect, wait Wait, at, by events.Instant) *Concern 
 	if e.State.Terminal() || s.HasLapsed(e, at) {
 		c.Step.Since = min(at, e.endedAt())
 		s.addKeys(c.Step, e, s.step(e.causalRecord()))
+	}
+	if doubtedBy != "" {
+		c.Cause, c.Step.IsFree, c.Step.doubtedBy = wire.AttentionInDoubt, false, doubtedBy
 	}
 	if c.Cause == causeSuperseded && e.StepEnded != nil { // a replay can end between the two events of a stop
 		c.Step.Since = e.StepEnded.At

@@ -9,7 +9,7 @@ import (
 // stores an unlisted record if the effect has none.
 func (s *State) keepConcern(e *Effect) {
 	c := s.concernOf(e, Wait{}, e.UpdatedAt, Never)
-	if c == nil {
+	if c == nil || c.Step.doubtedBy != "" { // only an earlier release collects such a step
 		return
 	}
 	if s.hasAlarm(e) && s.isDone(e) { // the warning is a record of its own

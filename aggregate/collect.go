@@ -28,9 +28,11 @@ func (c Collect) decide(t *draft) *wire.Error {
 		if k >= end || len(gone) == min(c.Limit, MaxCollected) || len(retained) == maxRetained {
 			break
 		}
-		if t.s.jobRetention(t.s.Effect(id)) < t.in.At {
+		switch e := t.s.Effect(id); {
+		case t.s.isKeptForDoubt(e):
+		case t.s.jobRetention(e) < t.in.At:
 			gone = append(gone, id)
-		} else if t.s.Format() >= 4 {
+		case t.s.Format() >= 4:
 			retained = append(retained, id)
 		}
 	}

@@ -72,8 +72,9 @@ type NotDone struct {
 	Corrected  events.Amounts  `json:"corrected,omitempty"`
 	ReopenedIn events.Position `json:"reopened_in,omitzero"` // see [Effect.ReopenedIn]
 
-	otherStepKeys []string // see [State.addStepKeys]
-	changed       uint64   // sequence number of the last change
+	otherStepKeys []string        // see [State.addStepKeys]
+	doubtedBy     events.EffectID // see [State.quietDoubtOf]
+	changed       uint64          // sequence number of the last change
 }
 
 // IsDropped reports whether a step that is not done counts as dropped at the given time.
@@ -187,9 +188,12 @@ func (s *State) TaskEndedFor(tenant events.Tenant, id events.TaskID, p events.Pr
 	return end
 }
 
-// Records returns the keys of the records of the step's effect, run and business keys.
+// Records returns the keys of the records of the step's effects, run and business keys.
 func (n *NotDone) Records() []Key {
 	all := []Key{{KindEffect, string(n.EffectID)}, {KindRun, runKey(n.Tenant, n.RunID)}}
+	if n.doubtedBy != "" {
+		all = append(all, Key{KindEffect, string(n.doubtedBy)})
+	}
 	for _, key := range append(n.keys(), n.FormerKeys...) {
 		all = append(all, Key{KindBusinessKey, keyRecordID(n.Tenant, n.Operation, key)})
 	}

@@ -128,3 +128,44 @@ func TestLateCorrectionIsListedWhereverABatchEnds(t *testing.T) {
 		checkConcerns(t, w, p)
 	}
 }
+
+// An earlier release collects such a step, so its log must give the same records and no stale rows.
+func TestDoubtEndsWithAnEarlierReleasesCollection(t *testing.T) {
+	for collected := range 2 {
+		w := rehearsal.New()
+		w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.RetryingCharge().Text + `secrets: [HOOK]
+webhook: {verify: {scheme: stripe, secret: HOOK}, key: request.json.key, rules: [{when: request.json.paid, outcome: succeeded}]}
+`)})
+		request := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":9}`, "run", "s")
+		first := w.Do(request).EffectID
+		w.Do(w.Claim(first))
+		w.Do(w.Report(first, events.OutcomeUnknown, nil))
+		w.Do(w.SettleAt(rehearsal.Operator, first, events.OutcomeFailed, events.Amounts{"usd_cents": 0}))
+		request.Replaces = first
+		second := w.Do(request).EffectID
+		w.Do(aggregate.ReportWebhook{EffectID: first, Result: aggregate.Result{Outcome: events.OutcomeSucceeded, Means: events.MeansAccepted}})
+		if all := concernsInState(w); len(all) != 1 || all[0].Step.EffectID != second {
+			t.Fatalf("concerns = %v, want one about the replacement", all)
+		}
+		p := newTestProjection(t)
+		mustApply(t, p, w.Entries...)
+		mustDigest(t, p) // stores the rows
+		checkConcerns(t, w, p)
+
+		mustApply(t, p, forceCollection(w, []events.EffectID{first, second}[collected]))
+		mustDigest(t, p)
+		if checkConcerns(t, w, p); len(concernsInState(w)) > 0 {
+			t.Errorf("concerns = %v, want none", concernsInState(w))
+		}
+	}
+}
+
+// forceCollection appends an entry that collects an effect, whatever the ledger would decide.
+func forceCollection(w *rehearsal.World, id events.EffectID) events.Stored {
+	head, data := w.State.Head(), events.Collected{Effects: []events.EffectID{id}, Horizon: w.At}
+	stored := events.Seal(events.Entry{V: w.State.Format(), LedgerID: rehearsal.LedgerID, Seq: head.Seq + 1, Prev: head.SHA256, Time: w.At, Writer: w.Life,
+		Events: []events.Event{{V: events.Format, ID: events.EventID(id), Type: data.Type(), Time: w.At, Tenant: events.SystemTenant, Actor: events.SystemActor, Data: data}}})
+	w.State, w.Entries = w.State.Branch(), append(w.Entries, stored)
+	w.State.Apply(&stored)
+	return stored
+}

@@ -876,6 +876,13 @@ attention misses an effect that its batch collects:
   new: "case false:"
   test: projector.TestLateCorrectionIsListedWhereverABatchEnds
 
+attention misses the late job of a replaced attempt:
+  guarantee: The list of what needs attention
+  file: aggregate/attentiondoubt.go
+  old: "e != nil && e.hasQuietEvidence()"
+  new: "e != nil && false"
+  test: aggregate.TestLateJobOfAReplacedAttemptNeedsAttention
+
 denied correction is hidden by its effect:
   guarantee: A queued request that is denied or stuck
   file: embedded/internal/attention/denied.go
