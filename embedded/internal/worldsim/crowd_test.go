@@ -64,8 +64,10 @@ func TestACrowdOfBystandersIsUnharmed(t *testing.T) {
 func TestACrashAtARareMomentHarmsNoCrowd(t *testing.T) {
 	tiertest.System(t)
 	for situation, p := range map[crowdSituation]crowdPlot{
-		lostProbe: {tasks: crowdSize, hasRecipients: true, slots: 8, failing: 1, failsWith: 500,
+		lostProbe: {tasks: crowdSize, hasRecipients: true, slots: 8, failing: 1, failsWith: 500, startsLate: true,
 			stops: true, failsOver: true, stopAt: 5830 * time.Millisecond},
+		lostSharedProbe: {tasks: 1, slots: defaultSlots, failing: 15, failsWith: 500, isInterleaved: true, isBusy: true, startsLate: true,
+			stops: true, failsOver: true, stopAt: 5954 * time.Millisecond},
 		lostBesideCampaign: {tasks: 1, hasRecipients: true, slots: defaultSlots, failing: 1, failsWith: noReply, trickles: true,
 			stops: true, stopAt: 6038 * time.Millisecond},
 	} {
@@ -105,6 +107,8 @@ type crowdPlot struct {
 	trickles      bool // they have no backlogs, but a message every two seconds
 	hasPast       bool // every customer has had an answer before the day
 	isBusy        bool
+	// startsLate omits the first healthy message, which races with the backlogs, and can prevent the version's hold.
+	startsLate bool
 
 	loopsPast string // the member of the task that a customer exceeds, or ""
 	loopAt    time.Duration
@@ -282,7 +286,9 @@ func (c *crowd) spendDay() {
 		if c.loopsPast != "" && c.loopAt/every == at/every {
 			c.queueBacklogs(loopingCustomer, 1, allowedLoops+3*shopQuota, false)
 		}
-		c.place(c.failing+i%(loopingCustomer-c.failing), i%3 != 1)
+		if i > 0 || !c.startsLate {
+			c.place(c.failing+i%(loopingCustomer-c.failing), i%3 != 1)
+		}
 		if c.stops && c.stopAt/every == at/every {
 			time.Sleep(c.stopAt % every)
 			c.replaceLeader(successor)

@@ -6,6 +6,7 @@ import (
 	"math"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -144,7 +145,15 @@ func (c *crowd) haveAllFailedAtOnce() bool {
 	return true
 }
 
-func (c *crowd) hasLostProbe() bool { return c.holdAtStop.Untried.Probe != "" }
+// hasLostProbe reports whether a crash cut off the probe for which healthy work waits.
+func (c *crowd) hasLostProbe() bool {
+	return c.holdAtStop.Untried.Probe != "" || c.hasLostSharedProbe()
+}
+
+// hasLostSharedProbe is for customers who share a failing task, and so probe on the main schedule.
+func (c *crowd) hasLostSharedProbe() bool {
+	return c.tasks == 1 && c.holdAtStop.Probe != "" && c.holdAtStop.Untried.Probe == ""
+}
 
 // lostProbeCost returns how much a crash during a probe prolongs the version's hold. The log treats the
 // probe like one that has failed, and another node must first wait for its deadline.
@@ -152,7 +161,11 @@ func (c *crowd) lostProbeCost() time.Duration {
 	if !c.hasLostProbe() {
 		return 0
 	}
-	cost := 2 * time.Duration(c.holdAtStop.Untried.DelayMS) * time.Millisecond
+	delayMS := c.holdAtStop.Untried.DelayMS
+	if c.hasLostSharedProbe() {
+		delayMS = c.holdAtStop.DelayMS
+	}
+	cost := 2 * time.Duration(delayMS) * time.Millisecond
 	if c.failsOver {
 		cost += serviceTimeout + aggregate.Grace + sweepEvery
 	}
@@ -268,6 +281,8 @@ func (c *crowd) judgeAttention() {
 	report := c.readAttention()
 	// A crash also leaves healthy effects unknown.
 	withoutUnknowns := regexp.MustCompile(`(?m)^unknown: .*$`).ReplaceAllString(report, "")
+	// In their first minute, holds have no item of their own.
+	withoutUnknowns += strings.Join(regexp.MustCompile(`tasks are held, including [^;]*`).FindAllString(report, -1), "\n")
 	namesFailing := false
 	for customer := range crowdSize {
 		switch {
@@ -326,6 +341,7 @@ type crowdSituation string
 // These situations are too rare to occur in every sample.
 const (
 	lostProbe          crowdSituation = "a crash cut off a probe"
+	lostSharedProbe    crowdSituation = "a crash cut off a probe of a shared task"
 	lostBesideCampaign crowdSituation = "a crash cut off a healthy send beside a failing campaign"
 )
 
@@ -376,6 +392,9 @@ func (c *crowd) countSituations(counts map[crowdSituation]int) {
 	}
 	if c.hasLostProbe() {
 		counts[lostProbe]++
+	}
+	if c.hasLostSharedProbe() {
+		counts[lostSharedProbe]++
 	}
 	wasCutOff := func(at time.Time) bool { return c.wasCutOff(at, serviceLatency) }
 	if !c.isIsolated() && slices.ContainsFunc(c.requestsOf(c.isHealthy), wasCutOff) {
