@@ -92,7 +92,8 @@ func (w *world) covers(s *step) bool {
 	if !s.isAccepted() {
 		return false
 	}
-	return w.isUnderway(s.latest()) || s.latest().isDismissed || slices.ContainsFunc(s.attempts, (*effect).isVouchedFor)
+	isGivenUp := s.latest().isDismissed || s.latest().isStandInDismissed
+	return w.isUnderway(s.latest()) || isGivenUp || slices.ContainsFunc(s.attempts, (*effect).isVouchedFor)
 }
 
 // isUnderway reports whether e is moving, or waits for an approver, its turn or the webhook of a job.

@@ -107,6 +107,7 @@ type effect struct {
 	wasTaskOpenAtClaim  bool
 	wasPausedAtClaim    bool
 	isDismissed         bool
+	isStandInDismissed  bool // an earlier attempt was listed in its place
 	isAcknowledged      bool // an operator has accepted its alarm, and has not corrected it since
 	isStoppedInFlight   bool
 	isSuperseded        bool // the next attempt has replaced it

@@ -142,6 +142,9 @@ func (w *world) dismiss(e *effect) {
 		return
 	}
 	e.isDismissed = true
+	if latest := e.step.latest(); latest != e {
+		latest.isStandInDismissed = true
+	}
 	w.countIf(w.isCollected(e), collectedDismissed)
 	if w.hasAmpleRoom && w.isStillGood(e) && !e.isSettledInDoubt {
 		w.violate("X20", "%v (%s) had to be given up, want a remedy that pays it", e, e.reason)
