@@ -289,13 +289,18 @@ func (s *State) awaitsProducersRetry(e *Effect) bool {
 
 // concernOf returns the concern about a live effect, or nil if it needs no attention by the time `by`.
 func (s *State) concernOf(e *Effect, wait Wait, at, by events.Instant) *Concern {
+	if c := s.quietDoubtConcern(e, at); c != nil {
+		return c
+	}
+	return s.ownConcernOf(e, wait, at, by)
+}
+
+// ownConcernOf is the part of [State.concernOf] that a collection keeps.
+func (s *State) ownConcernOf(e *Effect, wait Wait, at, by events.Instant) *Concern {
 	if s.Format() < 6 || s.contract(&e.Prepared.Binding) == nil {
 		return nil
 	}
-	from, doubtedBy := s.attentionFrom(e, wait, at), s.quietDoubtOf(e, at)
-	if doubtedBy != "" {
-		from = e.UpdatedAt
-	}
+	from := s.attentionFrom(e, wait, at)
 	if from == Never || from > by {
 		return nil
 	}
@@ -304,9 +309,6 @@ func (s *State) concernOf(e *Effect, wait Wait, at, by events.Instant) *Concern 
 	if e.State.Terminal() || s.HasLapsed(e, at) {
 		c.Step.Since = min(at, e.endedAt())
 		s.addKeys(c.Step, e, s.step(e.causalRecord()))
-	}
-	if doubtedBy != "" {
-		c.Cause, c.Step.IsFree, c.Step.doubtedBy = wire.AttentionInDoubt, false, doubtedBy
 	}
 	if c.Cause == causeSuperseded && e.StepEnded != nil { // a replay can end between the two events of a stop
 		c.Step.Since = e.StepEnded.At

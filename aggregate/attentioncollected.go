@@ -8,8 +8,8 @@ import (
 // keepConcern adds the concern about an effect that is about to be collected to its [NotDone] record. It
 // stores an unlisted record if the effect has none.
 func (s *State) keepConcern(e *Effect) {
-	c := s.concernOf(e, Wait{}, e.UpdatedAt, Never)
-	if c == nil || c.Step.doubtedBy != "" { // only an earlier release collects such a step
+	c := s.ownConcernOf(e, Wait{}, e.UpdatedAt, Never)
+	if c == nil {
 		return
 	}
 	if s.hasAlarm(e) && s.isDone(e) { // the warning is a record of its own

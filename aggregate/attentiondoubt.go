@@ -1,6 +1,9 @@
 package aggregate
 
-import "github.com/effectd/effectd/events"
+import (
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
 
 // This file reports a step that an earlier attempt's late job has put in doubt. Such a job agrees with an
 // operator's settlement, so it raises no alarm, and the step's latest attempt needs attention instead.
@@ -8,15 +11,40 @@ import "github.com/effectd/effectd/events"
 // A collection must store the same records in every release, and none has this concern. The step is therefore
 // not collected while it lasts.
 
-// quietDoubtOf returns the earlier attempt through which alone the latest attempt e needs attention, or "".
-func (s *State) quietDoubtOf(e *Effect, at events.Instant) events.EffectID {
+// quietDoubtConcern returns that concern if e is the latest attempt of such a step, and has ended.
+func (s *State) quietDoubtConcern(e *Effect, at events.Instant) *Concern {
 	if e.Prepared.Binding.Retry == nil || !e.State.Terminal() || s.hasNextAttempt(e) {
-		return ""
+		return nil
 	}
-	if s.attentionFrom(e, Wait{}, at) != Never {
-		return ""
+	earlier := s.findQuietDoubt(s.step(e.causalRecord()))
+	if earlier == "" {
+		return nil
 	}
-	return s.findQuietDoubt(s.step(e.causalRecord()))
+	if own := s.ownConcernOf(e, Wait{}, at, Never); own != nil && (!own.Step.IsFree || own.Cause == causeSuperseded) {
+		return nil // e has a trouble of its own, which no rival hides
+	}
+	c := &Concern{Cause: wire.AttentionInDoubt, From: e.UpdatedAt, Step: summarizeStep(e)}
+	c.Step.doubtedBy = earlier
+	return c
+}
+
+// earlierReleaseRemedies offer to record that an earlier attempt does not stand, if the step waits for that.
+func (r *review) earlierReleaseRemedies() []wire.Remedy {
+	if r.concern == nil {
+		return nil
+	}
+	for _, c := range r.attempts[:len(r.attempts)-1] {
+		e := r.s.Effect(c.EffectID)
+		if e == nil || !r.s.putsInDoubt(c, r.attempts.latest()) {
+			continue
+		}
+		isReturned := e.isCleared() && e.BusinessKey() != "" && !e.releasesKey() && !e.Accepted()
+		if isReturned || e.ID == r.concern.Step.doubtedBy && (e.BusinessKey() != "" || r.s.canBeReopened(e)) {
+			return []wire.Remedy{{Who: events.RoleOperator, Verb: wire.EffectCorrect, EffectID: e.ID, ReleaseKey: true, JobFinished: e.hasLateJob(),
+				After: []wire.Prerequisite{wire.AfterProof}}}
+		}
+	}
+	return nil
 }
 
 // findQuietDoubt returns an earlier attempt whose late job puts a step in doubt, or "". It omits a step

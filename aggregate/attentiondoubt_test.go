@@ -1,11 +1,13 @@
 package aggregate_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -45,8 +47,14 @@ func TestLateJobOfAReplacedAttemptNeedsAttention(t *testing.T) {
 		cause  wire.AttentionCause
 		isLive bool
 	}{
-		"running":   {func(retryFixture, id, id) {}, wire.AttentionInDoubt, true},
-		"failed":    {func(w retryFixture, first, _ id) { w.deliver(first, failedJob1) }, wire.AttentionInDoubt, true},
+		"running": {func(retryFixture, id, id) {}, wire.AttentionInDoubt, true},
+		"failed":  {func(w retryFixture, first, _ id) { w.deliver(first, failedJob1) }, wire.AttentionInDoubt, true},
+		"finished, but not released": {func(w retryFixture, first, _ id) {
+			w.mustDo(w.FinishJob(rehearsal.Operator, first, usdCents(0), false))
+		}, wire.AttentionInDoubt, true},
+		"corrected to zero": {func(w retryFixture, first, _ id) {
+			w.mustDo(w.Correct(rehearsal.Operator, first, usdCents(0), false))
+		}, wire.AttentionInDoubt, true},
 		"dismissed": {func(w retryFixture, _, second id) { w.mustDo(dismissal(second)) }, "", false},
 		"paid and acknowledged": {func(w retryFixture, first, _ id) {
 			w.deliver(first, paidJob1)
@@ -69,15 +77,29 @@ func TestLateJobOfAReplacedAttemptNeedsAttention(t *testing.T) {
 	}
 }
 
-func TestUndoingAReplacedAttemptEndsItsDoubt(t *testing.T) {
-	w := newWebhookFixture(t, rehearsal.New())
-	first, second := w.replaceFailure()
-	w.mustDo(w.Claim(second))
-	w.deliver(first, acceptedJob1)
-	w.mustDo(w.Report(second, events.OutcomeNoEffect, nil))
-	w.wantAdvice(second, wire.AdviceAskOperator)
-	w.mustDo(w.FinishJob(rehearsal.Operator, first, usdCents(0), true))
-	w.wantAfterCollection(first, second, wire.AttentionRejected, false)
+func TestRemedyEndsTheDoubtOfAReplacedAttempt(t *testing.T) {
+	for _, isFinished := range []bool{false, true} {
+		w := newWebhookFixture(t, rehearsal.New())
+		first, second := w.replaceFailure()
+		w.mustDo(w.Claim(second))
+		w.deliver(first, acceptedJob1)
+		w.mustDo(w.Report(second, events.OutcomeNoEffect, nil))
+		correct := w.FinishJob
+		if isFinished {
+			w.mustDo(w.FinishJob(rehearsal.Operator, first, usdCents(0), false))
+			correct = w.Correct
+		}
+		r := w.State.Verdict(second, aggregate.Conditions{}, w.At).Remedies[0]
+		want := "effectd correct --cost UNIT=0 --release-key --job-finished --source TEXT --reference TEXT"
+		if isFinished {
+			want = strings.Replace(want, " --job-finished", "", 1)
+		}
+		if got := words.RemedyCommand(r, ""); got != want || r.EffectID != first {
+			t.Fatalf("the first remedy is %q for %s, want %q for the first attempt", got, r.EffectID, want)
+		}
+		w.mustDo(correct(rehearsal.Operator, first, usdCents(0), true))
+		w.wantAfterCollection(first, second, wire.AttentionRejected, false)
+	}
 }
 
 func TestSuccessNeedsNoAttentionForAnEarlierLateJob(t *testing.T) {
@@ -87,4 +109,40 @@ func TestSuccessNeedsNoAttentionForAnEarlierLateJob(t *testing.T) {
 	w.deliver(first, acceptedJob1)
 	w.mustDo(w.Report(second, events.OutcomeSucceeded, nil))
 	w.wantAfterCollection(first, second, "", false)
+}
+
+func TestReturnedAttemptDoesNotHideItsStep(t *testing.T) {
+	for _, isCollected := range []bool{false, true} {
+		w := newWebhookFixture(t, rehearsal.New())
+		first, second := w.replaceFailure()
+		w.mustDo(w.Claim(second))
+		w.mustDo(w.Report(second, events.OutcomeNoEffect, nil))
+		w.deliver(first, paidJob1)
+		w.mustDo(w.Correct(rehearsal.Operator, first, usdCents(0), false))
+		if isCollected {
+			w.Tick(40 * 24 * time.Hour)
+			w.mustDo(aggregate.Collect{Limit: 10})
+		}
+		v := w.State.Verdict(second, aggregate.Conditions{}, w.At)
+		if v.Attention == "" {
+			t.Fatalf("collected = %t: the step needs no attention, want an item", isCollected)
+		}
+		if r := v.Remedies[0]; !isCollected && (!r.ReleaseKey || r.EffectID != first) {
+			t.Errorf("the first remedy is %+v, want a release of the first attempt's key", r)
+		}
+	}
+}
+
+func TestLateJobWithoutBusinessKeyCanBeReleased(t *testing.T) {
+	w := retryFixture{rehearsal.New(), t}
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.RetryingCharge().Text + `secrets: [HOOK]
+webhook: {verify: {scheme: stripe, secret: HOOK}, key: request.json.key, rules: [{when: request.json.paid, outcome: succeeded}]}
+`)})
+	first, second := w.replaceFailure()
+	w.mustDo(w.Claim(second))
+	w.mustDo(w.Report(second, events.OutcomeNoEffect, nil))
+	w.deliver(first, acceptedJob1)
+	w.mustDo(w.FinishJob(rehearsal.Operator, first, usdCents(0), true))
+	w.wantAdvice(second, wire.AdviceNewStep)
+	checkAuditAndDigest(t, w.World)
 }

@@ -118,7 +118,7 @@ func (c Correct) checkCost(e *Effect) *wire.Error {
 // by its first attempt would otherwise take the step for reopened.
 func (c Correct) checkAttempt(s *State, e *Effect) *wire.Error {
 	neverStood := e.currentKeyState() == keyFree && len(e.Contradicted) == 0 && !e.HasUnapplied && isZeroCost(e.currentCost())
-	if s.Format() < 7 || !c.ReleaseKey || !neverStood {
+	if s.Format() < 7 || !c.ReleaseKey || !neverStood || e.hasLateJob() {
 		return nil
 	}
 	if latest := s.step(e.causalRecord()).latest().EffectID; latest != e.ID {

@@ -53,6 +53,7 @@
 //	Replacements     replace.go supersede.go
 //	Advice           advice.go verdict.go remedies.go closedstep.go
 //	Attention        attention.go attentioncause.go notdone.go dropped.go undecided.go dismiss.go
+//	                 attentiondoubt.go
 //	Collection       collect.go attentioncollected.go notdonecollected.go archive.go
 //	Restores         gap.go absence.go recover.go unblock.go alreadysent.go knownkeys.go
 //	Queries          view.go search.go fields.go total.go spending.go trail.go

@@ -73,7 +73,7 @@ type NotDone struct {
 	ReopenedIn events.Position `json:"reopened_in,omitzero"` // see [Effect.ReopenedIn]
 
 	otherStepKeys []string        // see [State.addStepKeys]
-	doubtedBy     events.EffectID // see [State.quietDoubtOf]
+	doubtedBy     events.EffectID // see [State.quietDoubtConcern]
 	changed       uint64          // sequence number of the last change
 }
 
@@ -142,7 +142,7 @@ func (s *State) hasRivalOfStep(n *NotDone, q question) bool {
 	e := n.identity()
 	for _, key := range append(n.keys(), n.FormerKeys...) {
 		for _, r := range s.rivalsUnder(key, e, q, n.Since) {
-			if q == forAttention && slices.Contains(n.Duplicates, r.EffectID) {
+			if q == forAttention && (slices.Contains(n.Duplicates, r.EffectID) || s.isReturnedAttempt(n, r.EffectID)) {
 				continue
 			}
 			// Without the payloads, a former key counts only if it has been taken since the request.
@@ -153,6 +153,14 @@ func (s *State) hasRivalOfStep(n *NotDone, q question) bool {
 		}
 	}
 	return false
+}
+
+// isReturnedAttempt reports whether id is an attempt of n's own step whose whole cost was taken back.
+func (s *State) isReturnedAttempt(n *NotDone, id events.EffectID) bool {
+	own := s.Causal(n.Tenant, n.RunID, n.CausalID)
+	return own != nil && own.Retry != nil && slices.ContainsFunc(s.step(own), func(c *Causal) bool {
+		return c.EffectID == id && (c.Cleared || s.Effect(id).isCleared())
+	})
 }
 
 func (n *NotDone) keys() []string {

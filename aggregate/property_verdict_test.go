@@ -151,6 +151,9 @@ func (v *verdictChecker) commandFor(named *aggregate.Effect, verdict *wire.StepV
 			free[unit] = 0
 		}
 		delete(free, aggregate.UnitEffects)
+		if r.JobFinished {
+			return v.FinishJob(operator, id, free, r.ReleaseKey)
+		}
 		return v.Correct(operator, id, free, r.ReleaseKey)
 	case wire.LedgerResume:
 		return aggregate.Resume{Caller: operator, Scope: *r.Pause}

@@ -18,10 +18,11 @@ func (r *review) addRemedies(v *wire.StepVerdict) {
 	case e == nil && r.s.replaceableCall(r.attempts) != nil:
 		v.Remedies = []wire.Remedy{{Who: events.RoleProducer, Verb: wire.EffectBegin}}
 	case e == nil:
+		v.Remedies = r.earlierReleaseRemedies()
 	case e.State == wire.StateUnknown, e.Accepted() && r.concern != nil && !e.isStopped():
 		v.Remedies = r.evidenceRemedies()
 	default:
-		v.Remedies = slices.Concat(r.waitRemedies(), r.releaseRemedies())
+		v.Remedies = slices.Concat(r.earlierReleaseRemedies(), r.waitRemedies(), r.releaseRemedies())
 	}
 	r.addRetries(v)
 	v.Remedies = append(v.Remedies, r.producerRemedies()...)

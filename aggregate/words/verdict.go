@@ -111,6 +111,8 @@ func RemedyPurpose(r wire.Remedy) string {
 		return "retry it"
 	case r.Verb == wire.LedgerResume && slices.Contains(r.After, wire.AfterRepair):
 		return "end the hold (" + ResumeRisk + ")"
+	case r.ReleaseKey && r.EffectID != "":
+		return "record that an earlier attempt did nothing or was undone, so that the work can be done again"
 	case r.ReleaseKey:
 		return "record that it was returned, undone or never performed, so that it can be done again"
 	case r.Method == events.MethodResubmitSameKey:
@@ -160,6 +162,9 @@ func SuggestRemedy(r wire.Remedy, effect events.EffectID) hint.Command {
 		c = c.With("--cost UNIT=N")
 	case r.Method == events.MethodResubmitSameKey:
 		c = c.With("--method %s", r.Method)
+	}
+	if r.JobFinished {
+		c = c.With("--job-finished")
 	}
 	if r.Verb == wire.EffectRetry && slices.Contains(r.After, wire.AfterTask) {
 		c = c.With("--to-task TASK")

@@ -60,10 +60,12 @@ func (v *userRequest) summarizeStep(x *wire.Effect) stepSummary {
 		s.Last, _ = v.getEffect(verdict.Latest) // the page still links to it
 	}
 	for _, r := range verdict.Remedies {
-		if r.ReleaseKey && verdict.Latest != x.EffectID { // the form on this page would correct another attempt
-			continue
+		target := cmp.Or(r.EffectID, verdict.Latest)
+		next, isListed := newNextStep(r, target)
+		if r.ReleaseKey && target != x.EffectID { // the form on this page would correct another attempt
+			next.Label, next.URL, isListed = "Open that attempt", buildURL("/effects/"+string(target)), r.EffectID != ""
 		}
-		if next, isListed := newNextStep(r, cmp.Or(r.EffectID, verdict.Latest)); isListed {
+		if isListed {
 			s.Next = append(s.Next, next)
 		}
 	}

@@ -51,11 +51,12 @@ type Remedy struct {
 	Verb Verb        `json:"verb"`
 	// EffectID is set if the remedy applies to an earlier attempt than the latest.
 	EffectID events.EffectID `json:"effect_id,omitzero"`
-	// Retry, Replace, ReleaseKey and Method are the request's arguments.
-	Retry      bool          `json:"retry,omitzero"`
-	Replace    bool          `json:"replace,omitzero"`
-	ReleaseKey bool          `json:"release_key,omitzero"`
-	Method     events.Method `json:"method,omitzero"`
+	// Retry, Replace, ReleaseKey, JobFinished and Method are the request's arguments.
+	Retry       bool          `json:"retry,omitzero"`
+	Replace     bool          `json:"replace,omitzero"`
+	ReleaseKey  bool          `json:"release_key,omitzero"`
+	JobFinished bool          `json:"job_finished,omitzero"`
+	Method      events.Method `json:"method,omitzero"`
 	// Version is the newer version of the operation that the next attempt would take. For a protected
 	// payload, it is known only afterward whether that version accepts it.
 	Version int64 `json:"version,omitzero"`

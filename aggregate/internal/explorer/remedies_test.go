@@ -112,6 +112,9 @@ func (w *world) commandFor(r wire.Remedy) aggregate.Command {
 	case wire.EffectAcknowledge:
 		return aggregate.Acknowledge{Caller: operator, EffectID: id, Reason: "checked"}
 	case wire.EffectCorrect:
+		if r.JobFinished {
+			return w.FinishJob(operator, id, events.Amounts{"usd_cents": 0}, r.ReleaseKey)
+		}
 		return w.Correct(operator, id, events.Amounts{"usd_cents": 0}, r.ReleaseKey)
 	case wire.LedgerResume:
 		return aggregate.Resume{Caller: operator, Scope: wholeOperation}

@@ -97,6 +97,8 @@ func (a groupAdvice) command(x sample, r wire.Remedy) string {
 		return listPending.String()
 	case r.Verb == wire.EffectReconcile && a.canReconcileAll(r.Method):
 		return reconcileAll(a.group.Operation, r.Method).String()
+	case r.ReleaseKey && r.EffectID != "": // that attempt is not the listed one
+		return command(r, r.EffectID).String()
 	case r.Verb != wire.EffectRetry:
 		return command(r, "EFFECT").String()
 	case isAdmitted && !r.Replace:
@@ -210,7 +212,7 @@ func (a groupAdvice) describe(x sample, r wire.Remedy) choice {
 		c.Text = ifFixedAtService + ", request it again unchanged"
 	case r.Verb == wire.EffectSettle:
 		c.Text = "look each up at the service, and record the outcome"
-	case r.ReleaseKey && len(r.After) > 0:
+	case r.ReleaseKey && len(r.After) > 0 && r.EffectID == "":
 		c.Text = "allow it to be done again"
 	case x.isCall():
 		c.Text = words.CallRemedyPurpose(r)

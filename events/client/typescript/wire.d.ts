@@ -1203,6 +1203,7 @@ export interface Remedy {
   retry?: boolean;
   replace?: boolean;
   release_key?: boolean;
+  job_finished?: boolean;
   method?: Method;
   version?: number;
   after?: string[];

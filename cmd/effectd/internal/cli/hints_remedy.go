@@ -86,6 +86,9 @@ func (e *Env) DescribeRemedy(x *wire.Effect, r wire.Remedy) string {
 
 // DescribeListedRemedy is like [Env.DescribeRemedy], but with placeholders, so that many steps can share it.
 func (e *Env) DescribeListedRemedy(x *wire.Effect, r wire.Remedy) string {
+	if r.ReleaseKey && r.EffectID != "" { // that attempt is not the listed one
+		return e.DescribeRemedy(x, r)
+	}
 	return e.describeRemedy(x, r, "EFFECT", "--run-id RUN --step STEP")
 }
 

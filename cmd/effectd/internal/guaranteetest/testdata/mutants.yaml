@@ -883,6 +883,13 @@ attention misses the late job of a replaced attempt:
   new: "e != nil && false"
   test: aggregate.TestLateJobOfAReplacedAttemptNeedsAttention
 
+attention takes a returned attempt for a rival:
+  guarantee: The list of what needs attention
+  file: aggregate/notdone.go
+  old: " || s.isReturnedAttempt(n, r.EffectID))"
+  new: ")"
+  test: aggregate.TestReturnedAttemptDoesNotHideItsStep
+
 denied correction is hidden by its effect:
   guarantee: A queued request that is denied or stuck
   file: embedded/internal/attention/denied.go
