@@ -45,8 +45,12 @@ func (w *world) isNotDone(e *effect) answer {
 	switch {
 	case e.isProvablyUndone() && e.wasClaimed && e.prepared < w.rules.gapDeclared && w.format() >= 6:
 		return open // it is listed with a warning if it was settled after the gap
+	case e.outcome == events.OutcomeNoEffect && e.format < 4 && e.booked > 0 && e.step.booked() == e.booked && !e.isRevised:
+		return open // in those formats, a job that had no effect stays charged
 	case !e.isProvablyUndone(), e.step.booked() > 0, w.mayHaveBeenRepeated(e), e.isForgotten:
 		return no
+	case e.wasCollectedInDoubt: // it may have left no record, and the earlier attempt then needs attention instead
+		return open
 	case e.wasCorrected && w.format() >= 8:
 		return w.isStoppedAndNotDone(e)
 	case e.isCorrected: // it needs attention instead
@@ -180,7 +184,7 @@ func (w *world) isAccountedFor(s *step) bool {
 	isStoppedDuplicate := e.admitted != 0 && e.reason == events.ReasonDuplicate
 	isDecided := e.isRefused() || e.isCorrected || w.isCalledOff(e) || isStoppedDuplicate
 	isUnknown := w.advice(e) == wire.AdviceAskOperator || w.mayHaveBeenRepeated(e)
-	return s.taken() > 0 || isBelievedPaid || isCharged || isOpen || isDecided || isUnknown || e.isForgotten
+	return s.taken() > 0 || isBelievedPaid || isCharged || isOpen || isDecided || isUnknown || e.isForgotten || e.wasCollectedInDoubt
 }
 
 func (w *world) compare(expected map[events.EffectID]expectation, got []*wire.Effect) map[*invoice]bool {

@@ -23,6 +23,9 @@ func (w *world) observe(ev *events.Event) {
 	case events.Collected:
 		for _, id := range d.Effects {
 			w.byID[id].isForgotten = w.format() < 5
+			w.byID[id].wasCollectedInDoubt = slices.ContainsFunc(w.byID[id].step.attempts, func(a *effect) bool {
+				return a.id != id && a.booked > 0
+			})
 			w.checkCollection(w.byID[id])
 		}
 	}
@@ -147,7 +150,8 @@ func (w *world) observeRevision(e *effect, data events.Data) {
 	case events.Corrected:
 		e.step.corrected += d.Charged[cents] - d.Released[cents]
 		e.isKeyReleased, e.isRevised, e.isAcknowledged = d.ReleaseKey, true, false
-		if canBeUndone := e.hasKey || w.format() >= 7; d.ReleaseKey && canBeUndone {
+		e.wasClearedBeforeReopening = e.wasClearedBeforeReopening || w.format() < 7 && d.Cost[cents] == 0
+		if canBeUndone := e.hasKey || w.format() >= 7 && !e.wasClearedBeforeReopening; d.ReleaseKey && canBeUndone {
 			e.released, e.releasedIn = w.nextMoment(), w.format()
 		} else if d.Cost[cents] > 0 {
 			e.released = 0

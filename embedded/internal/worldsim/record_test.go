@@ -104,33 +104,35 @@ type effect struct {
 	retriedBy events.Actor // empty if the producer requested it
 	token     string       // the ID of its request's bearer token, if any
 
-	wasTaskOpenAtClaim  bool
-	wasPausedAtClaim    bool
-	isDismissed         bool
-	isStandInDismissed  bool // an earlier attempt was listed in its place
-	isAcknowledged      bool // an operator has accepted its alarm, and has not corrected it since
-	isStoppedInFlight   bool
-	isSuperseded        bool // the next attempt has replaced it
-	isCorrected         bool // a correction has stopped its request
-	wasCorrected        bool // even if that correction has been withdrawn
-	isReissue           bool
-	wasReissued         bool
-	mayHaveAdoptedKey   bool // it has no business key, and was revised after one had been declared
-	wasPermitted        bool
-	hadWrongClock       bool // it was claimed before the clock was corrected
-	wasClaimed          bool
-	hasOutwaitedService bool // it was admitted and unsent when a long outage ended
-	isInFlight          bool // claimed, and without a result
-	isInterrupted       bool // it expired or can be retried, so the request itself is still good
-	wasResubmitted      bool // even if the resubmission never left
-	isSettledInDoubt    bool // by a late result of the original send, which says nothing about a resubmission
-	isUnfinishedJob     bool
-	isRevised           bool // contradicted or corrected
-	isKeyReleased       bool // by a correction, with no new evidence since
-	hasUnapplied        bool // evidence has arrived that the ledger could not read
-	isProvenUnsent      bool // the ledger itself has concluded that the attempt had no effect
-	predatesUpgrade     bool // admitted in log format 3
-	isForgotten         bool // collected before log format 5
+	wasTaskOpenAtClaim        bool
+	wasPausedAtClaim          bool
+	isDismissed               bool
+	isStandInDismissed        bool // an earlier attempt was listed in its place
+	isAcknowledged            bool // an operator has accepted its alarm, and has not corrected it since
+	isStoppedInFlight         bool
+	isSuperseded              bool // the next attempt has replaced it
+	isCorrected               bool // a correction has stopped its request
+	wasCorrected              bool // even if that correction has been withdrawn
+	isReissue                 bool
+	wasReissued               bool
+	mayHaveAdoptedKey         bool // it has no business key, and was revised after one had been declared
+	wasPermitted              bool
+	hadWrongClock             bool // it was claimed before the clock was corrected
+	wasClaimed                bool
+	hasOutwaitedService       bool // it was admitted and unsent when a long outage ended
+	isInFlight                bool // claimed, and without a result
+	isInterrupted             bool // it expired or can be retried, so the request itself is still good
+	wasResubmitted            bool // even if the resubmission never left
+	isSettledInDoubt          bool // by a late result of the original send, which says nothing about a resubmission
+	isUnfinishedJob           bool
+	isRevised                 bool // contradicted or corrected
+	isKeyReleased             bool // by a correction, with no new evidence since
+	hasUnapplied              bool // evidence has arrived that the ledger could not read
+	isProvenUnsent            bool // the ledger itself has concluded that the attempt had no effect
+	predatesUpgrade           bool // admitted in log format 3
+	isForgotten               bool // collected before log format 5
+	wasCollectedInDoubt       bool // while an earlier attempt was charged
+	wasClearedBeforeReopening bool // corrected to no cost before log format 7
 
 	// The ledger cannot protect money that an operator has declared unspent.
 	lowestStated *int64 // the lowest cost that an operator has stated, if any
