@@ -38,6 +38,7 @@ type rateLimiter struct {
 	slack    time.Duration // see [rateSlack]; a resource has none, because its effects would wait in shared slots
 	last     [numStages]time.Time
 	interval [numStages]time.Duration // send interval of the last effect to pass each stage
+	claims   uint64                   // the number of reservations at StageClaim
 }
 
 // next returns the earliest time at which another effect may pass a stage.
@@ -62,6 +63,9 @@ func (r *rateLimiter) reserve(s Stage, now time.Time, interval time.Duration) ti
 	// for that version's shorter interval.
 	turn := maxTime(r.next(s, min(interval, r.interval[s])), earliest)
 	r.last[s], r.interval[s] = turn, interval
+	if s == StageClaim {
+		r.claims++
+	}
 	if !turn.After(now) {
 		return 0
 	}
@@ -72,9 +76,14 @@ func (r *rateLimiter) reserve(s Stage, now time.Time, interval time.Duration) ti
 }
 
 // refund cancels the reservations that an effect made at the stages before s. It is called when the
-// effect was not sent, so that the effect does not count against the rate limit.
-func (r *rateLimiter) refund(s Stage, interval time.Duration) {
+// effect was not sent, so that the effect does not count against the rate limit. `claim` is the number
+// of its reservation at StageClaim. That one stays if it is not the latest, because the next effect
+// would get the same turn as the latest.
+func (r *rateLimiter) refund(s Stage, claim uint64, interval time.Duration) {
 	for passed := range s {
+		if passed == StageClaim && claim != r.claims {
+			continue
+		}
 		r.last[passed] = r.last[passed].Add(-interval)
 	}
 }

@@ -28,7 +28,7 @@ func (e *entry) acquirePace(now time.Time) {
 func (e *entry) releasePace() {
 	e.pace.running--
 	if e.stage < numStages {
-		e.pace.rate.refund(e.stage, e.PerResource.Interval)
+		e.pace.rate.refund(e.stage, e.resourceClaimTurn, e.PerResource.Interval)
 	}
 	e.pace = nil
 }

@@ -96,6 +96,8 @@ type entry struct {
 	// the queue's minimum time between sends, as of when the effect was assigned a slot
 	spacing time.Duration
 	stage   Stage // the next rate-limiting stage that the effect must pass
+	// the numbers of its reservations at StageClaim, for the operation and for its resource
+	claimTurn, resourceClaimTurn uint64
 }
 
 // An operationQueue holds the slots and pacing state that all versions of one operation share.
@@ -294,7 +296,7 @@ func (sch *Scheduler) Requeue(t Ticket, delay time.Duration) {
 
 func (e *entry) release() {
 	if e.stage < numStages {
-		e.queue.rate.refund(e.stage, e.spacing)
+		e.queue.rate.refund(e.stage, e.claimTurn, e.spacing)
 	}
 	if e.service.probe == e {
 		e.service.probe = nil
@@ -417,9 +419,11 @@ func (sch *Scheduler) Reserve(t Ticket, s Stage) (wait time.Duration) {
 		now := sch.cfg.Now()
 		if own > 0 {
 			wait = e.pace.rate.reserve(s, now, own)
+			e.resourceClaimTurn = e.pace.rate.claims
 		}
 		if t.Interval > 0 {
 			wait += e.queue.rate.reserve(s, now.Add(wait), e.spacing)
+			e.claimTurn = e.queue.rate.claims
 		}
 		if own > 0 {
 			e.pace.rate.last[s] = now.Add(wait)
