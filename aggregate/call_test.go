@@ -155,6 +155,19 @@ func TestCallsAreDelayedFromTheThirdAttempt(t *testing.T) {
 	}
 }
 
+func TestResumeEndsTheDelayOfACallThatAwaitsApproval(t *testing.T) {
+	w := newCallFixture(t)
+	first := w.perform(callRequest{secret: "a"}, events.OutcomeNoEffect)
+	second := w.perform(callRequest{secret: "b", replaces: first}, events.OutcomeNoEffect)
+	third := callRequest{secret: "c", amount: 101, replaces: second}
+	id, scope := w.begin(third, false), wire.PauseScope{Operation: "bill"}
+	w.mustDo(aggregate.Pause{Caller: rehearsal.Operator, Scope: scope, Reason: "maintenance"})
+	w.mustDo(aggregate.Resume{Caller: rehearsal.Operator, Scope: scope})
+	w.mustDo(w.Approve(rehearsal.Approver, id))
+	w.begin(third, true)
+	checkAuditAndDigest(t, w.World)
+}
+
 // Invariant A30.
 func TestProducersShareKeysButNotPermits(t *testing.T) {
 	w := newCallFixture(t)

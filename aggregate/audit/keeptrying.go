@@ -80,8 +80,8 @@ func (a *Audit) checkLedgerRetryPermit(e *effectRecord, p *events.Permit) {
 // endDelays ends the delays of a tenant's operation, and reports whether one was still running.
 func (a *Audit) endDelays(tenant events.Tenant, o events.OperationName) (wasDelayed bool) {
 	for _, e := range a.effects.inMemory { // a delayed effect is never evicted
-		if e.Stage == stageAdmitted && e.Tenant == tenant && e.Prepared.Binding.Operation == o && a.now < e.NotBefore {
-			e.NotBefore, wasDelayed = 0, true
+		if e.Tenant == tenant && e.Prepared.Binding.Operation == o && a.now < e.NotBefore { // a call may still await approval
+			e.NotBefore, wasDelayed = 0, wasDelayed || e.Stage == stageAdmitted
 		}
 	}
 	return wasDelayed
