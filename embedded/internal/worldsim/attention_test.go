@@ -115,7 +115,8 @@ func (e *effect) isVouchedFor() bool {
 	if e.isAcknowledged || isStatedAsPaid {
 		return true
 	}
-	return e.outcome == events.OutcomeSucceeded && !e.isUnfinishedJob && !e.isRevised
+	isStatedAsFree := e.lowestStated != nil && e.step.corrected == 0 && e.released == 0 // a correction has only confirmed that
+	return e.outcome == events.OutcomeSucceeded && !e.isUnfinishedJob && (!e.isRevised || isStatedAsFree)
 }
 
 // isPlainlyPaid reports whether the service has paid for e's step, or under its business key, and has told

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -83,6 +84,8 @@ func (w *world) checkBooks() {
 			// An acceptance may be older than the operator's information. The job's result will tell.
 		case s.isPromiseBroken && !w.traits.contract.statesCost && !s.differsInOutcome() && s.hasSeveralAmounts():
 			// A replacement was credited with the charge of a rejected request, whose amount no rule reads.
+		case s.hasWrittenOffCharge() && !w.traits.contract.statesCost && !s.differsInOutcome() && s.hasSeveralAmounts():
+			// The same, for a request that an operator has wrongly settled as having had no effect.
 		case slices.ContainsFunc(s.attempts, w.hasAlarm):
 			w.count(differenceAlarmed)
 		default:
@@ -182,4 +185,10 @@ func (w *world) checkUnpaidInvoices() {
 			w.violate("X4", "%s is unpaid, and %v could not pay it", s.invoice.id, s)
 		}
 	}
+}
+
+func (s *step) hasWrittenOffCharge() bool {
+	return slices.ContainsFunc(s.charges, func(c *charge) bool {
+		return c.status == statusPaid && c.effect.isWrittenOff && c.effect.outcome == events.OutcomeNoEffect
+	})
 }

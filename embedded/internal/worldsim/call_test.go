@@ -194,6 +194,9 @@ func (w *world) finishKeys() {
 			isFinal := isBookedAsDone && w.isCollected(e)
 			return e.step.isStopped || e.prepared < w.rules.gapDeclared || e.isRevised || e.hasUnapplied || isFinal
 		})
+		if len(k.attempts) > 6 { // the next attempt's delay can outlast its permit, so the program waits first
+			w.pass(min(time.Second<<min(len(k.attempts), 20), 30*time.Minute))
+		}
 		w.call(k)
 		if w.drain(); !hasRival && !needsPerson && !w.isInvoicePaid(k.invoice) {
 			w.violate("X22", "%s is unpaid after another call, want it paid", k.name)

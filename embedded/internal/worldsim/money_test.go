@@ -168,6 +168,9 @@ func (w *world) checkAuthority(d *departure) {
 	wasClaimedInTime := !d.isResubmission && e.wasTaskOpenAtClaim // a paced request leaves a moment later
 	wasClaimedBeforePause := !d.isResubmission && !e.wasPausedAtClaim
 	wasTooLate := e.isStoppedInFlight && !d.isResubmission
+	if !d.isResubmission && e.wasClaimed {
+		p = e.policyAtClaim
+	}
 	for _, objection := range []struct {
 		applies bool
 		text    string

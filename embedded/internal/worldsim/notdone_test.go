@@ -128,6 +128,8 @@ func (w *world) isResponsible(e *effect) answer {
 			return no
 		case other.isRevised, other.hasUnapplied, other.ended == 0, other.ended > e.prepared, !other.isProvablyUndone():
 			result = open
+		case w.advice(other) == wire.AdviceAskOperator: // its failure may not cover every resubmission
+			result = open
 		}
 	}
 	return result

@@ -64,6 +64,7 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		e.isResourceTest = d.ResourceTest
 		e.wasClaimed, e.isInFlight, e.wasTaskOpenAtClaim = true, true, w.isOpen(e.step.task)
 		e.wasPausedAtClaim = w.hasPauseFor(e.step)
+		e.policyAtClaim = w.rules.policy
 		w.checkHold(e, at)
 		if e.isCorrected {
 			w.violate("X23", "%v is claimed, want it stopped by its correction", e)

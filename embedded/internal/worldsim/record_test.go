@@ -106,6 +106,7 @@ type effect struct {
 
 	wasTaskOpenAtClaim        bool
 	wasPausedAtClaim          bool
+	policyAtClaim             policyTerms
 	isDismissed               bool
 	isStandInDismissed        bool // an earlier attempt was listed in its place
 	isAcknowledged            bool // an operator has accepted its alarm, and has not corrected it since
