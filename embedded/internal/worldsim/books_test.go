@@ -86,6 +86,8 @@ func (w *world) checkBooks() {
 			// A replacement was credited with the charge of a rejected request, whose amount no rule reads.
 		case s.hasWrittenOffCharge() && !w.traits.contract.statesCost && !s.differsInOutcome() && s.hasSeveralAmounts():
 			// The same, for a request that an operator has wrongly settled as having had no effect.
+		case s.taken() == 0 && s.latest().isUnfinishedJob && s.hasWrittenOffAttemptWithKey():
+			// A failure that overtook the job's acceptance may have been that attempt's, and was not applied.
 		case slices.ContainsFunc(s.attempts, w.hasAlarm):
 			w.count(differenceAlarmed)
 		default:
@@ -191,4 +193,8 @@ func (s *step) hasWrittenOffCharge() bool {
 	return slices.ContainsFunc(s.charges, func(c *charge) bool {
 		return c.status == statusPaid && c.effect.isWrittenOff && c.effect.outcome == events.OutcomeNoEffect
 	})
+}
+
+func (s *step) hasWrittenOffAttemptWithKey() bool {
+	return slices.ContainsFunc(s.attempts, func(e *effect) bool { return e.isWrittenOff && e != s.latest() && e.key == s.latest().key })
 }
