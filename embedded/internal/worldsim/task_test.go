@@ -24,6 +24,8 @@ type task struct {
 	isClosed bool
 	// relisted has the holders that an amendment named, who need not hold the parent.
 	relisted []*person
+	// lostBy has those who were removed from an ancestor, and whom no amendment has listed since.
+	lostBy []*person
 
 	limitsChanged int // the last moment at which its limits were set
 }
@@ -57,7 +59,7 @@ func (t *task) hasBeenClosed() bool {
 
 // canUse reports whether p holds an open task and all of its ancestors.
 func (w *world) canUse(p *person, t *task) bool {
-	return w.isOpen(t) && !slices.ContainsFunc(t.chain(), func(t *task) bool { return !t.isHeldBy(p) })
+	return w.isOpen(t) && !slices.Contains(t.lostBy, p) && !slices.ContainsFunc(t.chain(), func(t *task) bool { return !t.isHeldBy(p) })
 }
 
 func (t *task) isHeldBy(p *person) bool { return slices.Contains(t.holders, p) }
@@ -231,7 +233,11 @@ func (w *world) amendHolders(t *task) {
 		holders = []*person{pick(w, holders...)}
 	}
 	if w.amend(t, wire.TaskAmendRequest{Holders: actors(holders)}) != nil {
-		t.holders, t.relisted = holders, holders
+		removed := filter(t.holders, func(p *person) bool { return !slices.Contains(holders, p) })
+		for _, other := range filter(w.tasks, func(other *task) bool { return slices.Contains(other.chain(), t) }) {
+			other.lostBy = append(other.lostBy, removed...)
+		}
+		t.holders, t.relisted, t.lostBy = holders, holders, nil
 		for _, s := range w.steps {
 			if slices.Contains(s.task.chain(), t) && !slices.Contains(actors(holders), s.producer.actor()) {
 				s.lostTask = w.moment
