@@ -58,7 +58,10 @@ func (d *Dispatcher) dispatch(ctx context.Context, t scheduler.Ticket, state *ag
 	claim.span.End() // only a successful claim is traced
 
 	// Send the request. No result leads back to this step.
-	d.waitForSendRateLimit(ctx, t, claim.deadline)
+	if !d.waitForSendRateLimit(ctx, t, claim.deadline) {
+		d.report(e, nonce, notSentResult(d.cfg.Now(), "the claim took so long that the rate left no time for the request, so nothing was sent"), slot)
+		return actionDone
+	}
 	x := d.send(ctx, e, ready, claim.deadline)
 	d.applyBackoff(t, claim.state.Effect(e.ID), ready, x)
 	d.judgeHelp(t, ready, x.Result)

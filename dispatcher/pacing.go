@@ -151,12 +151,16 @@ func (d *Dispatcher) markUnreachable(t scheduler.Ticket, ready renderedSend, cau
 }
 
 // waitForSendRateLimit waits until the rate limit allows the effect to be sent. Without this wait,
-// several claims that are acknowledged at once would cause a burst of sends. It waits for at most
-// half of the time that remains until the deadline.
-func (d *Dispatcher) waitForSendRateLimit(ctx context.Context, t scheduler.Ticket, deadline time.Time) {
+// several claims that are acknowledged at once would cause a burst of sends. It reports false at once
+// if the wait would take more than half of the time that remains until the deadline.
+func (d *Dispatcher) waitForSendRateLimit(ctx context.Context, t scheduler.Ticket, deadline time.Time) bool {
 	if delay := d.scheduler.Reserve(t, scheduler.StageSend); delay > 0 {
-		wait.For(ctx, min(delay, deadline.Sub(d.cfg.Now())/2))
+		if delay > deadline.Sub(d.cfg.Now())/2 {
+			return false
+		}
+		wait.For(ctx, delay)
 	}
+	return true
 }
 
 func (d *Dispatcher) delaySends(name events.OperationName, id scheduler.ServiceID, delay time.Duration) {

@@ -468,6 +468,26 @@ func TestHighSendRateIsSustainedWithSlowClaims(t *testing.T) {
 	})
 }
 
+// Two claims are anchored together, and the second effect's turn would come too close to its deadline.
+func TestEffectWithoutATurnInTimeIsNotSent(t *testing.T) {
+	runWithPacedHarness(t, "rate: 10/m\ntimeout: 10s", func(t *testing.T, p *pacedHarness) {
+		recovers := time.Now().Add(7 * time.Second)
+		p.anchor = func(_ context.Context, seq uint64, _ events.Digest) error {
+			time.Sleep(time.Until(recovers) + time.Duration(seq)*time.Microsecond) // in the order of the claims
+			return nil
+		}
+		p.startDispatcher()
+		ids := p.submitNotes("n", 2)
+		if requests, _ := p.sleepAndGetRequests(30 * time.Second); len(requests) != 1 {
+			t.Errorf("requests at %v, want one", requests)
+		}
+		p.assertAllSucceeded(ids[:1])
+		if e := p.effect(ids[1]); e.Settled == nil || e.Settled.Reason != events.ReasonNotSent {
+			t.Errorf("the second effect is %s with %+v, want it settled as not sent", e.State, e.Settled)
+		}
+	})
+}
+
 func TestOvertakenEffectDoesNotBlockOthers(t *testing.T) {
 	runWithPacedHarness(t, "rate: 2/h", func(t *testing.T, p *pacedHarness) {
 		p.connect = func(s Send) error {
