@@ -346,8 +346,8 @@ func (s *State) EndedConcern(id events.EffectID) *Concern {
 // IsTakenOver reports whether another step has performed the action of a step that is not done, is
 // performing it, or was denied. Unlike in [State.IsSuperseded], a step that came to nothing does not count.
 func (s *State) IsTakenOver(c *Concern) bool {
-	if !c.Step.IsFree || c.Cause == causeSuperseded { // the other step may have the earlier amount
-		return false
-	}
-	return s.hasRivalOfStep(c.Step, forAttention)
+	return c.canBeTakenOver() && s.hasRivalOfStep(c.Step, forAttention)
 }
+
+// canBeTakenOver excludes a superseded request, because the other step may have the earlier amount.
+func (c *Concern) canBeTakenOver() bool { return c.Step.IsFree && c.Cause != causeSuperseded }

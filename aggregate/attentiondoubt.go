@@ -20,7 +20,7 @@ func (s *State) quietDoubtConcern(e *Effect, at events.Instant) *Concern {
 	if earlier == "" {
 		return nil
 	}
-	if own := s.ownConcernOf(e, Wait{}, at, Never); own != nil && (!own.Step.IsFree || own.Cause == causeSuperseded) {
+	if own := s.ownConcernOf(e, Wait{}, at, Never); own != nil && !own.canBeTakenOver() {
 		return nil // e has a trouble of its own, which no rival hides
 	}
 	c := &Concern{Cause: wire.AttentionInDoubt, From: e.UpdatedAt, Step: summarizeStep(e)}
@@ -39,7 +39,9 @@ func (r *review) earlierReleaseRemedies() []wire.Remedy {
 			continue
 		}
 		isReturned := e.isCleared() && e.BusinessKey() != "" && !e.releasesKey() && !e.Accepted()
-		if isReturned || e.ID == r.concern.Step.doubtedBy && (e.BusinessKey() != "" || r.s.canBeReopened(e)) {
+		canBeReleased := e.BusinessKey() != "" || r.s.canBeReopened(e)
+		isDoubted := e.ID == r.concern.Step.doubtedBy && canBeReleased
+		if isReturned || isDoubted {
 			return []wire.Remedy{{Who: events.RoleOperator, Verb: wire.EffectCorrect, EffectID: e.ID, ReleaseKey: true, JobFinished: e.hasLateJob(),
 				After: []wire.Prerequisite{wire.AfterProof}}}
 		}
@@ -64,8 +66,10 @@ func (s *State) findQuietDoubt(attempts step) events.EffectID {
 
 // hasQuietEvidence reports whether e has a corroboration to which no alarm has drawn an operator's attention.
 func (e *Effect) hasQuietEvidence() bool {
-	hasHadAlarm := len(e.Contradicted) > 0 || e.HasUnapplied
-	return e.corroboratedJob() == jobRunning || e.Corroborated != nil && !hasHadAlarm
+	if e.corroboratedJob() == jobRunning {
+		return true
+	}
+	return e.Corroborated != nil && len(e.Contradicted) == 0 && !e.HasUnapplied
 }
 
 // isKeptForDoubt reports whether e must stay live, because its step needs attention or will when it ends.
