@@ -30,6 +30,8 @@ linters:
       forbid:
         - pattern: ^time\.(Now|Since|Until)$
           msg: pass the time as an argument; only cmd and embedded read the clock
+        - pattern: ^synctest\.Test$
+          msg: call tiertest.Bubble, which does not crash the race detector
     depguard:
       rules:
         # The event types and the decision rules perform no I/O.
@@ -100,10 +102,13 @@ linters:
             - {pkg: "github.com/effectd/effectd/cmd/effectd/internal/tasks$", desc: "only root imports a family; move shared code to cli or view"}
   exclusions:
     rules:
-      - path: (^|/)(cmd|embedded)/
+      - path: (^|/)(cmd|embedded)/|_test\.go$
+        linters: [forbidigo]
+        text: read the clock
+      - path: events/tiertest/bubble\.go$
         linters: [forbidigo]
       - path: _test\.go$|embedded/internal/testnode/
-        linters: [forbidigo, errcheck, bodyclose, gochecksumtype]
+        linters: [errcheck, bodyclose, gochecksumtype]
       # httpcall reads each response from a dedicated connection, and closes the connection instead.
       - path: dispatcher/httpcall/
         linters: [bodyclose]

@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -307,7 +308,7 @@ func TestNoSendIfAnotherNodeWinsClaim(t *testing.T) {
 // An effect is not sent until its claim has been acknowledged, even if the claim is already in the
 // log (invariant D1).
 func TestNoSendBeforeClaimIsAcknowledged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		b := newHarness(t)
 		acknowledged, acknowledge := b.newGate()
 		var appended atomic.Bool

@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // newWrappedHarness returns a running harness in which "note" and "wire" are writes of one server.
@@ -34,7 +34,7 @@ adapter: {kind: mcp, command: [/bin/server], tool: any}, outcomes: [{when: respo
 // Writes that are approved in reverse run in the order requested, and never overlap. A call that
 // nobody decides does not block them (invariant D13).
 func TestWrappedWritesRunOneAtATimeInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		h := newWrappedHarness(t, "wrapped: {server: files}")
 		h.submit("wire", "forgotten")
 		ids := []events.EffectID{h.submit("wire", "1"), h.submit("wire", "2"), h.submit("wire", "3")}
@@ -58,7 +58,7 @@ func TestWrappedWritesRunOneAtATimeInOrder(t *testing.T) {
 
 func TestWrappedWriteDelaysNeitherReadsNorOtherServers(t *testing.T) {
 	for _, other := range []string{"wrapped: {server: files}, read_only: true, cost: {}", "wrapped: {server: mail}"} {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			h := newWrappedHarness(t, other)
 			for _, name := range []events.OperationName{"note", "charge"} {
 				h.submit(name, events.CausalID(name))

@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -61,7 +62,7 @@ func runWithPacedHarness(t *testing.T, settings string, test func(*testing.T, *p
 }
 
 func runWithContract(t *testing.T, contract string, test func(*testing.T, *pacedHarness)) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		p := &pacedHarness{harness: newHarness(t, contract),
 			connect: func(Send) error { return nil },
 			respond: func(int) operation.Response { return operation.Response{Status: 200} }}

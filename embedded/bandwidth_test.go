@@ -3,15 +3,15 @@ package embedded
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
 func TestLargeRequestsArePacedPerPrincipal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		serve := new(bandwidthLimiter).limit(func(context.Context, endpoint.Request) (any, *wire.Error) { return nil, nil })
 		elapsed := func(who endpoint.Caller, n, size int) time.Duration {
 			start, r := time.Now(), endpoint.Request{Caller: who, Body: make([]byte, size)}

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -39,7 +39,7 @@ func TestNodeInDoubtRepliesLate(t *testing.T) {
 		"the wait begins with the request":    {true, slowRouter{refusal: unknown, delay: 2 * time.Second}, wire.CommitUnknown, 4500 * time.Millisecond},
 		"a missing leader proves nothing now": {true, slowRouter{refusal: unavailable}, wire.CommitUnknown, 4500 * time.Millisecond},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			began, replies := time.Now(), make(chan *wire.Error)
 			lateRouter{c.router, func() bool { return c.isInDoubt }}.Hear("reply", wire.EffectSubmit, func(e *wire.Error) { replies <- e })
 			var got wire.Code

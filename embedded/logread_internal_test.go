@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -99,7 +100,7 @@ func TestLogReadNeverEndsEarly(t *testing.T) {
 }
 
 func TestGreedyLogReaderDelaysOnlyItself(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		const delay = 10 * time.Millisecond
 		s, began := newTestLogServer(sizedLog{sizes: []int{10}, delay: delay}, 1), time.Now()
 		var greedy sync.WaitGroup

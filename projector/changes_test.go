@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -174,7 +175,7 @@ func TestMalformedOrForeignCursorIsRefused(t *testing.T) {
 // A node that is behind a cursor waits or refuses. Only a log that has lost the cursor's entry, or
 // has recorded a gap, makes a page incomplete.
 func TestCursorAheadOfNodeOrLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		w, restored := newSimulatedLedger(t), newSimulatedLedger(t)
 		kept := w.createSettledEffect()
 		restored.createSettledEffect()
@@ -214,7 +215,7 @@ func TestCursorAheadOfNodeOrLog(t *testing.T) {
 }
 
 func TestChangesWaitForOwnEffectsOnly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		w := newSimulatedLedger(t)
 		p, q := newPopulatedProjection(t, w)
 		began := time.Now()

@@ -2,16 +2,17 @@ package projector
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // Compactions that had to wait for another one run without a periodic check. If one were left
 // waiting, the bubble would deadlock.
 func TestWaitingCompactionsRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		db, err := openStore("store", newStoreMonitor(Options{FS: vfs.NewMem()}.withDefaults()), rowsConfig)
 		if err != nil {
 			t.Fatal(err)

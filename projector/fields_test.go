@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -257,7 +258,7 @@ func applyWithoutIndex(t *testing.T, files vfs.FS, entries []events.Stored) {
 }
 
 func TestIndexCatchesUpWithEntriesOfOlderVersion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		const byField = `{"fields":{"account":"a1"}}`
 		w, files := newSimulatedLedger(t), vfs.NewMem()
 		var want []events.EffectID

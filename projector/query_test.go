@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -223,7 +224,7 @@ func TestGetWaitsForPositionOrState(t *testing.T) {
 
 // A read waits until the caller's own writes have been applied, so that the reply includes them.
 // Once the projection has stopped applying entries, reads do not wait.
-func TestCallerReadsItsOwnWrites(t *testing.T) { synctest.Test(t, checkCallerReadsOwnWrites) }
+func TestCallerReadsItsOwnWrites(t *testing.T) { tiertest.Bubble(t, checkCallerReadsOwnWrites) }
 
 func checkCallerReadsOwnWrites(t *testing.T) {
 	w := newSimulatedLedger(t)

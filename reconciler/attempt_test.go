@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -148,7 +149,7 @@ reconcile:
   auto: true
   auto_for: 168h
 `
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		b := newFixtureWithContract(t, job, "")
 		var urls []string
 		b.respond = func(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {

@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -94,7 +95,7 @@ func (j *polledJob) wantLogged(t *testing.T, want ...events.AttemptResult) *aggr
 
 // The schedule continues after a restart, although the log has none of it (invariant R10).
 func TestOnlyFirstAndLastPollAreLogged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		j := newPolledJob(t, func(age int) int64 { return 202 })
 		j.lead(t, 19)
 		j.lead(t, 200)
@@ -122,7 +123,7 @@ func TestUnansweredJobNeedsAttention(t *testing.T) {
 		"once":                {127, 128, []bool{false, false, false, false}, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			tiertest.Bubble(t, func(t *testing.T) {
 				j := newJobPolledFor(t, "1h", func(age int) int64 {
 					return map[bool]int64{true: 403, false: 202}[tc.from <= age && age < tc.until]
 				})
@@ -145,7 +146,7 @@ func TestUnansweredJobNeedsAttention(t *testing.T) {
 }
 
 func TestOperatorsAnsweredQueryEndsAttention(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		j := newJobPolledFor(t, "1h", func(age int) int64 { return map[bool]int64{true: 403, false: 202}[age < 70] })
 		j.lead(t, 70)
 		now, _ := j.ledger.Now()
@@ -161,7 +162,7 @@ func TestOperatorsAnsweredQueryEndsAttention(t *testing.T) {
 
 // The leader sleeps between the polls of a job, and still makes each poll on time.
 func TestLeaderSleepsBetweenPolls(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		j := newPolledJob(t, func(int) int64 { return 202 })
 		counted := &countingLedger{Ledger: j.ledger}
 		ctx, stop := context.WithCancel(t.Context())
@@ -198,7 +199,7 @@ func (l *countingLedger) Now() (events.Instant, bool) {
 }
 
 func TestConclusivePollIsLogged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		j := newPolledJob(t, func(age int) int64 { return map[bool]int64{true: 202, false: 410}[age < 10] })
 		j.lead(t, 200)
 		e := j.wantLogged(t, events.AttemptInconclusive, events.AttemptConclusive)
@@ -209,7 +210,7 @@ func TestConclusivePollIsLogged(t *testing.T) {
 }
 
 func TestPollThatNamesAnotherJobIsAContradiction(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		contract := strings.Replace(polledContract, "means: accepted", "means: accepted, provider_ref: response.text", 1)
 		j := &polledJob{fixture: newFixtureWithContract(t, contract, events.MethodQuery)}
 		j.respondWith(202, "j1")
@@ -241,7 +242,7 @@ func (j *polledJob) wantCleanAudit(t *testing.T) {
 // result either completes the job or contradicts its completion.
 func TestUnloggedPollOverlapsOperator(t *testing.T) {
 	for _, completes := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			var j *polledJob
 			j = newPolledJob(t, func(age int) int64 {
 				if age == 1 {
@@ -286,7 +287,7 @@ func (p *recordingPacer) Delay(_ *operation.Contract, delay time.Duration) {
 }
 
 func TestEachPollTakesOneTurn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		j, p := newPolledJob(t, nil), &recordingPacer{}
 		j.cfg.Pacer, j.respond = p, func(context.Context, operation.Call, time.Time) (operation.Response, error) {
 			return operation.Response{Status: 429, Headers: map[string]string{"retry-after": "9"}}, nil

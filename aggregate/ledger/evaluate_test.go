@@ -2,12 +2,13 @@ package ledger
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 func TestCostlyEvaluationsAreThrottled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		var e evaluationLimiter
 		elapsed := func(n int, each time.Duration) time.Duration {
 			start := time.Now()

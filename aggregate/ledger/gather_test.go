@@ -3,8 +3,9 @@ package ledger
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 func TestWriterGathersOnlyAfterASlowAndBusyAppendOrInABacklog(t *testing.T) {
@@ -25,7 +26,7 @@ func TestWriterGathersOnlyAfterASlowAndBusyAppendOrInABacklog(t *testing.T) {
 		"a slow disk":    {appended: 2, handovers: 1, took: 10 * ms, want: 5 * ms},
 		"a waiting user": {appended: 2, handovers: 1, asking: 1, took: ms},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			w, began := newWriteLoop(t, "a"), time.Now()
 			defer w.appending.Close()
 			go func() {

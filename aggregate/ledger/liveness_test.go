@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -127,7 +128,7 @@ func (n *callNode) wantAlive(refusal *wire.Error) {
 }
 
 func TestLivingFunctionKeepsItsKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		n := newCallNode(t)
 		entries := len(n.world.Entries)
 		kill := n.live(0)
@@ -148,7 +149,7 @@ func TestLivingFunctionKeepsItsKey(t *testing.T) {
 }
 
 func TestSettledSuccessOfALivingFunctionIsNotReleased(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		n := newCallNode(t)
 		defer n.live(0)()
 		if refusal := n.settleAs(events.OutcomeSucceeded); refusal != nil {
@@ -161,7 +162,7 @@ func TestSettledSuccessOfALivingFunctionIsNotReleased(t *testing.T) {
 }
 
 func TestNewLeaderListensBeforeItFreesAKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		n := newCallNode(t)
 		n.restart()
 		kill := n.live(4 * time.Second)
@@ -179,7 +180,7 @@ func TestNewLeaderListensBeforeItFreesAKey(t *testing.T) {
 }
 
 func TestResumedFunctionBlocksTheNextAttempt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		n := newCallNode(t)
 		if refusal := n.report(secondSecret, wire.FinishRunning); refusal == nil {
 			t.Error("a sign with another secret was heard, want it refused")

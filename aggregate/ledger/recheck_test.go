@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -28,7 +29,7 @@ func TestSweeperEndsEvictedEffects(t *testing.T) {
 		"a run in between": {func(i int) bool { return i >= 100 && i < 200 }, 0, size - 100},
 		"all expire":       {func(i int) bool { return i == 1 }, time.Hour, 0},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			w := rehearsal.New()
 			for i := range size {
 				run := events.RunID("kept")
@@ -76,7 +77,7 @@ func runWithEvictedBacklog(t *testing.T, later ...aggregate.Command) *Ledger {
 }
 
 func TestCanceledRunEndsWithoutASearch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		l := runWithEvictedBacklog(t)
 		if _, err := l.Do(t.Context(), rehearsal.Producer.Actor(), aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "rare"}); err != nil {
 			t.Fatal(err)
@@ -89,7 +90,7 @@ func TestCanceledRunEndsWithoutASearch(t *testing.T) {
 }
 
 func TestPolicyStaysUntilTheBacklogIsChecked(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		l := runWithEvictedBacklog(t)
 		for range 2 {
 			if refusal := changePolicy(t, l, forbidAccount("rare")); refusal != nil {
@@ -113,7 +114,7 @@ func TestNewWriterFinishesThePolicyCheck(t *testing.T) {
 		wantWaiting   int
 	}{{"an effect is forbidden", "rare", false, 297}, {"none is forbidden", "unused", true, 300}} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			tiertest.Bubble(t, func(t *testing.T) {
 				l := runWithEvictedBacklog(t, aggregate.ChangePolicy{Text: forbidAccount(c.account)})
 				if changePolicy(t, l, rehearsal.Policy) == nil || !l.IsApplyingPolicy() {
 					t.Fatal("a new writer accepted the earlier policy before a search, want a refusal")
@@ -131,7 +132,7 @@ func TestNewWriterFinishesThePolicyCheck(t *testing.T) {
 }
 
 func TestStartingWriterFinishesThePolicyCheck(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		mistake := aggregate.ChangePolicy{Text: forbidAccount("rare")}
 		w := rehearsal.New()
 		w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{"account":"common"}`, "r", "a"))
@@ -153,7 +154,7 @@ func TestStartingWriterFinishesThePolicyCheck(t *testing.T) {
 }
 
 func TestBacklogOfTheCurrentPolicyNeedsNoCheck(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		if runWithEvictedBacklog(t).IsApplyingPolicy() {
 			t.Error("a new writer is applying the policy that admitted the whole backlog, want no check")
 		}
@@ -183,7 +184,7 @@ func sweepForASecond(t *testing.T, l *Ledger) {
 }
 
 func TestSweepWaitsForALaggingStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		l := runWithEvictedBacklog(t)
 		synctest.Wait()
 		stored := rehearsal.NewSnapshot(l.State())

@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -28,7 +29,7 @@ type sweepFixture struct {
 }
 
 func runWithSweep(t *testing.T, test func(*testing.T, *sweepFixture)) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		f, began := &sweepFixture{world: rehearsal.New()}, time.Now()
 		log := eventlog.NewMemory(rehearsal.LedgerID, rehearsal.Start.Time())
 		for _, e := range f.world.Entries {

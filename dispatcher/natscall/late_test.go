@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/effectd/effectd/dispatcher/prooftest"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // Invariant N9. TestMain checks that the listener's connection is closed afterward.
@@ -57,7 +57,7 @@ func TestLateRepliesShareOneConnection(t *testing.T) {
 }
 
 func TestListenerGivesUpOldAndExcessWaits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		l, began := &Listener{}, time.Now()
 		o := Options{Now: time.Now, Deadline: began.Add(time.Second)}
 		var waits []*Late

@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 	"github.com/effectd/effectd/projector"
@@ -169,7 +170,7 @@ func TestPageIncludesAcknowledgedWrites(t *testing.T) {
 // A position beyond the end of the log can be viewed once the log has reached that position.
 func TestFuturePositionLoadsOnceLogReachesIt(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		w := rehearsal.New()
 		h := &history{node: fakeNode{World: w}, now: time.Now, ctx: t.Context()}
 		next := uint64(len(w.Entries)) + 1

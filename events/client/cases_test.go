@@ -3,11 +3,11 @@ package client_test
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/client/internal/casetest"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -18,7 +18,7 @@ const casesFile = "testdata/cases/cases.json"
 func TestConformanceCases(t *testing.T) {
 	for _, c := range casetest.Load(t, casesFile) {
 		t.Run(c.Name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			tiertest.Bubble(t, func(t *testing.T) {
 				s := casetest.NewLedger(t, c)
 				s.Run(client.NewFakeClient(time.Duration(c.NobodyForMS)*time.Millisecond, s.HandleRequest))
 			})

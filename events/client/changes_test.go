@@ -6,17 +6,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 func TestChangesRetriesWithLastCursor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		script := []string{`{"items":[],"cursor":"b"}`, `{"error":{"code":"ledger_unavailable"}}`, "", `{"error":{"code":"quota_exceeded"}}`,
 			`{"items":[{"effect_id":"E"}],"cursor":"c"}`, `{"items":[],"cursor":"d","incomplete":true}`, `{"error":{"code":"forbidden"}}`}
 		var sent, yielded []string
@@ -57,7 +57,7 @@ func TestChangesRetriesWithLastCursor(t *testing.T) {
 
 // A queued request may still take effect, so Wait never reports it as refused.
 func TestWaitContinuesWhileRequestIsQueued(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		deniedAt := time.Now().Add(time.Minute)
 		c := newFakeClient(0, func(*nats.Msg) []*nats.Msg {
 			if time.Now().Before(deniedAt) {
@@ -80,7 +80,7 @@ func TestWaitContinuesWhileRequestIsQueued(t *testing.T) {
 // The effect of an earlier request is never the result of a request that is queued or was denied.
 func TestEarlierEffectIsNotTheResultOfAQueuedRequest(t *testing.T) {
 	for code, again := range map[wire.Code]bool{wire.BindingMismatch: false, wire.TaskClosed: true} {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			deniedAt := time.Now().Add(time.Minute)
 			c := newFakeClient(0, func(m *nats.Msg) []*nats.Msg {
 				if strings.Contains(string(m.Data), "effect_id") {

@@ -12,13 +12,13 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -57,7 +57,7 @@ func TestOnceSharedCases(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range table.Cases {
-		t.Run(c.Name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { c.run(t, table.Call) }) })
+		t.Run(c.Name, func(t *testing.T) { tiertest.Bubble(t, func(t *testing.T) { c.run(t, table.Call) }) })
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -38,7 +39,7 @@ func newGrantingLedger(t *testing.T) *grantingLedger {
 
 func withGrantingLedger(t *testing.T, name string, test func(*testing.T, *grantingLedger)) {
 	t.Run(name, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			test(t, newGrantingLedger(t))
 		})
 	})
@@ -192,7 +193,7 @@ func TestOnceWithoutNode(t *testing.T) {
 		}
 	})
 	for isExpected, patience := range map[bool]time.Duration{false: absencePatience, true: outagePatience} {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			start, node := time.Now(), &discoveredNode{client: newFakeClient(time.Hour, nil)}
 			node.isExpected.Store(isExpected)
 			_, err := Once(t.Context(), "mail", "k", nil, valueOf(1), func(o *onceCall) { o.node, o.client = node, node.client })

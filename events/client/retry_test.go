@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 func formatEffectReply(id int, members string) string {
@@ -59,7 +59,7 @@ func TestDoRetriesWithBackoff(t *testing.T) {
 			replies: []string{formatRefusalReply("wait_timeout", formatEffectReply(1, `"state":"dispatched"`)), formatEffectReply(1, rateLimitedFields), formatEffectReply(2, succeededFields)}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			tiertest.Bubble(t, func(t *testing.T) {
 				var verbs []string
 				client := newFakeClient(0, func(m *nats.Msg) []*nats.Msg {
 					verb := m.Subject[strings.LastIndex(m.Subject, ".")+1:]
@@ -90,7 +90,7 @@ func TestDoRetriesWithBackoff(t *testing.T) {
 // Once a step has been retried, Step never returns the first attempt's `no_effect` outcome as the
 // result, even if the later attempt cannot be read (invariant C5).
 func TestStepFollowsLatestAttempt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		latest := newReplyMessages(formatEffectReply(2, succeededFields))
 		client := newFakeClient(0, func(m *nats.Msg) []*nats.Msg {
 			if strings.Contains(string(m.Data), `"effect_id":"E2"`) {

@@ -14,6 +14,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -62,7 +63,7 @@ func newReplyMessages(body string) []*nats.Msg {
 // The client does not resend a request if too little time remains for the reply to arrive before
 // the deadline.
 func TestNoResendNearDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		const patience = 2 * time.Second
 		requests := 0
 		c := newFakeClient(0, func(*nats.Msg) []*nats.Msg {
@@ -82,7 +83,7 @@ func TestNoResendNearDeadline(t *testing.T) {
 // The client keeps waiting until the caller's deadline. Its first request uses a short wait time,
 // so that the caller finds out quickly if an approval is required.
 func TestDoPollsUntilContextDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		var waits []int64
 		c := newFakeClient(0, func(m *nats.Msg) []*nats.Msg {
 			var r struct {
@@ -109,7 +110,7 @@ func TestDoPollsUntilContextDeadline(t *testing.T) {
 
 // Once the concurrency limit is reached, additional calls wait until an earlier call has finished.
 func TestConcurrentCallsAreLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		const callers = 3 * maxInFlight
 		var requests atomic.Int64
 		release := make(chan struct{}, callers)

@@ -4,9 +4,10 @@ import (
 	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // Under load, the followers need never be current at the same moment. One that stays behind is left out.
@@ -18,7 +19,7 @@ func TestBrieflyLaggingFollowersAreChecked(t *testing.T) {
 		}
 		return &jetstream.StreamInfo{Cluster: cluster}
 	}
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		looks := 0
 		got := awaitFollowers(t.Context(), infoWithCurrent(""), func(context.Context) (*jetstream.StreamInfo, error) {
 			looks++

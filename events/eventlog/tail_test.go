@@ -3,11 +3,11 @@ package eventlog
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // If an entry is missing from the stream, a consumer silently skips it, so Tail must detect the gap
@@ -44,7 +44,7 @@ func TestTailDetectsSkippedEntry(t *testing.T) {
 // When a subscriber's buffer overflows, the subscriber notices immediately instead of waiting for
 // the next periodic check (invariant L5).
 func TestLocalTailDetectsOverflow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		var a appendNotifier
 		appended, unsubscribe := a.subscribe()
 		defer unsubscribe()

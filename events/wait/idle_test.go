@@ -3,12 +3,13 @@ package wait
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 func TestLoopsWithDifferentStartsShareTheirTicks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		start := time.Now()
 		for _, offset := range []time.Duration{0, time.Millisecond, 999 * time.Millisecond} {
 			time.Sleep(offset)
@@ -45,7 +46,7 @@ func TestWhileIdle(t *testing.T) {
 		}, time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			tiertest.Bubble(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				start := time.Now()

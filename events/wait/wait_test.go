@@ -3,12 +3,13 @@ package wait
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 func TestForSleepsUntilElapsedOrCanceled(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 		defer cancel()
 		start := time.Now()
@@ -25,7 +26,7 @@ func TestForSleepsUntilElapsedOrCanceled(t *testing.T) {
 }
 
 func TestUntilPollsUntilDoneOrTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		start := time.Now()
 		late := func() bool { return time.Since(start) >= time.Minute }
 		if Until(t.Context(), 30*time.Second, time.Second, late) || time.Since(start) != 30*time.Second {

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // gatedFS is a file system whose data syncs block until the test sends a token.
@@ -54,7 +55,7 @@ func openGatedAnchor(t *testing.T) (*Anchor, gatedFS) {
 
 // All callers that arrive during a write share the next write.
 func TestWaitingCallersShareOneSync(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		a, g := openGatedAnchor(t)
 		done := make(chan error, 200)
 		go func() { done <- a.Ensure(t.Context(), newTestMark(2)) }()
@@ -84,7 +85,7 @@ func TestWaitingCallersShareOneSync(t *testing.T) {
 // A caller whose context is canceled does not block the other callers, even if it would have
 // performed the next write.
 func TestCancelDoesNotBlockOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		a, g := openGatedAnchor(t)
 		first, second, third := make(chan error, 1), make(chan error, 1), make(chan error, 1)
 		go func() { first <- a.Ensure(t.Context(), newTestMark(2)) }()
@@ -140,7 +141,7 @@ func TestMarkIsMonotonic(t *testing.T) {
 
 // Two conflicting marks for the same entry cannot be grouped into the same write.
 func TestConflictingMarksCannotShareWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		a, g := openGatedAnchor(t)
 		done := make(chan error, 2)
 		for seq := range uint64(2) {
@@ -164,7 +165,7 @@ func TestConflictingMarksCannotShareWrite(t *testing.T) {
 // Replace sets the mark that the operator chose, and callers that are still waiting for a mark from
 // the old log receive ErrOther.
 func TestReplaceFailsCallersWaitingOnOldLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		a, g := openGatedAnchor(t)
 		recovered := newTestMark(2)
 		recovered.Fingerprint = events.ZeroDigest
@@ -206,7 +207,7 @@ func TestReplaceFailsCallersWaitingOnOldLog(t *testing.T) {
 func TestReplacePreemptsPendingWrite(t *testing.T) {
 	taken := false
 	for i := 0; i < 200 && !taken; i++ { // repeat, because either caller can get the write token
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			a, g := openGatedAnchor(t)
 			recovered := newTestMark(2)
 			recovered.Fingerprint = events.ZeroDigest

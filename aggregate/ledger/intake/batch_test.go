@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -56,7 +55,7 @@ func TestBatchesKeepTheOrderInFewRoundTrips(t *testing.T) {
 		{"in turn with 49 others", func() uint64 { return 50 }, 25},
 		{"at random among 8", func() uint64 { return 1 + uint64(7*random.ExpFloat64()) }, 200},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			stored := []uint64{5000}
 			for i := range 999 {
 				stored = append(stored, stored[i]+c.gap())

@@ -3,10 +3,10 @@ package intake
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // slowPolls is a number of idle polls at which the delay has reached maxPollInterval.
@@ -43,7 +43,7 @@ func TestPollTimerWakes(t *testing.T) {
 }
 
 func TestPollTimerWithoutListenerNeverSleeps(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		timer := newPollTimer(nil)
 		defer timer.stop()
 		for idle := slowPolls; idle < 2*idlePollsPerListing; idle++ {

@@ -3,13 +3,13 @@ package peer
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // deadLeader is a leader that neither replies nor appends.
@@ -30,7 +30,7 @@ func (deadLeader) Tail(ctx context.Context, _ uint64, _ events.Digest, _ func(ev
 // A standby that takes over stops its Remote, possibly before the Remote has read the takeover. A
 // pending claim must then fail at once, so that the dispatcher can repeat it with the new writer.
 func TestClaimEndsWhenTheRemoteStops(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		r := NewRemote(Config{}, deadLeader{}, deadLeader{}, aggregate.New())
 		following, stop := context.WithTimeout(t.Context(), time.Second)
 		defer stop()

@@ -116,7 +116,7 @@ func TestRangesKeepTheOrder(t *testing.T) {
 		var orders [2][]events.EffectID
 		var loaded [2]int
 		for i, limits := range []RangeLimits{{Loaded: math.MaxInt, Page: math.MaxInt, Reads: math.MaxInt}, {Loaded: 4, Page: 3, Reads: math.MaxInt}} {
-			synctest.Test(t, func(t *testing.T) {
+			tiertest.Bubble(t, func(t *testing.T) {
 				m := newBacklogModel(limits)
 				m.run(seed, run)
 				if len(m.admitted) > 0 || len(m.sch.known) > 0 || len(m.sch.queues["o"].lanes) > 0 {

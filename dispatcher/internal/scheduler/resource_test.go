@@ -54,7 +54,7 @@ func TestNoEffectIsLeftAside(t *testing.T) {
 // A node starts while two versions are held for the same resource. The second hold must not move the effect that
 // the first version has already offered.
 func TestTwoHeldVersionsProbeWithTheSameResource(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		m := newBacklogModel(defaultRangeLimits)
 		defer m.sch.Stop()
 		m.sch.cfg.PacingOf = func(_ events.OperationName, version int64) Pacing {
@@ -71,7 +71,7 @@ func TestTwoHeldVersionsProbeWithTheSameResource(t *testing.T) {
 
 // An ended attempt is dropped without a slot, while the other effects of its resource wait for its turn.
 func TestDroppedAttemptPassesOnTheTurnOfItsResource(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		m := newBacklogModel(defaultRangeLimits)
 		defer m.sch.Stop()
 		m.sch.cfg.PacingOf = func(events.OperationName, int64) Pacing {
@@ -124,7 +124,7 @@ func randomHold(random *rand.Rand) Hold {
 func checkNothingIsLeft(t *testing.T, runs int, areVersionsApart bool) {
 	first := tiertest.Seed(t)
 	for i := range uint64(runs) {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			m, random := newBacklogModel(RangeLimits{Loaded: 4, Page: 3, Reads: math.MaxInt}), rand.New(rand.NewPCG(first, i))
 			current := Settings{IsPaced: true, WaitsForService: true, HoldAfter: 2}
 			holds, slots := [2]Hold{}, [2]int{3, 3}
@@ -202,7 +202,7 @@ func (m *backlogModel) disturb(random *rand.Rand, n int, current *Settings, slot
 // Paced resources keep no entry for each effect, and none reads the effects of all others (invariant D21).
 func TestPacedBacklogIsReadInLinearTime(t *testing.T) {
 	const resources, effects = 50, 2000
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		m := newBacklogModel(RangeLimits{Loaded: 16, Page: 8, Reads: effects})
 		m.sch.cfg.PacingOf = func(events.OperationName, int64) Pacing {
 			return Pacing{Settings: Settings{IsPaced: true, PerResource: ResourceLimits{IsSet: true, Interval: time.Second}}}

@@ -9,10 +9,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -77,7 +77,7 @@ func TestRequestSizeAndTimeLimitsAreEnforced(t *testing.T) {
 		{"slow", post, good + "Content-Length: 2\r\n", "{", wire.RequestTimeout, TransferTimeout},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			tiertest.Bubble(t, func(t *testing.T) {
 				node, l := &fakeNode{}, make(pipeListener)
 				server := &http.Server{Handler: Handler(node)}
 				go server.Serve(l)

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -18,6 +17,7 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -64,7 +64,7 @@ type cluster struct {
 func runClusterTest(t *testing.T, seed uint64, test func(*cluster)) {
 	t.Helper()
 	base := baseLedger()
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		net := &network{log: eventlog.NewMemory(rehearsal.LedgerID, time.Now()), changed: make(chan struct{}),
 			subscriptions: map[string][]*subscription{}, inboxes: map[string]func(*nats.Msg){}, lostReplies: map[string]bool{}}
 		for _, entry := range base.Entries {

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -23,7 +23,7 @@ func checkProblem(t *testing.T, got []monitor.Problem, text string) {
 }
 
 func TestProblemIsReportedAfterItsGracePeriod(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		var p monitor.Problems
 		p.Raise(monitor.Problem{Check: "a", Message: "first", After: time.Minute})
 		checkProblem(t, p.Current(), "")
@@ -36,7 +36,7 @@ func TestProblemIsReportedAfterItsGracePeriod(t *testing.T) {
 }
 
 func TestFailedAndHangingAppendsAreReported(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		var a monitor.Appends
 		a.Begin()
 		checkProblem(t, a.Problems(6), "")
@@ -51,7 +51,7 @@ func TestFailedAndHangingAppendsAreReported(t *testing.T) {
 }
 
 func TestRefusalsAreReportedAsProblems(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		var r monitor.Refusals
 		refuse := func(code wire.Code, times int) {
 			for range times {
@@ -86,7 +86,7 @@ func TestRefusalsAreReportedAsProblems(t *testing.T) {
 }
 
 func TestReplicasReportsLaggingServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		var r monitor.Replicas
 		observe := func(last uint64, c jetstream.PeerInfo) []monitor.Problem {
 			time.Sleep(10 * time.Second)

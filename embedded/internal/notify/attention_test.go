@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -14,6 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -42,7 +42,7 @@ func TestAttentionReportsWhatNoOtherKindDoes(t *testing.T) {
 		"a standby is dead": {on: "attention", absent: []string{"b"}, want: [2]int{1, 1}},
 		"a slow start":      {on: "attention", err: context.DeadlineExceeded, want: [2]int{0, 1}},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			w, posts, history := rehearsal.New(), 0, notificationHistory{}
 			v := monitor.View{State: w.State, Now: w.At, Leads: true, ClockTrusted: true, Problems: c.problems,
 				FindAttention: func(*aggregate.Caller) (attention.Report, error) { return attention.Report{Items: c.items}, c.err }}
@@ -92,7 +92,7 @@ func TestOtherKindsHaveTheRemedy(t *testing.T) {
 }
 
 func TestOneFullStoreDoesNotSuppressAnother(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		w, posts, history := rehearsal.New(), 0, notificationHistory{}
 		v := monitor.View{State: w.State, Now: w.At, Leads: true, ClockTrusted: true}
 		s := New(Config{Receivers: []home.NotifyConfig{{On: "attention"}}, View: func() monitor.View { return v },

@@ -7,11 +7,11 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 type fakeDelivery struct {
@@ -27,7 +27,7 @@ func (d *fakeDelivery) NakWithDelay(time.Duration) error { d.naked = true; retur
 // acknowledged only if their notification was delivered (invariants N1 and N5).
 func TestBurstIsSummarized(t *testing.T) {
 	for _, failure := range []error{nil, errors.New("down")} {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			var posted []*Notice
 			out := &outbox{bursts: map[string]*burst{}, link: func(path string) string { return path },
 				noticeFor: func(d delivery) (*Notice, time.Duration) {
@@ -69,7 +69,7 @@ func (f roundTripper) RoundTrip(*http.Request) (*http.Response, error) { return 
 // No message is posted until the `Retry-After` delay has passed (invariant N4), and a receiver that
 // keeps failing is reported as a problem.
 func TestReceiverBacksOff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		posts, status := 0, http.StatusTooManyRequests
 		r := newReceiver("http://127.0.0.1/secret", home.FormatNtfy)
 		r.client.Transport = roundTripper(func() *http.Response {

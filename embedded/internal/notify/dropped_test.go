@@ -5,11 +5,11 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // dropWatch polls a total of dropped steps, and records the count of each summary that is posted.
@@ -51,7 +51,7 @@ func (w *dropWatch) run(d time.Duration, drops int) {
 }
 
 func TestBurstOfDroppedStepsIsOneSummary(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		w := newDropWatch()
 		w.run(30*time.Second, 500)
 		w.run(time.Minute, 0)
@@ -69,7 +69,7 @@ func TestBurstOfDroppedStepsIsOneSummary(t *testing.T) {
 }
 
 func TestEndlessDropsAreSummarizedLessAndLessOften(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		w := newDropWatch()
 		if w.run(maxDropBurstAge+pollInterval, 1); len(w.posted) != 1 {
 			t.Fatalf("summaries after a minute = %v, want one", w.posted)

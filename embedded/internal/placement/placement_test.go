@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -70,7 +71,7 @@ func (c *fakeCluster) isIntact(context.Context, string) bool {
 
 // Invariants P2 to P4.
 func TestLeaderIsMovedOnlyForAReason(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		c := &fakeCluster{server: Server{"a", "1"}, leader: "b"}
 		go Run(t.Context(), Config{Cluster: c, IsIntact: c.isIntact, Logger: slog.New(slog.DiscardHandler)})
 		for _, step := range []struct {

@@ -5,10 +5,10 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // newReader returns a reader of the secrets TOKEN, which is renewed, and FIXED, which is not. Both
@@ -41,7 +41,7 @@ func TestReaderWaitsForCompleteValue(t *testing.T) {
 		"removed":           {steps: []string{""}, wait: gracePeriod},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			tiertest.Bubble(t, func(t *testing.T) {
 				r, set := newReader()
 				set(old)
 				r.Read("TOKEN")
@@ -69,7 +69,7 @@ func TestFirstReadWaitsForCompleteValue(t *testing.T) {
 	if err := os.WriteFile(dir+"/TOKEN", []byte(old), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		r, set := newReader()
 		r.Sizes = FileSizes(dir)
 		set(renewed[:8])
@@ -81,7 +81,7 @@ func TestFirstReadWaitsForCompleteValue(t *testing.T) {
 }
 
 func TestOtherSecretsAreNotWaitedFor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		r, set := newReader()
 		began := time.Now()
 		for _, want := range []string{"", "a-long-first-value", "short", ""} {
@@ -95,7 +95,7 @@ func TestOtherSecretsAreNotWaitedFor(t *testing.T) {
 
 // The most recent values stay available for scrubbing (invariant N3).
 func TestFormerValuesAreRemembered(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		r, set := newReader()
 		for i := range 100 {
 			set(fmt.Sprintf("token-%03d", i))

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -14,6 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -82,7 +82,7 @@ func (l checkingLeader) DoSystem(context.Context, aggregate.Command) error {
 }
 
 func TestStandbyLoadsItsPolicyAfterTheLeadersCheck(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		w := rehearsal.New()
 		h, err := home.Init(t.TempDir(), home.InitOptions{Policy: rehearsal.Policy + "// changed", Now: time.Now()}, func(*home.Home) error { return nil })
 		if err != nil {

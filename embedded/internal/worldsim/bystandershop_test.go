@@ -26,6 +26,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -122,7 +123,7 @@ func runShop(t *testing.T, settings shopSettings, n neighbor, day func(*shop)) {
 	defer runtime.GC()
 	r := startReader()
 	defer r.stop()
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		time.Sleep(time.Until(epoch))
 		s := &shop{t: t, settings: settings, neighbor: n, site: newSite(), reader: r, status: 200, executors: map[string]*nats.Subscription{},
 			arrivals: map[string][]time.Time{}, refusals: map[string]wire.Code{}, symptoms: map[symptom]string{}}

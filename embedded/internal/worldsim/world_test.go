@@ -66,6 +66,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // A world is one run of the simulation.
@@ -117,7 +118,7 @@ func simulate(t *testing.T, seed uint64, plot func(*world)) result {
 	var w *world
 	r := startReader()
 	defer r.stop()
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		w = newWorld(t, seed)
 		w.reader = r
 		defer func() { w.node.stop() }()

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
@@ -22,6 +21,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/testkit"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -212,7 +212,7 @@ func TestStaleRefreshIsIgnored(t *testing.T) {
 // Every call has a deadline that leaves enough time to reply before [AnswerWithin] has elapsed
 // (invariant T6).
 func TestCallDeadlineLeavesTimeToReply(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		start := time.Now()
 		ctx, done := new(Server).beginCall(t.Context(), &sdk.CallToolRequest{Params: &sdk.CallToolParamsRaw{}}, "")
 		defer done()

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 // A stream that does not respond, or is misconfigured, is checked again at most once per retry
@@ -22,7 +24,7 @@ func TestAvailabilityRetries(t *testing.T) {
 		{[]error{configError("has a source"), nil}, []bool{true, true}, 2},
 		{[]error{timeout, timeout, nil}, []bool{false, true, true}, 3},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			probes := 0
 			g := &Availability{probe: func() error { probes++; return c.results[probes-1] }}
 			g.refresh()

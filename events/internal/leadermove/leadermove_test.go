@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 func TestReadOutlastsOnlyAMove(t *testing.T) {
@@ -21,7 +22,7 @@ func TestReadOutlastsOnlyAMove(t *testing.T) {
 		"lost quorum":    {time.Minute, noLeader, noLeader},
 		"missing stream": {time.Second, jetstream.ErrStreamNotFound, jetstream.ErrStreamNotFound},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			began := time.Now()
 			_, err := Retry(t.Context(), func(ctx context.Context) (bool, error) {
 				switch {

@@ -9,12 +9,12 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 func TestStopOutlastsDefaultShutdownBudget(t *testing.T) {
@@ -36,7 +36,7 @@ func TestStopOutlastsDefaultShutdownBudget(t *testing.T) {
 	unlock, err := filelock.Lock(t.Context(), lockFile)
 	must(err)
 
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		const shutdown = 11 * time.Minute
 		start, warnings := time.Now(), 0
 		time.AfterFunc(shutdown, unlock)
@@ -87,7 +87,7 @@ func TestStopSignalsOnlyOnce(t *testing.T) {
 			defer unlock()
 			must(c.prepare(t, Node{Home: h}))
 
-			synctest.Test(t, func(t *testing.T) {
+			tiertest.Bubble(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 				if _, err := (Node{Home: h}).Stop(ctx); !errors.Is(err, context.DeadlineExceeded) {

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
@@ -19,6 +18,7 @@ import (
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -165,7 +165,7 @@ func TestStepAndCausalIDReferToSameEffect(t *testing.T) {
 func TestUnansweredRequestIsQueuedAgain(t *testing.T) {
 	t.Parallel()
 	for reopensAfter, want := range map[time.Duration]error{20 * time.Second: nil, time.Hour: client.ErrNoAnswer} {
-		synctest.Test(t, func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
 			began := time.Now()
 			_, err := effects.QueueUntilAnswered(t.Context(), func(ctx context.Context, _ wire.SubmitRequest) (wire.Queued, error) {
 				switch age := time.Since(began); {

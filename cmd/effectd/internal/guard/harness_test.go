@@ -14,6 +14,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/upstream"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -50,7 +51,7 @@ type fakeEffect struct {
 
 // inWorld runs a test in which "look" is a read by its hint, "put" is allowed, and "pay" needs approval.
 func inWorld(t *testing.T, f func(*world)) {
-	synctest.Test(t, func(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
 		in, client := io.Pipe()
 		w := &world{T: t, in: client, fromServer: make(chan upstream.Message, 100), closed: make(chan struct{}), effects: map[string]*fakeEffect{},
 			marks: map[events.EffectID]sameCall{}, onPrepare: func() {},

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/tiertest"
 )
 
 const contractText = `
@@ -204,7 +204,7 @@ func TestVerdictsMatchServiceBehavior(t *testing.T) {
 			}
 			o := newTestOptions(t, strings.NewReplacer(c.edit...).Replace(contractText), c.precondition, other)
 			c.service.charges, o.Do = map[string]charge{}, c.service.do
-			synctest.Test(t, func(t *testing.T) {
+			tiertest.Bubble(t, func(t *testing.T) {
 				report, err := Run(t.Context(), o)
 				if err != nil {
 					t.Fatal(err)
