@@ -1,6 +1,7 @@
 package aggregate_test
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"testing"
@@ -368,6 +369,34 @@ func TestOperatorStatesTheCost(t *testing.T) {
 	}
 	w.wantCharged(id, 0)
 	wantRefusal(t, w.Do(w.SettleAt(rehearsal.Operator, id, events.OutcomeFailed, usdCents(2))), wire.IllegalTransition)
+}
+
+func TestCorrectedJobFailsOnlyAtAStatedCost(t *testing.T) {
+	for _, c := range []struct {
+		outcome           events.Outcome
+		corrected, stated events.Amounts
+		want              wire.Advice
+	}{
+		{events.OutcomeFailed, usdCents(0), nil, wire.AdviceAccepted}, // refused
+		{events.OutcomeFailed, usdCents(0), usdCents(0), wire.AdviceNewStep},
+		{events.OutcomeFailed, usdCents(0), usdCents(100), wire.AdviceAskOperator},
+		{events.OutcomeFailed, usdCents(30), nil, wire.AdviceAskOperator},
+		{events.OutcomePartial, usdCents(0), nil, wire.AdviceAskOperator},
+		{events.OutcomeSucceeded, usdCents(0), nil, wire.AdviceDone},
+	} {
+		t.Run(fmt.Sprint(c.outcome, c.corrected, c.stated), func(t *testing.T) {
+			w := newRetryFixture(t)
+			id := w.acceptJob(w.submitAndClaim())
+			w.mustDo(w.Correct(rehearsal.Operator, id, c.corrected, false))
+			settle := w.SettleAt(rehearsal.Operator, id, c.outcome, c.stated)
+			if c.want == wire.AdviceAccepted {
+				wantRefusal(t, w.Do(settle), wire.InvalidRequest)
+			} else {
+				w.mustDo(settle)
+			}
+			w.wantAdvice(id, c.want)
+		})
+	}
 }
 
 func TestCorrectionOfAbsurdCostKeepsOtherSpending(t *testing.T) {

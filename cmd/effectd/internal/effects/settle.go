@@ -25,7 +25,7 @@ type SettleCmd struct {
 	optionalEffectRef
 	From        string            `type:"path" placeholder:"FILE" help:"Settle the unknown effects in a file from \"effectd list --csv\" or \"effectd match --write-unknown\". Skips those that have changed since, and frees no key of a call that may still be running. Each settlement is signed."`
 	Outcome     string            `required:"" enum:"succeeded,failed,partial,no_effect" help:"Outcome that the evidence proves. \"succeeded\", \"partial\" and \"failed\" all charge the maximum cost, unless you pass --cost. \"no_effect\" means that nothing happened, and charges nothing. Do not settle an effect if you are unsure of its outcome."`
-	Cost        cli.AmountsFlag   `sep:"none" placeholder:"UNIT=N" help:"What the effect cost. A unit that you omit is charged the effect's maximum cost, even if the outcome is \"failed\". Money can be written in its currency, as in USD=12.50."`
+	Cost        cli.AmountsFlag   `sep:"none" placeholder:"UNIT=N" help:"What the effect cost. A unit that you omit is charged the effect's maximum cost, even if the outcome is \"failed\"; an accepted job keeps its charge instead. Money can be written in its currency, as in USD=12.50."`
 	ProviderRef string            `name:"provider-ref" placeholder:"REF" help:"The service's ID for the action, such as a charge ID. Later evidence is compared with it."`
 	Source      string            `placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
 	Reference   string            `placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`

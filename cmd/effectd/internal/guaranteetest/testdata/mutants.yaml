@@ -578,6 +578,13 @@ cost is lowered without a signature:
   new: ''
   test: aggregate.TestOperatorStatesTheCost
 
+failure of a corrected job is free by default:
+  guarantee: A cost falls only through
+  file: aggregate/operator.go
+  old: '!e.isCorrectedToZero()'
+  new: 'true'
+  test: aggregate.TestCorrectedJobFailsOnlyAtAStatedCost
+
 # Reconciliation
 
 operator settles its own effect:
