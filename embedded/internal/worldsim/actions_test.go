@@ -110,6 +110,9 @@ func (w *world) newActionPicker() func() func(*world) {
 	if w.traits.hasRepairs {
 		added = append(added, repairActions...)
 	}
+	if w.traits.isCareless {
+		added = append(added, carelessActions...)
+	}
 	if w.traits.isUnattended {
 		added = append(added, unattendedActions...)
 	}

@@ -115,7 +115,7 @@ func (e *effect) isVouchedFor() bool {
 	if e.isAcknowledged || isStatedAsPaid {
 		return true
 	}
-	isStatedAsFree := e.lowestStated != nil && e.step.corrected == 0 && e.released == 0 // a correction has only confirmed that
+	isStatedAsFree := e.lowestStated != nil && e.step.corrected() == 0 && e.released == 0 // a correction has only confirmed that
 	return e.outcome == events.OutcomeSucceeded && !e.isUnfinishedJob && (!e.isRevised || isStatedAsFree)
 }
 

@@ -15,6 +15,19 @@ import (
 
 var dashboard = events.Raw(`{"reference":"today's list","source":"the dashboard"}`)
 
+// carelessActions are added to the runs with careless operators.
+var carelessActions = []action{
+	{ifAttended((*world).settleByHand), 50, everyTheme},
+	{ifAttended((*world).correctByHand), 60, everyTheme},
+}
+
+// addCarelessOperators makes it likely that one effect gets several wrong statements.
+func (w *world) addCarelessOperators() {
+	t := &w.traits
+	t.isCareless = true
+	t.faults[humanError], t.faults[slowJob], t.faults[responseLost] = 0.6, pick(w, 0.2, 0.6), pick(w, 0.1, 0.4)
+}
+
 func (s *step) hasPendingCharge() bool {
 	return slices.ContainsFunc(s.charges, func(c *charge) bool { return c.status == statusPending })
 }

@@ -47,7 +47,7 @@ func (s *step) differs() bool {
 	// Evidence is never compared with a correction, because it may be a redelivery. A difference that
 	// consists of the corrections alone is therefore the operators' own.
 	agrees := func(booked int64) bool { return booked == s.taken() || booked > s.taken() && s.isDefaulted }
-	return !s.isTolerated && !agrees(s.booked()) && !agrees(s.booked()-s.corrected)
+	return !s.isTolerated && !agrees(s.booked()) && !agrees(s.booked()-s.corrected())
 }
 
 func (s *step) hasSeveralAmounts() bool {
@@ -79,7 +79,7 @@ func (w *world) checkBooks() {
 		}
 		s.hasNewEvidence = false
 		switch {
-		case s.isOld, !s.differs(), slices.ContainsFunc(s.charges, func(c *charge) bool { return c.told != c.status }):
+		case s.isOld, !s.differs(), !s.withoutInventions().differs(), slices.ContainsFunc(s.charges, func(c *charge) bool { return c.told != c.status }):
 		case s.hasPendingCharge() && slices.ContainsFunc(s.attempts, func(e *effect) bool { return e.lowestStated != nil }):
 			// An acceptance may be older than the operator's information. The job's result will tell.
 		case s.isPromiseBroken && !w.traits.contract.statesCost && !s.differsInOutcome() && s.hasSeveralAmounts():

@@ -220,6 +220,19 @@ func (w *world) checkAdvice(s *step, advice wire.Advice) {
 	}
 }
 
+// checkOffers checks that no paid step can be replaced, even if no producer tries it (invariant X7).
+func (w *world) checkOffers() {
+	if w.offered == w.observed || w.traits.contract.isByCaller {
+		return
+	}
+	w.offered = w.observed
+	for _, s := range w.steps {
+		if s.taken() > 0 && w.isReplaceable(s.latest()) {
+			w.checkUnpaid(s, "the offer of a replacement")
+		}
+	}
+}
+
 // checkUnpaid checks that a step which gets an invitation to pay has not been paid (invariant X7).
 func (w *world) checkUnpaid(s *step, invitation string) {
 	if s.isPromiseBroken {

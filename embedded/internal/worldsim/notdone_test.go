@@ -49,7 +49,7 @@ func (w *world) isNotDone(e *effect) answer {
 		return open // in those formats, a job that had no effect stays charged
 	case !e.isProvablyUndone(), e.step.booked() > 0, w.mayHaveBeenRepeated(e), e.isForgotten:
 		return no
-	case e.wasCollectedInDoubt: // it may have left no record, and the earlier attempt then needs attention instead
+	case e.wasCollectedInDoubt, e.waitsForRelease(): // it may have left no record, and the earlier attempt then needs attention instead
 		return open
 	case e.wasCorrected && w.format() >= 8:
 		return w.isStoppedAndNotDone(e)
@@ -90,6 +90,11 @@ func (e *effect) isProvablyUndone() bool {
 		return e.reason != "" // refused
 	}
 	return e.released != 0
+}
+
+// waitsForRelease reports whether an earlier attempt may stand in e's way until an operator releases its key.
+func (e *effect) waitsForRelease() bool {
+	return slices.ContainsFunc(e.step.attempts, func(a *effect) bool { return a != e && a.needsRelease })
 }
 
 // mayHaveBeenRepeated reports whether a gap in the history may contain a retry or a repayment of e.
@@ -186,7 +191,8 @@ func (w *world) isAccountedFor(s *step) bool {
 	isStoppedDuplicate := e.admitted != 0 && e.reason == events.ReasonDuplicate
 	isDecided := e.isRefused() || e.isCorrected || w.isCalledOff(e) || isStoppedDuplicate
 	isUnknown := w.advice(e) == wire.AdviceAskOperator || w.mayHaveBeenRepeated(e)
-	return s.taken() > 0 || isBelievedPaid || isCharged || isOpen || isDecided || isUnknown || e.isForgotten || e.wasCollectedInDoubt
+	needsAttention := e.wasCollectedInDoubt || e.needsRelease || e.waitsForRelease() // see X19
+	return s.taken() > 0 || isBelievedPaid || isCharged || isOpen || isDecided || isUnknown || e.isForgotten || needsAttention
 }
 
 func (w *world) compare(expected map[events.EffectID]expectation, got []*wire.Effect) map[*invoice]bool {

@@ -22,11 +22,10 @@ func (w *world) observe(ev *events.Event) {
 		}
 	case events.Collected:
 		for _, id := range d.Effects {
-			w.byID[id].isForgotten = w.format() < 5
-			w.byID[id].wasCollectedInDoubt = slices.ContainsFunc(w.byID[id].step.attempts, func(a *effect) bool {
-				return a.id != id && a.booked > 0
-			})
-			w.checkCollection(w.byID[id])
+			e := w.byID[id]
+			isOtherCharged := slices.ContainsFunc(e.step.attempts, func(a *effect) bool { return a != e && a.booked > 0 })
+			e.isForgotten, e.wasCollectedInDoubt = w.format() < 5, isOtherCharged || e.needsRelease || e.waitsForRelease()
+			w.checkCollection(e)
 		}
 	}
 	e := w.byID[ev.EffectID]
@@ -118,6 +117,9 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		}
 	case events.Completed:
 		e.outcome, e.isUnfinishedJob, e.ended = d.Outcome, false, w.nextMoment()
+		if _, isStated := d.StatedCost[cents]; isStated || d.Cost[cents] > 0 || d.Outcome == events.OutcomeNoEffect {
+			e.corrected = 0 // the completion has replaced the charge
+		}
 	}
 }
 
@@ -149,8 +151,10 @@ func (w *world) noteKeyTaken(e *effect) {
 func (w *world) observeRevision(e *effect, data events.Data) {
 	switch d := data.(type) {
 	case events.Corrected:
-		e.step.corrected += d.Charged[cents] - d.Released[cents]
+		e.corrected += d.Charged[cents] - d.Released[cents]
 		e.isKeyReleased, e.isRevised, e.isAcknowledged = d.ReleaseKey, true, false
+		hasChangedCost := d.Charged[cents] > 0 || d.Released[cents] > 0
+		e.needsRelease = (e.needsRelease || hasChangedCost) && !d.ReleaseKey
 		e.wasClearedBeforeReopening = e.wasClearedBeforeReopening || w.format() < 7 && d.Cost[cents] == 0
 		if canBeUndone := e.hasKey || w.format() >= 7 && !e.wasClearedBeforeReopening; d.ReleaseKey && canBeUndone {
 			e.released, e.releasedIn = w.nextMoment(), w.format()
@@ -159,7 +163,7 @@ func (w *world) observeRevision(e *effect, data events.Data) {
 		}
 	case events.Contradicted:
 		w.checkContradiction(e, d)
-		e.isKeyReleased, e.isRevised, e.released = false, true, 0
+		e.isKeyReleased, e.isRevised, e.needsRelease, e.released = false, true, true, 0
 	case events.Acknowledged:
 		e.isAcknowledged = true
 	case events.Corroborated:

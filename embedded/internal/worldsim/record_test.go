@@ -43,9 +43,8 @@ type step struct {
 	isTolerated     bool // an operator has left a wrong amount in the books
 	isDefaulted     bool // an operator has let the cost default to the maximum
 	isShredded      bool
-	isReported      bool  // the owner has recorded its idempotency key as already sent
-	corrected       int64 // the net amount of the corrections in the books
-	isOld           bool  // the step had evidence while the log was in the former format
+	isReported      bool // the owner has recorded its idempotency key as already sent
+	isOld           bool // the step had evidence while the log was in the former format
 }
 
 func (s *step) String() string { return string(*s.request.CausalID) }
@@ -66,6 +65,24 @@ func (s *step) booked() (sum int64) {
 	return sum
 }
 
+// corrected returns the net amount of the step's corrections in the books.
+func (s *step) corrected() (sum int64) {
+	for _, e := range s.attempts {
+		sum += e.corrected
+	}
+	return sum
+}
+
+// withoutInventions returns the step without the attempts that an operator has settled although the service
+// has no record of them. No evidence can dispute such a settlement.
+func (s *step) withoutInventions() *step {
+	rest := *s
+	rest.attempts = filter(s.attempts, func(e *effect) bool {
+		return e.reason != events.ReasonOperatorEstablished || slices.ContainsFunc(s.charges, func(c *charge) bool { return c.effect == e })
+	})
+	return &rest
+}
+
 // differsInOutcome reports whether the ledger records another number of payments for the step than
 // the service has made.
 func (s *step) differsInOutcome() bool {
@@ -82,6 +99,7 @@ type effect struct {
 	amount     int64
 	signatures []signature
 	booked     int64          // kept here because the ledger's record can be collected
+	corrected  int64          // the part of booked that comes from corrections
 	outcome    events.Outcome // of the settlement, or of the completion if there is one
 	wasSent    bool
 	receipt    *events.Receipt
@@ -128,11 +146,12 @@ type effect struct {
 	isUnfinishedJob           bool
 	isRevised                 bool // contradicted or corrected
 	isKeyReleased             bool // by a correction, with no new evidence since
+	needsRelease              bool // it was contradicted or its cost was changed, and no correction has released its key since
 	hasUnapplied              bool // evidence has arrived that the ledger could not read
 	isProvenUnsent            bool // the ledger itself has concluded that the attempt had no effect
 	predatesUpgrade           bool // admitted in log format 3
 	isForgotten               bool // collected before log format 5
-	wasCollectedInDoubt       bool // while an earlier attempt was charged
+	wasCollectedInDoubt       bool // while an earlier attempt was charged, or any needed a release
 	wasClearedBeforeReopening bool // corrected to no cost before log format 7
 
 	// The ledger cannot protect money that an operator has declared unspent.

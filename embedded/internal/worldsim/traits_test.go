@@ -21,6 +21,7 @@ type traits struct {
 	hasQueue        bool
 	isUnattended    bool // see leaveUnattended
 	hasRetryLoops   bool
+	isCareless      bool // see addCarelessOperators
 	// hasFixedNames is set if the producers name each step after its invoice. A new step then needs
 	// a person, who gets involved only if there is a cause to fix.
 	hasFixedNames bool

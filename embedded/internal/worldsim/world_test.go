@@ -99,6 +99,7 @@ type world struct {
 	reader    *reader
 	pacing    pacing
 	observed  int // number of log entries that have been observed
+	offered   int // the value of observed at the last call of checkOffers
 	moment    int // orders admissions, departures and changes of limits
 
 	result
@@ -182,6 +183,9 @@ func newWorld(t *testing.T, seed uint64) *world {
 		w.traits.addQueue()
 	}
 	w.traits.contract.keepsTrying = seed%13 == 0
+	if seed%17 == 0 {
+		w.addCarelessOperators()
+	}
 	if seed%4 == 1 {
 		w.leaveUnattended()
 	}
@@ -228,6 +232,7 @@ func (w *world) pass(d time.Duration) {
 			continue
 		}
 		w.checkBooks()
+		w.checkOffers()
 		if !now.Before(end) {
 			return
 		}
