@@ -123,11 +123,11 @@ func (w *world) finishWork() {
 }
 
 // settleRefusedKeys lets an operator settle a replacement as failed, so that the next one has a new key, if
-// the service remembers the failure of an attempt that was wrongly settled as having had no effect.
+// the service remembers a failed or returned attempt that was wrongly settled as having had no effect.
 func (w *world) settleRefusedKeys() {
 	for _, e := range filter(w.effects, w.isIn(wire.StateUnknown)) {
 		if slices.ContainsFunc(e.step.charges, func(c *charge) bool {
-			isWronglySettled := c.status == statusFailed && c.effect.outcome == events.OutcomeNoEffect && c.effect.isWrittenOff
+			isWronglySettled := !c.isLive() && c.effect.outcome == events.OutcomeNoEffect && c.effect.isWrittenOff
 			return isWronglySettled && c.effect.key == e.key && c.effect.amount != e.amount
 		}) {
 			w.settle(e, wire.SettleRequest{Outcome: events.OutcomeFailed, Cost: events.Amounts{cents: 0}})
