@@ -41,7 +41,7 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	if refusal := t.s.checkNoResubmissionUnderway(e, t.in.At); refusal != nil && c.Outcome != events.OutcomeSucceeded {
 		return refusal
 	}
-	if refusal := c.checkFailureStatesCost(e); refusal != nil {
+	if refusal := t.s.View(e, t.in.At).CheckOmittedCost(c.Outcome, c.Cost); refusal != nil {
 		return refusal
 	}
 	evidence, refusal := t.operatorEvidence(c.Caller, c.Evidence)
@@ -102,16 +102,6 @@ func (c SettleByOperator) checkValues(t *draft, e *Effect) *wire.Error {
 		return wire.FieldError(wire.InvalidRequest, "cost", "the outcome \"no_effect\" cannot have a cost; omit the cost, or state another outcome")
 	}
 	return e.checkCostUnits(c.Cost)
-}
-
-// checkFailureStatesCost refuses a job's failure that would be free only because of an earlier correction.
-// The step could then be paid again, although no operator had stated or signed that.
-func (c SettleByOperator) checkFailureStatesCost(e *Effect) *wire.Error {
-	if c.Outcome != events.OutcomeFailed || len(c.Cost) > 0 || !e.Accepted() || !e.isCorrectedToZero() {
-		return nil
-	}
-	return wire.FieldError(wire.InvalidRequest, "cost", "is required, because the job's cost was corrected to zero, and a failure at no "+
-		"cost allows the action to be requested again; check the service's records, and state the cost even if it is zero (--cost UNIT=N)")
 }
 
 // checkCostUnits refuses a cost in a unit that the effect is not charged in, which is most likely a

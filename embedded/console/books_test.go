@@ -268,6 +268,15 @@ func TestStaleReviewIsRefused(t *testing.T) {
 
 // The review of a settlement shows the charge that the ledger then records, and asks for a
 // signature only if the ledger needs one.
+func TestFailureOfCorrectedJobAsksForItsCost(t *testing.T) {
+	t.Parallel()
+	w := newPayoutFixture(t, nil)
+	o, x := w.newPasskeyApprover("operator"), w.payOut("a", "a", http.StatusAccepted)
+	o.confirm(x, "correct", o.review(x, "correct", "cost.usd_cents", "0"))
+	w.assertText(o.review(x, "settle", "outcome", "failed"), "", "Nothing was recorded: state the cost, even if it is zero")
+	w.assertText(o.review(x, "settle", "outcome", "failed", "cost.usd_cents", "0"), "", "is released")
+}
+
 func TestSettlementIsReviewed(t *testing.T) {
 	t.Parallel()
 	w := newPayoutFixture(t, nil)

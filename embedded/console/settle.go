@@ -28,7 +28,7 @@ func (v *userRequest) handleSettle() {
 	form := v.r.PostForm
 	r := wire.SettleRequest{EffectID: x.EffectID, Outcome: events.Outcome(form.Get("outcome")), Cost: cost,
 		ProviderRef: strings.TrimSpace(form.Get("provider_ref")), Evidence: parseEvidence(form).Document()}
-	switch lacking := v.lackingEvidence(x, r); {
+	switch lacking, omitted := v.lackingEvidence(x, r), x.CheckOmittedCost(r.Outcome, cost); {
 	case form.Has("sure"):
 		if assertion := parseWebAuthn(v.r); assertion.Signature != "" {
 			r.Statement, r.WebAuthn = form.Get("statement"), &assertion
@@ -47,6 +47,8 @@ func (v *userRequest) handleSettle() {
 		v.rejectForm(x.EffectID, "a cost or a reference requires log format 4; leave them empty, or ask the owner to run effectd ledger upgrade")
 	case r.Outcome == events.OutcomeNoEffect && !words.IsFree(cost):
 		v.rejectForm(x.EffectID, "leave the cost empty if nothing happened")
+	case omitted != nil:
+		v.rejectForm(x.EffectID, omitted.Message)
 	case lacking != "":
 		v.rejectForm(x.EffectID, "for a success, the operation's contract requires the evidence "+lacking)
 	default:

@@ -1,6 +1,10 @@
 package wire
 
-import "github.com/effectd/effectd/events"
+import (
+	"slices"
+
+	"github.com/effectd/effectd/events"
+)
 
 // OperatorEvidence is the evidence that an operator cites in a [SettleRequest] or a [CorrectRequest].
 type OperatorEvidence struct {
@@ -31,6 +35,17 @@ func (e OperatorEvidence) Document() events.Raw {
 func (x *Effect) IsSettleable() bool {
 	isUnfinishedJob := x.IsCorrectable() && x.Means == events.MeansAccepted && x.Completion == nil
 	return x.State == StateUnknown || isUnfinishedJob
+}
+
+// CheckOmittedCost returns the refusal of a settlement that would record a job's failure as free only
+// because of an earlier correction. The step could then be paid again, although no operator had stated that.
+func (x *Effect) CheckOmittedCost(outcome events.Outcome, stated events.Amounts) *Error {
+	wasCostCorrected := slices.ContainsFunc(x.Corrections, func(c Correction) bool { return len(c.Cost) > 0 })
+	if outcome != events.OutcomeFailed || len(stated) > 0 || !x.IsSettleable() || !wasCostCorrected || x.HasCost() {
+		return nil
+	}
+	return FieldError(InvalidRequest, "cost", "state the cost, even if it is zero; the job's cost was corrected to zero, "+
+		"and a failure at no cost allows the action to be requested again")
 }
 
 // IsCorrectable reports whether the effect is settled, and has not been collected.

@@ -121,6 +121,22 @@ func TestHintsNameKeyOfCorrectedJob(t *testing.T) {
 	b.close(1)
 }
 
+func TestFailureOfCorrectedJobNeedsItsCost(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	b := openBooks(t, uniqueInvoice, "")
+	id := b.pay("first", "a", 202)
+	b.do(withEvidence("1", "correct", "--yes", id, "--cost", "usd_cents=0")...).want(t, 0)
+	r := b.do(withEvidence("2", "settle", id, "--outcome", "failed")...).want(t, 1).wantStderr(t, "invalid_request", "--cost UNIT=N")
+	if strings.Contains(r.err, "is released") {
+		t.Errorf("the refusal is %q, want no forecast of a released key", r.err)
+	}
+	b.do(payArgs("second", "a")...).want(t, 1).wantStderr(t, "duplicate_effect")
+	b.do(withEvidence("2", "settle", "--yes", id, "--outcome", "failed", "--cost", "usd_cents=0")...).want(t, 0)
+	b.pay("third", "a", 201)
+	b.close(1)
+}
+
 // The command that get suggests for a late job ends the job.
 func TestHintFinishesLateJob(t *testing.T) {
 	tiertest.System(t)

@@ -110,6 +110,9 @@ func (c *SettleCmd) settle(e *cli.Env, who connect.Identity, l *client.Client) e
 	}
 	// An operator who may settle but not observe can still send an unsigned settlement.
 	x, unseen := l.Get(e.Ctx, wire.GetRequest{EffectID: request.EffectID})
+	if refusal := x.CheckOmittedCost(request.Outcome, request.Cost); refusal != nil {
+		return clierr.Hint(refusal, "check the service's records, and repeat the command with --cost UNIT=N")
+	}
 	var wasReviewed bool
 	switch f := words.ForecastSettlement(&x, request.Outcome, request.Cost); {
 	case c.Sign || f.NeedsSignature:
@@ -217,7 +220,11 @@ func PrintSettlement(p *cli.Page, s *policy.Settlement, x *wire.Effect, evidence
 func printSettlementForecast(p *cli.Page, x *wire.Effect, outcome events.Outcome, stated events.Amounts, f words.Forecast) {
 	switch {
 	case x.Means == events.MeansAccepted && x.Completion == nil:
-		p.Field("charges", p.Cost(f.After)+" in total, instead of "+p.Cost(f.Before)+" for the accepted job")
+		change := "instead of " + p.Cost(f.Before)
+		if words.IsSameCost(f.Before, f.After) {
+			change = "as already charged"
+		}
+		p.Field("charges", p.Cost(f.After)+" in total, "+change+" for the accepted job")
 	case x.State != wire.StateUnknown:
 		return
 	case outcome == events.OutcomeNoEffect:

@@ -580,9 +580,9 @@ cost is lowered without a signature:
 
 failure of a corrected job is free by default:
   guarantee: A cost falls only through
-  file: aggregate/operator.go
-  old: '!e.isCorrectedToZero()'
-  new: 'true'
+  file: events/wire/operator.go
+  old: '!wasCostCorrected'
+  new: 'wasCostCorrected'
   test: aggregate.TestCorrectedJobFailsOnlyAtAStatedCost
 
 # Reconciliation
