@@ -371,7 +371,7 @@ func TestOperatorStatesTheCost(t *testing.T) {
 	wantRefusal(t, w.Do(w.SettleAt(rehearsal.Operator, id, events.OutcomeFailed, usdCents(2))), wire.IllegalTransition)
 }
 
-func TestCorrectedJobFailsOnlyAtAStatedCost(t *testing.T) {
+func TestCorrectedJobIsSettledOnlyAtAStatedCost(t *testing.T) {
 	for _, c := range []struct {
 		outcome           events.Outcome
 		corrected, stated events.Amounts
@@ -381,8 +381,10 @@ func TestCorrectedJobFailsOnlyAtAStatedCost(t *testing.T) {
 		{events.OutcomeFailed, usdCents(0), usdCents(0), wire.AdviceNewStep},
 		{events.OutcomeFailed, usdCents(0), usdCents(100), wire.AdviceAskOperator},
 		{events.OutcomeFailed, usdCents(30), nil, wire.AdviceAskOperator},
-		{events.OutcomePartial, usdCents(0), nil, wire.AdviceAskOperator},
-		{events.OutcomeSucceeded, usdCents(0), nil, wire.AdviceDone},
+		{events.OutcomePartial, usdCents(0), nil, wire.AdviceAccepted},
+		{events.OutcomeSucceeded, usdCents(0), nil, wire.AdviceAccepted},
+		{events.OutcomeSucceeded, usdCents(0), usdCents(100), wire.AdviceDone},
+		{events.OutcomeNoEffect, usdCents(0), nil, wire.AdviceNewStep},
 	} {
 		t.Run(fmt.Sprint(c.outcome, c.corrected, c.stated), func(t *testing.T) {
 			w := newRetryFixture(t)

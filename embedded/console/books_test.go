@@ -273,7 +273,7 @@ func TestFailureOfCorrectedJobAsksForItsCost(t *testing.T) {
 	w := newPayoutFixture(t, nil)
 	o, x := w.newPasskeyApprover("operator"), w.payOut("a", "a", http.StatusAccepted)
 	o.confirm(x, "correct", o.review(x, "correct", "cost.usd_cents", "0"))
-	w.assertText(o.review(x, "settle", "outcome", "failed"), "", "Nothing was recorded: state the cost, even if it is zero")
+	w.assertText(o.review(x, "settle", "outcome", "failed"), "", "Nothing was recorded: state what the job has cost, even if it is zero")
 	w.assertText(o.review(x, "settle", "outcome", "failed", "cost.usd_cents", "0"), "", "is released")
 }
 

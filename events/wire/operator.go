@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/effectd/effectd/events"
@@ -37,15 +38,23 @@ func (x *Effect) IsSettleable() bool {
 	return x.State == StateUnknown || isUnfinishedJob
 }
 
-// CheckOmittedCost returns the refusal of a settlement that would record a job's failure as free only
-// because of an earlier correction. The step could then be paid again, although no operator had stated that.
+// CheckOmittedCost returns the refusal of a job's settlement that omits a unit which was corrected to zero.
+// Without that, a paid job would stay uncharged, and a failed one could be paid again, although the
+// operator had stated neither.
 func (x *Effect) CheckOmittedCost(outcome events.Outcome, stated events.Amounts) *Error {
-	wasCostCorrected := slices.ContainsFunc(x.Corrections, func(c Correction) bool { return len(c.Cost) > 0 })
-	if outcome != events.OutcomeFailed || len(stated) > 0 || !x.IsSettleable() || !wasCostCorrected || x.HasCost() {
+	if outcome == events.OutcomeNoEffect || !x.IsSettleable() {
 		return nil
 	}
-	return FieldError(InvalidRequest, "cost", "state the cost, even if it is zero; the job's cost was corrected to zero, "+
-		"and a failure at no cost allows the action to be requested again")
+	charged := x.CurrentCost()
+	for _, c := range x.Corrections {
+		for _, unit := range slices.Sorted(maps.Keys(c.Cost)) {
+			if _, isStated := stated[unit]; !isStated && charged[unit] == 0 && x.MaxCost[unit] > 0 {
+				return FieldError(InvalidRequest, "cost."+string(unit), "state what the job has cost, even if it is zero, because a "+
+					"correction has set its cost in "+string(unit)+" to zero")
+			}
+		}
+	}
+	return nil
 }
 
 // IsCorrectable reports whether the effect is settled, and has not been collected.

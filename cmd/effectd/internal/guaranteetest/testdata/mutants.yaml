@@ -578,12 +578,12 @@ cost is lowered without a signature:
   new: ''
   test: aggregate.TestOperatorStatesTheCost
 
-failure of a corrected job is free by default:
+corrected job is free by default:
   guarantee: A cost falls only through
   file: events/wire/operator.go
-  old: '!wasCostCorrected'
-  new: 'wasCostCorrected'
-  test: aggregate.TestCorrectedJobFailsOnlyAtAStatedCost
+  old: charged[unit] == 0
+  new: charged[unit] < 0
+  test: aggregate.TestCorrectedJobIsSettledOnlyAtAStatedCost
 
 # Reconciliation
 
