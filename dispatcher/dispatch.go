@@ -59,7 +59,7 @@ func (d *Dispatcher) dispatch(ctx context.Context, t scheduler.Ticket, state *ag
 
 	// Send the request. No result leads back to this step.
 	if !d.waitForSendRateLimit(ctx, t, claim.deadline) {
-		d.report(e, nonce, notSentResult(d.cfg.Now(), "the claim took so long that the rate left no time for the request, so nothing was sent"), slot)
+		d.report(e, nonce, notSentResult(d.cfg.Now(), "the rate allowed no request in the time that was left after the claim, so nothing was sent"), slot)
 		return actionDone
 	}
 	x := d.send(ctx, e, ready, claim.deadline)

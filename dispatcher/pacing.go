@@ -151,16 +151,19 @@ func (d *Dispatcher) markUnreachable(t scheduler.Ticket, ready renderedSend, cau
 }
 
 // waitForSendRateLimit waits until the rate limit allows the effect to be sent. Without this wait,
-// several claims that are acknowledged at once would cause a burst of sends. It reports false at once
-// if the wait would take more than half of the time that remains until the deadline.
+// several claims that are acknowledged at once would cause a burst of sends. It reports false if ctx
+// is canceled, or at once if the wait would take more than half of the time that remains until the deadline.
 func (d *Dispatcher) waitForSendRateLimit(ctx context.Context, t scheduler.Ticket, deadline time.Time) bool {
-	if delay := d.scheduler.Reserve(t, scheduler.StageSend); delay > 0 {
-		if delay > deadline.Sub(d.cfg.Now())/2 {
-			return false
+	for {
+		if delay := d.scheduler.Reserve(t, scheduler.StageSend); delay > 0 {
+			if delay > deadline.Sub(d.cfg.Now())/2 || !wait.For(ctx, delay) {
+				return false
+			}
 		}
-		wait.For(ctx, delay)
+		if d.scheduler.Depart(t) {
+			return true
+		}
 	}
-	return true
 }
 
 func (d *Dispatcher) delaySends(name events.OperationName, id scheduler.ServiceID, delay time.Duration) {

@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/dispatcher/internal/scheduler"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/tiertest"
@@ -467,6 +468,54 @@ func TestHighSendRateIsSustainedWithSlowClaims(t *testing.T) {
 		requests, _ := p.sleepAndGetRequests(110 * time.Millisecond)
 		assertRequestSpacing(t, requests, 100, time.Millisecond)
 	})
+}
+
+// Several effects or queries wait for their turns when the process is suspended, and all wake up at once.
+func TestSuspendedProcessKeepsTheRate(t *testing.T) {
+	const from, until = 200 * time.Millisecond, 300 * time.Millisecond
+	interval := scheduler.SendInterval(operation.Rate{Count: 100, Per: time.Second})
+	resumed := func(at time.Duration) time.Duration { // what the clock shows when a timer fires
+		if at >= from {
+			return max(at, until)
+		}
+		return at
+	}
+	for name, c := range map[string]struct {
+		settings       string
+		sends, queries int
+	}{
+		"sends":    {"rate: 100/s", 50, 0},
+		"resource": {"per_resource: {rate: 100/s, concurrency: 16}", 50, 0},
+		"queries":  {"rate: 100/s", 25, 25},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithPacedHarness(t, c.settings, func(t *testing.T, p *pacedHarness) {
+				began := p.currentTime()
+				p.cfg.Now = func() time.Time { return began.Add(resumed(time.Since(p.epoch))) }
+				p.anchor = func(context.Context, uint64, events.Digest) error { // the claims are acknowledged together
+					time.Sleep(from - 10*time.Millisecond - time.Since(p.epoch))
+					return nil
+				}
+				d, _ := p.startDispatcher()
+				ids := p.submitNotes("n", c.sends)
+				for range c.queries {
+					go func() { _ = p.query(t.Context(), d, time.Time{}) }()
+				}
+				requests, _ := p.sleepAndGetRequests(5 * time.Second)
+				p.assertAllSucceeded(ids)
+				if len(requests) != c.sends+c.queries {
+					t.Fatalf("%d requests, want %d", len(requests), c.sends+c.queries)
+				}
+				for i := range requests {
+					for j := i + 1; j < len(requests); j++ {
+						if got, want := resumed(requests[j])-resumed(requests[i]), time.Duration(j-i)*interval-20*time.Millisecond; got < want {
+							t.Fatalf("requests %d to %d took %v, want at least %v", i, j, got, want)
+						}
+					}
+				}
+			})
+		})
+	}
 }
 
 // Two claims are anchored together, and the second effect's turn would come too close to its deadline.

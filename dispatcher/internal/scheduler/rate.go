@@ -32,6 +32,10 @@ const (
 // StageClaim. This head start prevents the latency of timers and claims from reducing throughput.
 const rateSlack = 50 * time.Millisecond
 
+// maxLateness is how long after its turn a request may leave without delaying the next ones. The margin
+// covers that, and a timer's usual latency therefore costs no throughput.
+const maxLateness = rateMargin / 2
+
 // A rateLimiter spaces effects evenly at each stage of dispatch, and does not allow bursts. For
 // each stage, it stores the time of the most recent reservation.
 type rateLimiter struct {
@@ -39,6 +43,10 @@ type rateLimiter struct {
 	last     [numStages]time.Time
 	interval [numStages]time.Duration // send interval of the last effect to pass each stage
 	claims   uint64                   // the number of reservations at StageClaim
+
+	// departed is when the last request left, or would have left if it had kept its full distance.
+	departed         time.Time
+	departedInterval time.Duration
 }
 
 // next returns the earliest time at which another effect may pass a stage.
@@ -69,10 +77,33 @@ func (r *rateLimiter) reserve(s Stage, now time.Time, interval time.Duration) ti
 	if !turn.After(now) {
 		return 0
 	}
+	r.delayStagesBefore(s, turn)
+	return turn.Sub(now)
+}
+
+// nextDeparture returns the time that is one interval after the last departure.
+func (r *rateLimiter) nextDeparture(interval time.Duration) time.Time {
+	return r.departed.Add(min(interval, r.departedInterval))
+}
+
+// canDepart reports whether a request whose turn has come can leave now. It cannot if another one has
+// just left late, as when the process was suspended during both turns.
+func (r *rateLimiter) canDepart(now time.Time, interval time.Duration) bool {
+	return r.nextDeparture(interval).Sub(now) <= maxLateness
+}
+
+// depart records that a request leaves. If it is late, the turns that are not reserved yet move back.
+func (r *rateLimiter) depart(now time.Time, interval time.Duration) {
+	r.departed, r.departedInterval = maxTime(r.nextDeparture(interval), now), interval
+	turn := r.departed.Add(-maxLateness)
+	r.last[StageSend] = maxTime(r.last[StageSend], turn)
+	r.delayStagesBefore(StageSend, turn)
+}
+
+func (r *rateLimiter) delayStagesBefore(s Stage, turn time.Time) {
 	for earlier := range s {
 		r.last[earlier] = maxTime(r.last[earlier], turn.Add(-r.slack))
 	}
-	return turn.Sub(now)
 }
 
 // refund cancels the reservations that an effect made at the stages before s. It is called when the

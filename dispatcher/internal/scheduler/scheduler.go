@@ -434,6 +434,31 @@ func (sch *Scheduler) Reserve(t Ticket, s Stage) (wait time.Duration) {
 	return wait
 }
 
+// Depart reports whether an effect whose turn at StageSend has come can be sent now, and records the
+// send if so. Otherwise, the effect needs another turn.
+func (sch *Scheduler) Depart(t Ticket) (ok bool) {
+	own := t.PerResource.Interval
+	if t.Interval == 0 && own == 0 {
+		return true
+	}
+	sch.update(t, func(e *entry) {
+		now := sch.cfg.Now()
+		suitsOperation := t.Interval == 0 || e.queue.rate.canDepart(now, e.spacing)
+		suitsResource := own == 0 || e.pace.rate.canDepart(now, own)
+		if ok = suitsOperation && suitsResource; !ok {
+			return
+		}
+		if t.Interval > 0 {
+			e.queue.rate.depart(now, e.spacing)
+		}
+		if own > 0 {
+			e.pace.rate.depart(now, own)
+			e.queue.review(t.resourceScope())
+		}
+	})
+	return ok
+}
+
 // update applies change to a running effect's entry, and then assigns any free slots of its
 // operation to waiting effects.
 func (sch *Scheduler) update(t Ticket, change func(*entry)) {

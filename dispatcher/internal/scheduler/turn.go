@@ -51,14 +51,25 @@ func (sch *Scheduler) AwaitTurn(ctx context.Context, name events.OperationName, 
 
 // AwaitSend keeps a request that was held up after its turn from leaving together with another one.
 func (sch *Scheduler) AwaitSend(ctx context.Context, name events.OperationName, interval time.Duration) {
-	for _, stage := range []Stage{StageClaim, StageSend} {
-		var delay time.Duration
+	sch.awaitStage(ctx, name, StageClaim, interval)
+	for hasLeft := false; !hasLeft && ctx.Err() == nil; {
+		sch.awaitStage(ctx, name, StageSend, interval)
 		sch.updateQueue(name, func(q *operationQueue) {
-			delay = q.rate.reserve(stage, sch.cfg.Now(), q.turnInterval(interval))
+			now, spacing := sch.cfg.Now(), q.turnInterval(interval)
+			if hasLeft = q.rate.canDepart(now, spacing); hasLeft {
+				q.rate.depart(now, spacing)
+			}
 		})
-		if delay > 0 {
-			wait.For(ctx, delay)
-		}
+	}
+}
+
+func (sch *Scheduler) awaitStage(ctx context.Context, name events.OperationName, s Stage, interval time.Duration) {
+	var delay time.Duration
+	sch.updateQueue(name, func(q *operationQueue) {
+		delay = q.rate.reserve(s, sch.cfg.Now(), q.turnInterval(interval))
+	})
+	if delay > 0 {
+		wait.For(ctx, delay)
 	}
 }
 

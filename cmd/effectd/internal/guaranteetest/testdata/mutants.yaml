@@ -176,6 +176,13 @@ resource is left aside:
   new: "if false {"
   test: dispatcher/internal/scheduler.TestNoEffectIsLeftAside
 
+late sends leave together:
+  guarantee: An operation's `rate` limits the sends
+  file: dispatcher/internal/scheduler/rate.go
+  old: Sub(now) <= maxLateness
+  new: Sub(now) <= time.Hour
+  test: dispatcher.TestSuspendedProcessKeepsTheRate
+
 tasks take no turns:
   guarantee: A task's waiting effects leave
   file: dispatcher/internal/scheduler/fairqueue.go
