@@ -167,7 +167,7 @@ resource exceeds its rate:
   file: dispatcher/internal/scheduler/scheduler.go
   old: "wait = e.pace.rate.reserve(s, now, own)"
   new: "wait = 0"
-  test: dispatcher.TestEachResourceKeepsItsPace
+  test: dispatcher/internal/scheduler.TestUnsentEffectFreesOnlyTheLatestTurn
 
 resource is left aside:
   guarantee: Each resource keeps the pace
