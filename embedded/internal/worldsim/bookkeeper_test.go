@@ -79,7 +79,7 @@ func (w *world) settle(e *effect, r wire.SettleRequest) {
 		cost, s.isDefaulted = e.amount, true
 	}
 	// If the contract does not read the amount, no evidence can reveal a wrong one.
-	s.isTolerated = s.isTolerated || !w.traits.contract.statesCost && cost < e.amount && r.Outcome == events.OutcomeSucceeded
+	s.isUnderstated = s.isUnderstated || !w.traits.contract.statesCost && cost < e.amount && r.Outcome == events.OutcomeSucceeded
 	e.noteStated(cost, cost == 0 && (r.Outcome == events.OutcomeNoEffect || r.Outcome == events.OutcomeFailed))
 }
 

@@ -47,7 +47,7 @@ func (s *step) differs() bool {
 	// Evidence is never compared with a correction, because it may be a redelivery. A difference that
 	// consists of the corrections alone is therefore the operators' own.
 	agrees := func(booked int64) bool { return booked == s.taken() || booked > s.taken() && s.isDefaulted }
-	return !s.isTolerated && !agrees(s.booked()) && !agrees(s.booked()-s.corrected())
+	return !s.isTolerated && !s.isUnderstated && !agrees(s.booked()) && !agrees(s.booked()-s.corrected())
 }
 
 func (s *step) hasSeveralAmounts() bool {

@@ -167,6 +167,7 @@ func (w *world) checkAuthority(d *departure) {
 	e, s, p := d.effect, d.effect.step, w.rules.policy
 	wasClaimedInTime := !d.isResubmission && e.wasTaskOpenAtClaim // a paced request leaves a moment later
 	wasClaimedBeforePause := !d.isResubmission && !e.wasPausedAtClaim
+	wasClaimedByHolder := !d.isResubmission && e.wasTaskHeldAtClaim
 	wasTooLate := e.isStoppedInFlight && !d.isResubmission
 	if !d.isResubmission && e.wasClaimed {
 		p = e.policyAtClaim
@@ -179,7 +180,7 @@ func (w *world) checkAuthority(d *departure) {
 		{e.admitted == 0, "it was never admitted"},
 		{s.isStopped && !wasTooLate, "a person had stopped the step"},
 		{e.isCorrected && d.isResubmission, "its producer had corrected it"},
-		{s.producer.isGone || !s.task.isHeldBy(s.producer), "its producer no longer held the task"},
+		{!s.hasHolder() && !wasClaimedByHolder, "its producer no longer held the task"},
 		{!w.isOpen(s.task) && !wasClaimedInTime, "its task had ended"},
 		{!s.invoice.isRefund() && w.rules.versions[e.version-1].isRetired, "its version was retired"},
 		{w.hasPauseFor(s) && !wasClaimedBeforePause, "it was paused"},

@@ -188,7 +188,8 @@ func (w *world) isAccountedFor(s *step) bool {
 	isCharged := s.booked() > 0                                               // perhaps by an operator's mistake, and for an earlier attempt
 	isOpen := w.isIn(wire.StatePrepared)(e) || w.isIn(wire.StatePermitted)(e)
 	// Such a duplicate has taken the key, so the specification lists neither it nor the earlier steps.
-	isStoppedDuplicate := e.admitted != 0 && e.reason == events.ReasonDuplicate
+	hasTakenKey := slices.ContainsFunc(s.attempts, func(a *effect) bool { return a.admitted != 0 })
+	isStoppedDuplicate := hasTakenKey && e.reason == events.ReasonDuplicate
 	isDecided := e.isRefused() || e.isCorrected || w.isCalledOff(e) || isStoppedDuplicate
 	isUnknown := w.advice(e) == wire.AdviceAskOperator || w.mayHaveBeenRepeated(e)
 	needsAttention := e.wasCollectedInDoubt || e.needsRelease || e.waitsForRelease() // see X19

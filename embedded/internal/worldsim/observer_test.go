@@ -63,6 +63,7 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		e.isResourceTest = d.ResourceTest
 		e.wasClaimed, e.isInFlight, e.wasTaskOpenAtClaim = true, true, w.isOpen(e.step.task)
 		e.wasPausedAtClaim = w.hasPauseFor(e.step)
+		e.wasTaskHeldAtClaim = e.step.hasHolder()
 		e.policyAtClaim = w.rules.policy
 		w.checkHold(e, at)
 		if e.isCorrected {

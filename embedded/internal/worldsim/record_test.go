@@ -41,6 +41,7 @@ type step struct {
 	hasNewEvidence  bool // evidence has arrived since the books were last compared
 	isReviewed      bool // an operator has closed an alarm, and so knows that an outcome is wrong
 	isTolerated     bool // an operator has left a wrong amount in the books
+	isUnderstated   bool // an operator has stated a success at a low cost, which no evidence states
 	isDefaulted     bool // an operator has let the cost default to the maximum
 	isShredded      bool
 	isReported      bool // the owner has recorded its idempotency key as already sent
@@ -48,6 +49,9 @@ type step struct {
 }
 
 func (s *step) String() string { return string(*s.request.CausalID) }
+
+// hasHolder reports whether the step's producer still holds its task.
+func (s *step) hasHolder() bool { return !s.producer.isGone && s.task.isHeldBy(s.producer) }
 
 // taken returns the amount that the service has really taken for the step.
 func (s *step) taken() (sum int64) {
@@ -123,6 +127,7 @@ type effect struct {
 	token     string       // the ID of its request's bearer token, if any
 
 	wasTaskOpenAtClaim        bool
+	wasTaskHeldAtClaim        bool
 	wasPausedAtClaim          bool
 	policyAtClaim             policyTerms
 	isDismissed               bool

@@ -166,6 +166,8 @@ func (w *world) isPayable(s *step) bool {
 		return false
 	case e.prepared < w.rules.gapDeclared: // the missing history may have paid the invoice
 		return false
+	case e.reason == events.ReasonTaskClosed && slices.ContainsFunc(s.attempts, (*effect).wasWronglyRefused):
+		return false // somebody has decided against the retry, so the earlier attempt's release does not reopen the step
 	case slices.ContainsFunc(s.attempts, w.isRevisedWithoutKey):
 		return false // only a business key lets the ledger advise a repayment
 	default:
@@ -179,6 +181,9 @@ func (w *world) isDeniedSince(e *effect) bool {
 		return other.step.invoice == e.step.invoice && other.reason == events.ReasonApprovalDenied && other.ended > e.prepared
 	})
 }
+
+// wasWronglyRefused reports whether e had no effect according to the service, which has said otherwise since.
+func (e *effect) wasWronglyRefused() bool { return e.outcome == events.OutcomeNoEffect && e.isRevised }
 
 func (w *world) isRevisedWithoutKey(e *effect) bool {
 	isGuarded := e.hasKey && w.rules.newest().unique.isDeclared
@@ -254,7 +259,7 @@ func (w *world) checkAdviceAfterLapse(e *effect, advice wire.Advice) {
 // operator has already allowed (invariant X11).
 func (w *world) checkContradiction(e *effect, d events.Contradicted) {
 	isReturn := d.Outcome == events.OutcomeFailed && len(e.step.charges) == 1 && e.step.charges[0].isReturned()
-	if isReturn && e.isUndone() {
+	if isReturn && e.isUndone() && e.isKeyReleased { // a late report of the job takes the key back
 		w.violate("X11", "the return of %v raised an alarm, want it to agree with the operator's correction", e)
 	}
 }
