@@ -94,7 +94,8 @@ func (e *effect) isProvablyUndone() bool {
 
 // waitsForRelease reports whether an earlier attempt may stand in e's way until an operator releases its key.
 func (e *effect) waitsForRelease() bool {
-	return slices.ContainsFunc(e.step.attempts, func(a *effect) bool { return a != e && a.needsRelease })
+	earlier := e.step.attempts[:slices.Index(e.step.attempts, e)]
+	return slices.ContainsFunc(earlier, func(a *effect) bool { return a.needsRelease || a.hasUnapplied })
 }
 
 // mayHaveBeenRepeated reports whether a gap in the history may contain a retry or a repayment of e.

@@ -169,6 +169,10 @@ func (w *world) observeRevision(e *effect, data events.Data) {
 		e.isAcknowledged = true
 	case events.Corroborated:
 		e.isKeyReleased = false
+		isLateJob := d.Means == events.MeansAccepted && e.reason == events.ReasonOperatorEstablished
+		if isLateJob && e.released != 0 { // it takes the key back
+			e.released, e.needsRelease = 0, true
+		}
 	case events.EvidenceUnapplied:
 		e.hasUnapplied, e.released = true, 0
 	}

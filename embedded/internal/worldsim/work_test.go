@@ -259,7 +259,7 @@ func (w *world) checkAdviceAfterLapse(e *effect, advice wire.Advice) {
 // operator has already allowed (invariant X11).
 func (w *world) checkContradiction(e *effect, d events.Contradicted) {
 	isReturn := d.Outcome == events.OutcomeFailed && len(e.step.charges) == 1 && e.step.charges[0].isReturned()
-	if isReturn && e.isUndone() && e.isKeyReleased { // a late report of the job takes the key back
+	if isReturn && e.isUndone() {
 		w.violate("X11", "the return of %v raised an alarm, want it to agree with the operator's correction", e)
 	}
 }
