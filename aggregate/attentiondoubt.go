@@ -1,6 +1,8 @@
 package aggregate
 
 import (
+	"slices"
+
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -75,5 +77,22 @@ func (e *Effect) hasQuietEvidence() bool {
 // isKeptForDoubt reports whether e must stay live, because its step needs attention or will when it ends.
 func (s *State) isKeptForDoubt(e *Effect) bool {
 	hasOtherAttempt := e.Prepared.Binding.Retry != nil || e.isReplaced()
-	return hasOtherAttempt && s.findQuietDoubt(s.step(e.causalRecord())) != ""
+	if !hasOtherAttempt {
+		return false
+	}
+	attempts := s.step(e.causalRecord())
+	return s.findQuietDoubt(attempts) != "" || s.isFailedJobInDoubt(e, attempts)
+}
+
+// isFailedJobInDoubt reports whether e is the latest attempt, its job has not succeeded, and a correction can
+// still end an earlier attempt's doubt. Once e was collected, [State.isLastWitness] would take its acceptance
+// for a success, and nothing would report the step.
+func (s *State) isFailedJobInDoubt(e *Effect, attempts step) bool {
+	latest := attempts.latest()
+	if latest.EffectID != e.ID || e.Completion == nil || e.Completion.Outcome == events.OutcomeSucceeded {
+		return false
+	}
+	return slices.ContainsFunc(attempts[:len(attempts)-1], func(c *Causal) bool {
+		return s.Effect(c.EffectID) != nil && s.putsInDoubt(c, latest)
+	})
 }

@@ -133,6 +133,22 @@ func TestReturnedAttemptDoesNotHideItsStep(t *testing.T) {
 	}
 }
 
+// The latest attempt is decided while the alarm is open, and needs attention once the alarm is closed.
+func TestFailedJobOutlivesAnEarlierAttemptInDoubt(t *testing.T) {
+	for outcome, cause := range map[events.Outcome]wire.AttentionCause{events.OutcomeFailed: "failed", events.OutcomeNoEffect: wire.AttentionRejected} {
+		w := newWebhookFixture(t, rehearsal.New())
+		first, second := w.replaceFailure()
+		w.mustDo(w.Claim(second))
+		w.mustDo(w.SettleAt(rehearsal.Operator, w.acceptJob(second), outcome, usdCents(0)))
+		w.deliver(first, paidJob1)
+		w.Tick(40 * 24 * time.Hour)
+		w.mustDo(aggregate.Collect{Limit: 10})
+		w.mustDo(w.Correct(rehearsal.Operator, first, usdCents(0), true))
+		w.wantAfterCollection(first, second, cause, false)
+		checkAuditAndDigest(t, w.World)
+	}
+}
+
 func TestLateJobWithoutBusinessKeyCanBeReleased(t *testing.T) {
 	w := retryFixture{rehearsal.New(), t}
 	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.RetryingCharge().Text + `secrets: [HOOK]

@@ -897,6 +897,13 @@ attention misses the late job of a replaced attempt:
   new: "e != nil && false"
   test: aggregate.TestLateJobOfAReplacedAttemptNeedsAttention
 
+failed job is collected before the doubt has ended:
+  guarantee: The list of what needs attention
+  file: aggregate/attentiondoubt.go
+  old: "e.Completion == nil ||"
+  new: "true ||"
+  test: aggregate.TestFailedJobOutlivesAnEarlierAttemptInDoubt
+
 attention takes a returned attempt for a rival:
   guarantee: The list of what needs attention
   file: aggregate/notdone.go
