@@ -29,7 +29,7 @@ func (e *Effect) admissionTime() events.Instant {
 }
 
 // usageTime returns the time that determines the window in which a settled effect counts. Since log
-// format 4, that is the last time at which the request may have left: the claim or a resubmission.
+// format 4, that is when the request was last authorized to leave: at the claim or a resubmission.
 func (s *State) usageTime(e *Effect) events.Instant {
 	if s.Format() < 4 || e.Claim == nil {
 		return e.admissionTime()

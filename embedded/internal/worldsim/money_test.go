@@ -137,9 +137,9 @@ func (l limit) counts(c, payment, last *charge) bool {
 		return false
 	}
 	if l.Window == events.WindowHour {
-		return c.at.Truncate(time.Hour).Equal(last.at.Truncate(time.Hour))
+		return c.countedAt.Truncate(time.Hour).Equal(last.at.Truncate(time.Hour))
 	}
-	return last.at.Sub(c.at) < must(time.ParseDuration(string(l.Window)))
+	return last.at.Sub(c.countedAt) < must(time.ParseDuration(string(l.Window)))
 }
 
 // isApprovedAbove reports whether the right approvers had allowed d to exceed a soft limit.

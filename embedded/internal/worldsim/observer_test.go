@@ -60,7 +60,7 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		e.admitted, e.admittedAt, e.terms, e.predatesUpgrade = w.nextMoment(), at, w.termsOf(e), w.isInFormat3()
 		w.noteKeyTaken(e)
 	case events.Dispatched:
-		e.isResourceTest = d.ResourceTest
+		e.isResourceTest, e.authorizedAt = d.ResourceTest, w.now()
 		e.wasClaimed, e.isInFlight, e.wasTaskOpenAtClaim = true, true, w.isOpen(e.step.task)
 		e.wasPausedAtClaim = w.hasPauseFor(e.step)
 		e.wasTaskHeldAtClaim = e.step.hasHolder()
@@ -82,7 +82,9 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		e.wasClaimed, e.isInFlight = true, false // after a gap, another copy may have claimed it
 		w.noteKeyTaken(e)
 	case events.ReconcileStarted:
-		e.wasResubmitted = e.wasResubmitted || d.Method == events.MethodResubmitSameKey
+		if d.Method == events.MethodResubmitSameKey {
+			e.wasResubmitted, e.authorizedAt = true, w.now()
+		}
 	case events.Refused:
 		w.noteEnd(e, d.Reason, at)
 		w.countIf(d.Reason == events.ReasonExpired && !e.wasPermitted, approvalExpired)

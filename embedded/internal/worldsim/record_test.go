@@ -121,10 +121,11 @@ type effect struct {
 	released                            int // the moment at which a correction released the key, unless the effect took it back
 	releasedIn                          int // the log format at that moment
 
-	changedAt time.Time    // of its latest event
-	endedIn   int          // the log format at its end
-	retriedBy events.Actor // empty if the producer requested it
-	token     string       // the ID of its request's bearer token, if any
+	authorizedAt time.Time    // of its claim or its latest resubmission
+	changedAt    time.Time    // of its latest event
+	endedIn      int          // the log format at its end
+	retriedBy    events.Actor // empty if the producer requested it
+	token        string       // the ID of its request's bearer token, if any
 
 	wasTaskOpenAtClaim        bool
 	wasTaskHeldAtClaim        bool
@@ -223,6 +224,7 @@ func (w *world) termsOf(e *effect) terms {
 type departure struct {
 	effect         *effect
 	at             time.Time
+	countedAt      time.Time // a limit counts it from its authorization, however long it then waits
 	moment         int
 	isResubmission bool
 	terms          terms
@@ -237,7 +239,7 @@ func (d *departure) String() string {
 }
 
 func (w *world) depart(e *effect, key events.IdempotencyKey, isResubmission bool) *departure {
-	d := &departure{effect: e, at: w.now(), moment: w.nextMoment(), isResubmission: isResubmission, terms: w.termsOf(e)}
+	d := &departure{effect: e, at: w.now(), countedAt: e.authorizedAt, moment: w.nextMoment(), isResubmission: isResubmission, terms: w.termsOf(e)}
 	for _, s := range e.signatures {
 		if s.isValid() {
 			s.groups = slices.Clone(s.by.groups)
