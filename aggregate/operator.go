@@ -41,7 +41,7 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	if refusal := t.s.checkNoResubmissionUnderway(e, t.in.At); refusal != nil && c.Outcome != events.OutcomeSucceeded {
 		return refusal
 	}
-	if refusal := t.s.View(e, t.in.At).CheckOmittedCost(c.Outcome, c.Cost); refusal != nil {
+	if refusal := e.checkOmittedCost(c.Outcome, c.Cost); refusal != nil {
 		return refusal
 	}
 	evidence, refusal := t.operatorEvidence(c.Caller, c.Evidence)
@@ -102,6 +102,16 @@ func (c SettleByOperator) checkValues(t *draft, e *Effect) *wire.Error {
 		return wire.FieldError(wire.InvalidRequest, "cost", "the outcome \"no_effect\" cannot have a cost; omit the cost, or state another outcome")
 	}
 	return e.checkCostUnits(c.Cost)
+}
+
+// checkOmittedCost is [wire.Effect.CheckOmittedCost] without a whole view, of which the remedies are a part.
+func (e *Effect) checkOmittedCost(outcome events.Outcome, stated events.Amounts) *wire.Error {
+	if !e.Accepted() {
+		return nil
+	}
+	job := wire.Effect{Operation: e.Operation(), State: e.State, Means: events.MeansAccepted, Advice: wire.AdviceAccepted,
+		MaxCost: e.Prepared.Binding.MaxCost, Charged: e.currentCost(), Corrections: e.correctionViews()}
+	return job.CheckOmittedCost(outcome, stated)
 }
 
 // checkCostUnits refuses a cost in a unit that the effect is not charged in, which is most likely a

@@ -2,6 +2,7 @@ package aggregate_test
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -141,6 +142,11 @@ func (v *verdictChecker) commandFor(named *aggregate.Effect, verdict *wire.StepV
 	case wire.EffectReconcile:
 		return v.Start(operator, id, r.Method)
 	case wire.EffectSettle:
+		if r.NeedsCost {
+			cost := maps.Clone(v.State.Effect(id).Prepared.Binding.MaxCost)
+			delete(cost, aggregate.UnitEffects)
+			return v.SettleAt(operator, id, events.OutcomeSucceeded, cost)
+		}
 		return v.Settle(operator, id, events.OutcomeSucceeded)
 	case wire.EffectCorrect:
 		free := events.Amounts{}

@@ -63,7 +63,9 @@ func (r *review) evidenceRemedies() (all []wire.Remedy) {
 	if r.s.isResubmittable(e, r.at) {
 		all = append(all, reconcile(events.MethodResubmitSameKey))
 	}
-	all = append(all, byOperator(wire.EffectSettle))
+	settle := byOperator(wire.EffectSettle)
+	settle.NeedsCost = e.checkOmittedCost(events.OutcomeSucceeded, nil) != nil
+	all = append(all, settle)
 	if e.State == wire.StateUnknown && e.Acknowledged == nil {
 		all = append(all, byOperator(wire.EffectAcknowledge))
 	}

@@ -158,7 +158,7 @@ func SuggestRemedy(r wire.Remedy, effect events.EffectID) hint.Command {
 		c = c.With("--cost UNIT=0 --release-key")
 	case r.ReleaseKey:
 		c = c.With("--release-key")
-	case r.Verb == wire.EffectCorrect:
+	case r.Verb == wire.EffectCorrect, r.NeedsCost:
 		c = c.With("--cost UNIT=N")
 	case r.Method == events.MethodResubmitSameKey:
 		c = c.With("--method %s", r.Method)

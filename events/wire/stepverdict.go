@@ -57,6 +57,8 @@ type Remedy struct {
 	ReleaseKey  bool          `json:"release_key,omitzero"`
 	JobFinished bool          `json:"job_finished,omitzero"`
 	Method      events.Method `json:"method,omitzero"`
+	// NeedsCost is set if a settlement must state the cost; see [Effect.CheckOmittedCost].
+	NeedsCost bool `json:"needs_cost,omitzero"`
 	// Version is the newer version of the operation that the next attempt would take. For a protected
 	// payload, it is known only afterward whether that version accepts it.
 	Version int64 `json:"version,omitzero"`

@@ -1205,6 +1205,7 @@ export interface Remedy {
   release_key?: boolean;
   job_finished?: boolean;
   method?: Method;
+  needs_cost?: boolean;
   version?: number;
   after?: string[];
   pause?: PauseScope;

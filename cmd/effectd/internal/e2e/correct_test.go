@@ -127,6 +127,9 @@ func TestFailureOfCorrectedJobNeedsItsCost(t *testing.T) {
 	b := openBooks(t, uniqueInvoice, "")
 	id := b.pay("first", "a", 202)
 	b.do(withEvidence("1", "correct", "--yes", id, "--cost", "usd_cents=0")...).want(t, 0)
+	if r := b.do("attention"); !strings.Contains(r.out, "--cost UNIT=N --outcome OUTCOME") {
+		t.Errorf("attention prints %q, want a settlement with a cost", r.out)
+	}
 	r := b.do(withEvidence("2", "settle", id, "--outcome", "failed")...).want(t, 1).wantStderr(t, "invalid_request", "--cost UNIT=N")
 	if strings.Contains(r.err, "is released") {
 		t.Errorf("the refusal is %q, want no forecast of a released key", r.err)
