@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/atomicfile"
@@ -67,9 +68,8 @@ func (h *Home) RenewHeadKey(at events.Instant) (string, error) {
 		return "", nil
 	}
 	defer clear(former)
-	archive := h.WritableKeyFile(h.HeadKeyFile()) + ".until-" + at.Time().UTC().Format("20060102T150405Z")
 	if err == nil {
-		err = atomicfile.Write(archive, former, secretMode)
+		err = atomicfile.Write(h.unusedHeadKeyArchive(at.Time()), former, secretMode)
 	}
 	if err != nil {
 		return "", fmt.Errorf("archive the key that signs log heads: %w", err)
@@ -90,6 +90,17 @@ func (h *Home) RenewHeadKey(at events.Instant) (string, error) {
 		return "", err
 	}
 	return key.Verifier.String(), atomicfile.Write(h.WritableKeyFile(h.HeadKeyFile()), []byte(secret+"\n"), secretMode)
+}
+
+// unusedHeadKeyArchive returns the file for a key that is replaced at the given time. If another key was
+// replaced in the same second, it names a later second, so that the files stay sorted.
+func (h *Home) unusedHeadKeyArchive(at time.Time) string {
+	for ; ; at = at.Add(time.Second) {
+		file := h.WritableKeyFile(h.HeadKeyFile()) + ".until-" + at.UTC().Format("20060102T150405Z")
+		if _, err := os.Lstat(file); err != nil {
+			return file
+		}
+	}
 }
 
 // FormerHeadKey undoes [Home.RenewHeadKey] by restoring the previous head signing key. Call it only
