@@ -12,11 +12,11 @@ func TestEveryUnitThatWasCorrectedToZeroMustBeStated(t *testing.T) {
 		corrected, charged, stated cost
 		want                       string
 	}{
-		"another unit is stated":   {cost{"cents": 0}, cost{}, cost{"fees": 0}, "cost.cents"},
-		"another unit is charged":  {cost{"cents": 0}, cost{"fees": 3}, nil, "cost.cents"},
-		"the unit is stated":       {cost{"cents": 0}, cost{}, cost{"cents": 0}, ""},
-		"the unit is charged anew": {cost{"cents": 0}, cost{"cents": 20}, nil, ""},
-		"the unit has no maximum":  {cost{"fees": 0}, cost{"cents": 50}, nil, ""},
+		"another unit is stated":    {cost{"cents": 0}, cost{}, cost{"fees": 0}, "cost.cents"},
+		"another unit is charged":   {cost{"cents": 0}, cost{"fees": 3}, nil, "cost.cents"},
+		"the unit is stated":        {cost{"cents": 0}, cost{}, cost{"cents": 0}, ""},
+		"the unit is charged again": {cost{"cents": 0}, cost{"cents": 20}, nil, ""},
+		"the unit has no maximum":   {cost{"fees": 0}, cost{"cents": 50}, nil, ""},
 	} {
 		job := Effect{Operation: "pay", State: StateSettled, Advice: AdviceAccepted, Means: events.MeansAccepted, MaxCost: cost{"cents": 50, "fees": 0},
 			Charged: c.charged, Corrections: []Correction{{Cost: c.corrected}}}
