@@ -32,3 +32,19 @@ func TestUnsentEffectFreesOnlyTheLatestTurn(t *testing.T) {
 		}
 	}
 }
+
+// Otherwise, the next request would lose its turn at the departure, and wait for a whole interval after its claim.
+func TestLateDepartureMovesTheNextTurn(t *testing.T) {
+	const interval, lateness = time.Minute, time.Second
+	r, now := rateLimiter{slack: rateSlack}, time.Now()
+	r.reserve(StageClaim, now, interval)
+	r.reserve(StageSend, now, interval)
+	now = now.Add(lateness)
+	r.depart(now, interval)
+
+	now = now.Add(r.reserve(StageClaim, now, interval))
+	delay := r.reserve(StageSend, now, interval)
+	if delay > rateSlack || !r.canDepart(now.Add(delay), interval) {
+		t.Errorf("the next request waits for %v after its claim, want it to leave within %v", delay, rateSlack)
+	}
+}
