@@ -1,30 +1,299 @@
 package aggregate
 
-import "github.com/effectd/effectd/events/wire"
+import (
+	"net/http"
+	"slices"
+	"time"
 
-// ExplainAbsence adds a warning to the error for a missing effect or run if the log may have lost
-// it, because the log is not trusted or has a gap. It returns any other error unchanged. The warning
-// does not depend on whether the effect exists, so it reveals nothing about other users.
-func (s *State) ExplainAbsence(refusal *wire.Error, isTrusted bool) *wire.Error {
-	var subject string
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file decides when a query that does not show an action proves that it did not happen (invariant A38).
+//
+// Suppose that a payment times out after 10 seconds, and the service books it after 15. A query in between
+// finds nothing, and a retry would pay twice. Such an answer therefore counts only if the query began a
+// settling window after the last moment at which the request could have left.
+
+// An absenceKind selects the conditions under which the result of a query counts for an unknown effect.
+type absenceKind uint8
+
+const (
+	noAbsence       absenceKind = iota // the result counts at once
+	plainAbsence                       // it waits for the end of the send and the settling window
+	notFoundAbsence                    // it also needs `not_found_is_conclusive`
+	retriedAbsence                     // it also needs a positive window, and a key that the service retains
+)
+
+// isAbsence reports whether r, the result of a query, is `no_effect` without the service's record of the action.
+func (r Result) isAbsence() bool {
+	isFinding := r.ProviderRef != "" && r.Evidence.Status >= 200 && r.Evidence.Status <= 299
+	return r.Outcome == events.OutcomeNoEffect && !isFinding
+}
+
+// showsNoRecord is like [Result.isAbsence], but includes any other outcome that a rule draws from "not found".
+func (r Result) showsNoRecord() bool {
+	return r.isAbsence() || r.Evidence.Status == http.StatusNotFound || r.Evidence.Status == http.StatusGone
+}
+
+// CompletesJob reports whether r, the result of a query, is the final result of an accepted job. An absence
+// with `retry` describes a lost request, but the service has received the request of a job.
+func (r Result) CompletesJob() bool {
+	if r.Retry && r.isAbsence() {
+		return false
+	}
+	return r.isFinal()
+}
+
+// absenceKindOf classifies the result that a rule has drawn from a query about e.
+func (s *State) absenceKindOf(e *Effect, r Result) absenceKind {
+	isFailure := r.Outcome == events.OutcomeFailed
+	if r.Evidence.Rule == "" || r.Outcome != events.OutcomeNoEffect && !isFailure {
+		return noAbsence
+	}
+	isUnproven := r.showsNoRecord() || s.mayBeEarlierRecord(e, r)
 	switch {
-	case refusal == nil, isTrusted && s.head.Gap == nil:
-		return refusal
-	case isTrusted && refusal.Request != nil && refusal.Request.State == wire.RequestDenied:
-		return refusal // its advice depends on whether it was queued before the gap
-	case refusal.Code == wire.UnknownEffect && refusal.Field == "effect_id":
-		subject = "the effect"
-	case refusal.Code == wire.UnknownRun:
-		subject = "its effects"
+	case isUnproven && r.Retry:
+		return retriedAbsence
+	case isUnproven, r.Retry:
+		return plainAbsence
+	}
+	return noAbsence
+}
+
+// MayFindEarlierAttempt reports whether a query about e can find the record of another attempt of its step.
+// A service that enforces the key has one record for all of them.
+func (s *State) MayFindEarlierAttempt(e *Effect) bool {
+	link := e.Prepared.Binding.Retry
+	return link != nil && link.FirstClaimAt != 0 && !s.contract(&e.Prepared.Binding).Contract.Supports()["key_enforced"]
+}
+
+// mayBeEarlierRecord reports whether the record that r shows may be that of an earlier attempt with e's key.
+func (s *State) mayBeEarlierRecord(e *Effect, r Result) bool {
+	if !s.MayFindEarlierAttempt(e) {
+		return false
+	}
+	own := e.causalRecord()
+	for _, c := range s.step(own).withKeyOf(own) {
+		earlier := s.Effect(c.EffectID)
+		switch {
+		case c.EffectID == e.ID:
+			return false
+		case earlier == nil && c.Claimed:
+			return true
+		case earlier == nil, earlier.Claim == nil, earlier.loggedReason() == events.ReasonNotSent, earlier.isSettledByAbsence():
+			// It has left no record.
+		case earlier.ProviderRef() == "", r.ProviderRef == "", earlier.ProviderRef() == r.ProviderRef:
+			return true
+		}
+	}
+	return false
+}
+
+// settlingQueryResult returns the result with which a query has settled e, or the zero value.
+func (e *Effect) settlingQueryResult() Result {
+	d := e.Settled
+	if d == nil || d.Evidence.Source != string(events.MethodQuery) {
+		return Result{}
+	}
+	return Result{Outcome: d.Outcome, Evidence: d.Evidence, ProviderRef: d.ProviderRef, Retry: d.Retry}
+}
+
+// isSettledByAbsence includes a conclusive "not found".
+func (e *Effect) isSettledByAbsence() bool { return e.settlingQueryResult().isAbsence() }
+
+// isSettledByRetriedAbsence reports whether only the settling window makes the attempt after e safe.
+func (s *State) isSettledByRetriedAbsence(e *Effect) bool {
+	return s.absenceKindOf(e, e.settlingQueryResult()) == retriedAbsence
+}
+
+// IsProvenAbsent reports whether the live effect of a concern ended because the service had no record of it
+// after a positive settling window, and nothing has put that in doubt.
+func (s *State) IsProvenAbsent(id events.EffectID, cause wire.AttentionCause) bool {
+	if cause != wire.AttentionRejected && cause != wire.AttentionNotRetried {
+		return false
+	}
+	e := s.Effect(id)
+	if e == nil || e.Unknown == nil || !e.isSettledByAbsence() || s.precedesGap(e) {
+		return false
+	}
+	// Releases before 0.10.0 did not wait for the window.
+	window := s.settlingWindow(e)
+	return window > 0 && slices.ContainsFunc(e.Attempts, func(a Attempt) bool {
+		return a.AttemptID == e.Settled.AttemptID && a.StartedAt >= e.Unknown.Since.Add(window)
+	})
+}
+
+func (s *State) settlingWindow(e *Effect) time.Duration {
+	if op := s.contract(&e.Prepared.Binding); op != nil && op.Contract.Reconcile != nil {
+		return op.Contract.Reconcile.SettlingWindow
+	}
+	return 0
+}
+
+// An absenceTerm tells from when an absence counts.
+type absenceTerm struct {
+	// from is the earliest start of a query whose absence counts. It is [Never] if another field is set.
+	from events.Instant
+	// awaitedNode has to restart first, because its process may still be sending.
+	awaitedNode string
+	// obstacle explains why no absence will count.
+	obstacle string
+}
+
+// absenceTermOf has every condition under which the ledger accepts an absence of the unknown effect e. The
+// reconciler checks the account and the service's clock, which the log does not show.
+func (s *State) absenceTermOf(e *Effect, kind absenceKind, at events.Instant) absenceTerm {
+	never := func(why string) absenceTerm { return absenceTerm{from: Never, obstacle: why} }
+	op := s.contract(&e.Prepared.Binding)
+	if op == nil || op.Contract.Reconcile == nil {
+		return never("the operation has no query")
+	}
+	c, window := op.Contract, op.Contract.Reconcile.SettlingWindow
+	switch {
+	case e.IsCall():
+		return never("the node cannot tell whether the producer's function has ended")
+	case c.MCP != nil && c.MCP.Command != nil:
+		return never("the MCP server keeps running, and may still process the call")
+	case kind == notFoundAbsence && !c.Reconcile.NotFoundIsConclusive:
+		return never(`its version of the operation lacks "not_found_is_conclusive", which a new version can set with a ` +
+			`"settling_window" if the service guarantees to show every action by then`)
+	case kind == retriedAbsence && window <= 0:
+		return never(`its version of the operation lacks a positive "settling_window", which a new version can set ` +
+			`if the service guarantees to show every action by then`)
+	case s.HasUncertainSendTime(e):
+		return never("the clock may have been wrong when the effect was sent")
+	}
+	term := s.sendCutoff(e, c)
+	if term.from != Never {
+		term.from = term.from.Add(window)
+	}
+	if kind != retriedAbsence || term.obstacle != "" || e.Claim == nil || e.Claim.IdempotencyUntil == 0 {
+		return term
+	}
+	endsTooLate := term.from != Never && term.from >= e.Claim.IdempotencyUntil
+	if endsTooLate || at >= e.Claim.IdempotencyUntil {
+		return never(`the service may forget the key ("idempotency.retention") before a query can prove anything`)
+	}
+	return term
+}
+
+// sendCutoff tells from when neither the original send nor a resubmission can leave.
+func (s *State) sendCutoff(e *Effect, c *operation.Contract) absenceTerm {
+	if e.Unknown.Reason == events.ReasonHistoryMissing {
+		return copySendCutoff(e, c)
+	}
+	if c.Kind == operation.KindExec && !hasProgramExited(e) {
+		return absenceTerm{from: Never, obstacle: "the program may still be running"}
+	}
+	var over events.Instant
+	var senders []events.Dispatcher
+	if e.Unknown.SendEnded {
+		over = e.Unknown.Since
+	} else {
+		senders = append(senders, e.Claim.Dispatcher)
+	}
+	for _, a := range e.Attempts {
+		if a.Method == events.MethodResubmitSameKey {
+			senders = append(senders, a.Dispatcher)
+		}
+	}
+	for _, d := range senders {
+		ended, hasEnded := s.incarnationEndTime(d)
+		if !hasEnded {
+			return absenceTerm{from: Never, awaitedNode: d.Node}
+		}
+		over = max(over, ended)
+	}
+	// The missing history may contain a resubmission, for as long as the service retains the key.
+	if s.precedesGap(e) && c.Reconcile.ResubmitSameKey {
+		over = max(over, e.Claim.IdempotencyUntil)
+	}
+	return absenceTerm{from: over}
+}
+
+// copySendCutoff tells from when no other copy of the ledger can send an effect, because it has expired in
+// every copy.
+func copySendCutoff(e *Effect, c *operation.Contract) absenceTerm {
+	if c.Kind == operation.KindExec || c.Reconcile.ResubmitSameKey {
+		return absenceTerm{from: Never, obstacle: "another copy of the ledger may still perform the action"}
+	}
+	return absenceTerm{from: e.Prepared.Binding.ExpiresAt.Add(c.Timeout + clockSkewMargin)}
+}
+
+// clockSkewMargin allows for another machine's clock.
+const clockSkewMargin = time.Minute
+
+// hasProgramExited reports whether the subprocess that executed the effect is known to have exited.
+// A subprocess can outlive the node that started it, so the only proof that it has exited is a
+// result reported by that node.
+func hasProgramExited(e *Effect) bool {
+	return e.Unknown.SendEnded && e.Unknown.Reason != events.ReasonDispatcherLost &&
+		!slices.ContainsFunc(e.Attempts, func(a Attempt) bool { return a.Method == events.MethodResubmitSameKey })
+}
+
+// judgeAbsence returns the end of e's running query, with a result that is inconclusive if it rests on an
+// absence that does not count. The start of the query decides, because the service may have answered at once.
+func (t *draft) judgeAbsence(e *Effect, c EndAttempt) EndAttempt {
+	if e.State == wire.StateSettled {
+		if c.Result.isFinal() && !c.Result.CompletesJob() {
+			c.Result = c.Result.withoutProof("the service has no record of the job, which proves nothing, because it had accepted the job")
+		}
+		return c
+	}
+	kind := t.s.absenceKindOf(e, c.Result)
+	if c.NotFound {
+		kind = notFoundAbsence
+	}
+	if kind == noAbsence {
+		return c
+	}
+	term := t.s.absenceTermOf(e, kind, t.in.At)
+	counts := e.Running().StartedAt >= term.from
+	switch {
+	case counts && c.NotFound:
+		c.Result.Outcome, c.Result.Reason = events.OutcomeNoEffect, events.ReasonReconciled
+	case counts, c.Result.Evidence.Rule == "":
+	case term.obstacle != "":
+		c.Result = c.Result.withoutProof(describeAbsence(c.Result) + ", but that proves nothing, because " + term.obstacle)
 	default:
-		return refusal
+		// An early query must not use up the attempts, which would also stop the automatic ones.
+		c.Result = c.Result.withoutProof(describeAbsence(c.Result) + ", but the query was early: that counts only " + t.s.describeTerm(term))
+		c.Unanswered = true
 	}
-	cause := "part of the ledger's history was lost"
-	if !isTrusted {
-		cause = "the ledger is not trusted, and its log may be incomplete"
+	return c
+}
+
+// isLateAbsence reports whether r, the result of a query that is no longer running, rests on an absence.
+// `isAboutJob` is set if the query asked for the result of an accepted job.
+func (s *State) isLateAbsence(e *Effect, r Result, isAboutJob bool) bool {
+	switch {
+	case isAboutJob && e.State == wire.StateSettled:
+		return r.isFinal() && !r.CompletesJob()
+	case r.Outcome == events.OutcomeFailed && e.State == wire.StateSettled && !r.showsNoRecord():
+		return false // whichever attempt has failed, the step may have been charged
 	}
-	warned := *refusal
-	warned.Message += "; " + subject + " may have happened nevertheless, because " + cause
-	warned.DueTo = wire.CauseGap
-	return &warned
+	return s.absenceKindOf(e, r) != noAbsence
+}
+
+func describeAbsence(r Result) string {
+	if r.Outcome == events.OutcomeUnknown || r.showsNoRecord() {
+		return "the service has no record of the effect"
+	}
+	return "the service shows a record that may be an earlier attempt's"
+}
+
+func (s *State) describeTerm(term absenceTerm) string {
+	if term.awaitedNode != "" {
+		return "once the node " + term.awaitedNode + ", which may still be sending, has restarted and the settling_window has passed"
+	}
+	from := s.head.Clock.WallTime(term.from).Time().Add(time.Second - 1)
+	return "from " + from.Format(time.RFC3339) + ", when no request can arrive and the settling_window has passed"
+}
+
+// withoutProof returns an inconclusive result with the evidence of r.
+func (r Result) withoutProof(why string) Result {
+	r.Evidence.Detail = why
+	return Result{Reason: events.ReasonUnclassified, Evidence: r.Evidence}
 }

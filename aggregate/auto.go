@@ -54,6 +54,39 @@ func (s *State) IsAutoDue(e *Effect, at events.Instant) bool {
 	return due != 0 && due <= at
 }
 
+// IsAutoPostponed reports whether the node holds back a due automatic query, because the absence of the effect
+// would not count at the given time. The schedule in the state, and so [State.IsAutoDue], ignores that.
+func (s *State) IsAutoPostponed(e *Effect, at events.Instant) bool {
+	return e != nil && e.State == wire.StateUnknown && s.autoQueryTime(e, at) > at
+}
+
+// autoQueryTime returns when the node makes its next automatic query about the unknown effect e. That is zero
+// if it makes none, and [Never] until another node has restarted.
+//
+// The first query is always on schedule, because it can find the action. A later one waits for a settling
+// window that has begun, and the last one until an absence can count.
+func (s *State) autoQueryTime(e *Effect, at events.Instant) events.Instant {
+	due, made := s.nextAutoAttemptTime(e), e.countAutoAttempts()
+	if due == 0 || made == 0 {
+		return due
+	}
+	term := s.expectedTerm(e, at)
+	hasWindowBegun := term.from <= max(due, at).Add(s.settlingWindow(e))
+	if term.obstacle == "" && (hasWindowBegun || made == MaxAutoAttempts-1) {
+		return max(due, term.from)
+	}
+	return due
+}
+
+func (e *Effect) countAutoAttempts() (n int) {
+	for i := range e.Attempts {
+		if e.Attempts[i].AuthorizedBy == events.SystemActor {
+			n++
+		}
+	}
+	return n
+}
+
 // DueAuto yields the effects for which [State.IsAutoDue] is true, the longest overdue first.
 func (s *State) DueAuto(at events.Instant) iter.Seq[events.EffectID] {
 	return func(yield func(events.EffectID) bool) {
@@ -83,11 +116,8 @@ func (s *State) nextAutoAttemptTime(e *Effect) events.Instant {
 	if o == nil || o.Contract.Reconcile == nil || !o.Contract.Reconcile.Auto {
 		return 0
 	}
-	from, made := e.Unknown.Since.Add(o.Contract.Reconcile.SettlingWindow), 0
+	from, made := e.Unknown.Since.Add(o.Contract.Reconcile.SettlingWindow), e.countAutoAttempts()
 	for _, a := range e.Attempts {
-		if a.AuthorizedBy == events.SystemActor {
-			made++
-		}
 		from = max(from, a.StartedAt)
 	}
 	if made >= MaxAutoAttempts {

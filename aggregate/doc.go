@@ -45,7 +45,7 @@
 //	Ending unsent    withdraw.go revoke.go sweep.go recheck.go policydenial.go denialcause.go
 //	Calls            begin.go finish.go callend.go callview.go collectedcall.go
 //	Unknowns, jobs   reconcile.go auto.go resubmit.go operator.go demand.go poll.go complete.go
-//	                 webhook.go
+//	                 webhook.go absence.go queryoutlook.go
 //	Later evidence   contradiction.go corroborate.go correct.go latejob.go stepevidence.go
 //	                 unapplied.go
 //	Retries          step.go happened.go retry.go retryplan.go keeptrying.go operatorretry.go
@@ -55,7 +55,7 @@
 //	Attention        attention.go attentioncause.go notdone.go dropped.go undecided.go dismiss.go
 //	                 attentiondoubt.go
 //	Collection       collect.go attentioncollected.go notdonecollected.go archive.go
-//	Restores         gap.go absence.go recover.go unblock.go alreadysent.go knownkeys.go
+//	Restores         gap.go missingeffect.go recover.go unblock.go alreadysent.go knownkeys.go
 //	Queries          view.go search.go fields.go total.go spending.go trail.go
 //
 // # Invariants
@@ -158,4 +158,7 @@
 //	    effects that may be evicted, and a record that cannot be read never passes for absent.
 //	A37 The quota refuses only a request that would increase its producer's number of unadmitted effects,
 //	    and no request takes that number above the quota.
+//	A38 A query that does not show an action frees an unknown effect's step only if it began a settling
+//	    window after every send had ended. The ledger then retries only if that window is positive, while the
+//	    service retains the key, and at most five times for a step.
 package aggregate

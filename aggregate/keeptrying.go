@@ -23,6 +23,10 @@ const (
 // attempts are for people.
 const lastLedgerAttempt = events.MaxAttemptNumber - 10
 
+// maxAttemptsAfterAbsence limits the ledger's attempts of one step that follow an absence. If a wrong query or
+// window hides every action, each of them repeats it.
+const maxAttemptsAfterAbsence = 5
+
 func (s *State) keepsTrying(e *Effect) bool {
 	op := s.contract(&e.Prepared.Binding)
 	return op != nil && op.Contract.KeepTrying
@@ -51,11 +55,21 @@ func (t *draft) keepTrying(e *Effect) {
 	if isOutOfAttempts || e.TokenRemoved {
 		return
 	}
+	if e.Acknowledged != nil && e.settlingQueryResult().Retry {
+		return // the operator who accepted the unknown outcome may have done the work in another way
+	}
+	expires := e.Prepared.Binding.ExpiresAt
+	if t.s.isSettledByRetriedAbsence(e) {
+		if t.s.countAttemptsAfterAbsence(attempts) >= maxAttemptsAfterAbsence {
+			return
+		}
+		expires = min(expires, t.s.lastSendWithKey(e))
+	}
 	link.By, link.DelayMS = events.SystemActor, t.s.retryDelay(e, attempts).Milliseconds()
 	// The secrets stay those of the first permit, so that another account's token ends the step.
 	credential := Credential{By: e.Prepared.Binding.OperationDigest, SHA256: cmp.Or(e.Permit.CredentialSHA256, e.Claim.CredentialSHA256),
 		QuerySHA256: e.Permit.QueryCredentialSHA256}
-	next, refusal := t.planRetry(e, link, t.s.destinationOf(e), e.Prepared.Binding.ExpiresAt, credential)
+	next, refusal := t.planRetry(e, link, t.s.destinationOf(e), expires, credential)
 	if refusal != nil || next.effect.Permit == nil {
 		return
 	}
@@ -72,6 +86,28 @@ func (t *draft) keepTrying(e *Effect) {
 	if t.s.Held() > t.s.maxHeldBytes(Prepare{}) {
 		rollBack()
 	}
+}
+
+// countAttemptsAfterAbsence counts the ledger's attempts that followed an absence, or an attempt that has been
+// collected and may have been one.
+func (s *State) countAttemptsAfterAbsence(attempts step) (n int) {
+	for _, c := range attempts[1:] {
+		if c.Retry.By != events.SystemActor {
+			continue
+		}
+		if previous := s.Effect(c.Retry.Previous); previous == nil || s.isSettledByRetriedAbsence(previous) {
+			n++
+		}
+	}
+	return n
+}
+
+// lastSendWithKey returns the latest start of a send that ends while the service retains e's key, or [Never].
+func (s *State) lastSendWithKey(e *Effect) events.Instant {
+	if e.Claim.IdempotencyUntil == 0 {
+		return Never
+	}
+	return e.Claim.IdempotencyUntil.Add(-s.contract(&e.Prepared.Binding).Contract.Timeout - clockSkewMargin)
 }
 
 // retryDelay returns how long the ledger's attempt after e waits.

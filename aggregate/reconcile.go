@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -129,18 +128,17 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 	c.Result = t.enforceRequiredEvidence(e, t.s.sanitizeResult(e, c.Result))
 	c.Result = t.s.withoutEarlierResult(e, c)
 	if e.cannotEndCall(c.Result) {
-		c.Result = Result{Reason: events.ReasonUnclassified, Evidence: c.Result.Evidence}
-		c.Result.Evidence.Detail = "the result proves nothing, because the producer may still perform the action, or the result may be an earlier attempt's"
+		c.Result = c.Result.withoutProof("the result proves nothing, because the producer may still perform the action, or the result may be an earlier attempt's")
 	}
 	running := e.Running()
 	if running == nil || running.AttemptID != c.AttemptID {
 		t.recordLateResult(e, c)
 		return nil
 	}
-	actor, result, settled := running.AuthorizedBy, c.Result, e.State == wire.StateSettled
-	if c.NotFound && !settled && t.isNotFoundConclusive(e) {
-		result.Outcome, result.Reason = events.OutcomeNoEffect, events.ReasonReconciled
+	if c.NotFound || running.Method == events.MethodQuery {
+		c = t.judgeAbsence(e, c)
 	}
+	actor, result, settled := running.AuthorizedBy, c.Result, e.State == wire.StateSettled
 	evidence := t.s.trimInconclusive(result).Evidence
 	// The service's result is stored with the settlement or completion, not with the attempt.
 	evidence.Result, evidence.ResultSealed = nil, ""
@@ -164,7 +162,8 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 }
 
 // recordLateResult records the result of an attempt that was superseded or interrupted. Conclusive
-// evidence is never dropped, even if it arrives after the attempt has ended.
+// evidence is never dropped, even if it arrives after the attempt has ended. An absence is, because
+// only a running query can meet its conditions.
 func (t *draft) recordLateResult(e *Effect, c EndAttempt) {
 	actor, completing := events.SystemActor, c.AttemptID == "" && e.Polling != nil // only a poll can lack an attempt
 	for _, a := range e.Attempts {
@@ -172,9 +171,11 @@ func (t *draft) recordLateResult(e *Effect, c EndAttempt) {
 			actor, completing = a.AuthorizedBy, a.Completing
 		}
 	}
+	isQuery := !c.endsResubmission(e)
 	e = t.s.evidenceOwner(e, c.Result)
 	switch {
 	case c.Result.Outcome == events.OutcomeUnknown:
+	case isQuery && t.s.isLateAbsence(e, c.Result, completing):
 	case completing && t.s.isCompletable(e) && c.Result.isFinal():
 		t.complete(e, actor, c.Result, settleOptions{})
 	case e.State == wire.StateSettled:
@@ -186,68 +187,9 @@ func (t *draft) recordLateResult(e *Effect, c EndAttempt) {
 	}
 }
 
-// isNotFoundConclusive reports whether a "not found" response proves that the effect did not
-// happen. Three conditions must hold: the contract must declare such a response conclusive, no
-// request for the effect can still reach the service, and the settling window must have passed
-// between then and the start of the query, because the service may have answered at any later time.
-func (t *draft) isNotFoundConclusive(e *Effect) bool {
-	op := t.s.contract(&e.Prepared.Binding)
-	if op == nil || op.Contract.Reconcile == nil || !op.Contract.Reconcile.NotFoundIsConclusive {
-		return false
-	}
-	if t.s.HasUncertainSendTime(e) {
-		return false
-	}
-	over, known := t.s.sendCutoffTime(e)
-	return known && e.Running().StartedAt >= over.Add(op.Contract.Reconcile.SettlingWindow)
-}
-
-// sendCutoffTime returns the time after which neither the original send nor a resubmission can
-// reach the service. It returns false if that time is not known yet.
-func (s *State) sendCutoffTime(e *Effect) (over events.Instant, known bool) {
-	if e.Unknown.Reason == events.ReasonHistoryMissing {
-		return s.copySendCutoffTime(e)
-	}
-	if e.Prepared.Binding.Adapter.Kind == operation.KindExec && !hasProgramExited(e) {
-		return 0, false
-	}
-	if e.Unknown.SendEnded {
-		over = e.Unknown.Since
-	} else if over, known = s.incarnationEndTime(e.Claim.Dispatcher); !known {
-		return 0, false
-	}
-	for _, a := range e.Attempts {
-		if a.Method != events.MethodResubmitSameKey {
-			continue
-		}
-		ended, known := s.incarnationEndTime(a.Dispatcher)
-		if !known {
-			return 0, false
-		}
-		over = max(over, ended)
-	}
-	// The missing history may contain a resubmission, for as long as the service retains the key.
-	if op := s.contract(&e.Prepared.Binding); s.precedesGap(e) && op != nil && op.Contract.Supports()["resubmit_same_key"] {
-		over = max(over, e.Claim.IdempotencyUntil)
-	}
-	return over, true
-}
-
-// copySendCutoffTime returns the time after which no other copy of the ledger can send an effect,
-// because the effect has expired in every copy.
-func (s *State) copySendCutoffTime(e *Effect) (over events.Instant, known bool) {
-	op := s.contract(&e.Prepared.Binding)
-	if op == nil || op.Contract.Kind == operation.KindExec || op.Contract.Supports()["resubmit_same_key"] {
-		return 0, false
-	}
-	// The extra minute allows for clock skew.
-	return e.Prepared.Binding.ExpiresAt.Add(op.Contract.Timeout + time.Minute), true
-}
-
-// hasProgramExited reports whether the subprocess that executed the effect is known to have exited.
-// A subprocess can outlive the node that started it, so the only proof that it has exited is a
-// result reported by that node.
-func hasProgramExited(e *Effect) bool {
-	return e.Unknown.SendEnded && e.Unknown.Reason != events.ReasonDispatcherLost &&
-		!slices.ContainsFunc(e.Attempts, func(a Attempt) bool { return a.Method == events.MethodResubmitSameKey })
+// endsResubmission reports whether c is the end of a resubmission of e, and not of a query or a poll.
+func (c EndAttempt) endsResubmission(e *Effect) bool {
+	return slices.ContainsFunc(e.Attempts, func(a Attempt) bool {
+		return a.AttemptID == c.AttemptID && a.Method == events.MethodResubmitSameKey
+	})
 }

@@ -20,7 +20,7 @@ func (r *review) addRemedies(v *wire.StepVerdict) {
 	case e == nil:
 		v.Remedies = r.earlierReleaseRemedies()
 	case e.State == wire.StateUnknown, e.Accepted() && r.concern != nil && !e.isStopped():
-		v.Remedies = r.evidenceRemedies()
+		r.addEvidenceRemedies(v)
 	default:
 		v.Remedies = slices.Concat(r.earlierReleaseRemedies(), r.waitRemedies(), r.releaseRemedies())
 	}
@@ -51,25 +51,38 @@ func (r *review) alarmRemedies() (all []wire.Remedy) {
 	return append(all, r.about(wire.EffectAcknowledge))
 }
 
-// evidenceRemedies are the ways to learn the outcome of an unknown effect, or the result of a job.
-func (r *review) evidenceRemedies() (all []wire.Remedy) {
-	e := r.latest
-	reconcile := func(m events.Method) wire.Remedy {
-		return wire.Remedy{Who: events.RoleOperator, Verb: wire.EffectReconcile, Method: m}
+// addEvidenceRemedies adds the ways to learn the outcome of an unknown effect, or the result of a job. A query
+// comes first only if it can help, and a settlement only if no query is still to come.
+func (r *review) addEvidenceRemedies(v *wire.StepVerdict) {
+	e, use := r.latest, queryHelpsNow
+	isQueryable := e.isQueryable(r.contract())
+	if isQueryable && e.State == wire.StateUnknown {
+		v.Query, use = r.s.queryOutlook(e, r.at)
 	}
-	if e.isQueryable(r.contract()) && e.Running() == nil && e.countedAttempts() < MaxAttempts {
-		all = append(all, reconcile(events.MethodQuery))
+	var query, resubmit []wire.Remedy
+	isPollRunning := e.Accepted() && e.Running() != nil
+	if isQueryable && !isPollRunning && e.countedAttempts() < MaxAttempts {
+		query = []wire.Remedy{{Who: events.RoleOperator, Verb: wire.EffectReconcile, Method: events.MethodQuery}}
+		if use != queryHelpsNow {
+			query[0].After = []wire.Prerequisite{wire.AfterWait}
+		}
 	}
 	if r.s.isResubmittable(e, r.at) {
-		all = append(all, reconcile(events.MethodResubmitSameKey))
+		resubmit = []wire.Remedy{{Who: events.RoleOperator, Verb: wire.EffectReconcile, Method: events.MethodResubmitSameKey}}
 	}
-	settle := byOperator(wire.EffectSettle)
-	settle.NeedsCost = e.checkOmittedCost(events.OutcomeSucceeded, nil) != nil
-	all = append(all, settle)
+	settle := []wire.Remedy{byOperator(wire.EffectSettle)}
+	settle[0].NeedsCost = e.checkOmittedCost(events.OutcomeSucceeded, nil) != nil
+	switch {
+	case use != queryRepeatsAnswer:
+		v.Remedies = slices.Concat(query, resubmit, settle)
+	case v.Query.Automatic:
+		v.Remedies = slices.Concat(resubmit, query, settle)
+	default:
+		v.Remedies = slices.Concat(resubmit, settle, query)
+	}
 	if e.State == wire.StateUnknown && e.Acknowledged == nil {
-		all = append(all, byOperator(wire.EffectAcknowledge))
+		v.Remedies = append(v.Remedies, byOperator(wire.EffectAcknowledge))
 	}
-	return all
 }
 
 // isQueryable reports whether the effect's contract has a query that can find it.

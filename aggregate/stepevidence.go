@@ -91,13 +91,8 @@ func (s *State) mayBeAboutEarlierKey(e *Effect, r Result) bool {
 
 // withoutEarlierResult makes the result of a query inconclusive if it may be about another attempt.
 func (s *State) withoutEarlierResult(e *Effect, c EndAttempt) Result {
-	isResubmission := slices.ContainsFunc(e.Attempts, func(a Attempt) bool {
-		return a.AttemptID == c.AttemptID && a.Method == events.MethodResubmitSameKey
-	})
-	if isResubmission || !s.mayBeAboutEarlierKey(e, c.Result) {
+	if c.endsResubmission(e) || !s.mayBeAboutEarlierKey(e, c.Result) {
 		return c.Result
 	}
-	evidence := c.Result.Evidence
-	evidence.Detail = "the result may be that of an earlier attempt of the step, because the query does not use the idempotency key"
-	return Result{Reason: events.ReasonUnclassified, Evidence: evidence}
+	return c.Result.withoutProof("the result may be that of an earlier attempt of the step, because the query does not use the idempotency key")
 }

@@ -62,9 +62,9 @@ func (a *autoRunner) isIdle() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now, _ := a.ledger.Now()
-	soon := now.Add(wait.IdleInterval)
-	for id := range a.ledger.State().DueAuto(soon) {
-		if a.polls[id].next <= soon {
+	state, soon := a.ledger.State(), now.Add(wait.IdleInterval)
+	for id := range state.DueAuto(soon) {
+		if a.polls[id].next <= soon && !state.IsAutoPostponed(state.Effect(id), soon) {
 			return false
 		}
 	}
@@ -88,7 +88,7 @@ func (a *autoRunner) queueDueEffects(ctx context.Context) {
 		if a.active[id] || poll.next > now {
 			continue
 		}
-		if e := state.Effect(id); e != nil {
+		if e := state.Effect(id); e != nil && !state.IsAutoPostponed(e, now) {
 			a.queue(ctx, e)
 		}
 	}
@@ -180,7 +180,7 @@ func (a *autoRunner) reconcile(ctx context.Context, id events.EffectID) bool {
 func (r *Reconciler) effectIfDue(id events.EffectID) (*aggregate.Effect, events.Instant) {
 	state := r.ledger.State()
 	e := state.Effect(id)
-	if now, trusted := r.ledger.Now(); trusted && state.IsAutoDue(e, now) {
+	if now, trusted := r.ledger.Now(); trusted && state.IsAutoDue(e, now) && !state.IsAutoPostponed(e, now) {
 		return e, now
 	}
 	return nil, 0

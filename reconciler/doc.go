@@ -13,14 +13,14 @@
 //
 //	R1  An attempt runs only after its start has been recorded in the log, only in the
 //	    process that the log specifies, and only before its deadline. R10 is the exception.
-//	R2  A response is conclusive only if it matches one of the contract's rules. A "not found"
-//	    response must also meet the conditions that the ledger's rules check.
+//	R2  A response is conclusive only if it matches one of the contract's rules. "Not found", and
+//	    any other absence, must also meet the conditions that the ledger's rules check.
 //	R3  An interrupted attempt ends as inconclusive.
 //	R4  A resubmission is sent only with the credential that the effect was claimed with, and only
 //	    after the attempt's start has been recorded in the anchor. A resubmission can prove an
 //	    outcome only through the response that it receives.
 //	R5  Automatic attempts run only if the contract allows them, a few at a time for each
-//	    operation, and no more often than the rules allow.
+//	    operation, and no more often than the rules allow. The last one waits until an absence can count.
 //	R6  A preview is fetched only when the rules request it, always with a timeout, and never
 //	    while the writer is waiting. The result is either the preview or the reason why it
 //	    could not be fetched.

@@ -26,9 +26,8 @@ func (a *autoRunner) pollUnlogged(ctx context.Context, e *aggregate.Effect, now 
 	state := a.ledger.State()
 	current := state.Effect(e.ID)
 	isNeeded := ctx.Err() == nil && current.Accepted()
-	isFinal := end.Result.Outcome != events.OutcomeUnknown && end.Result.Means != events.MeansAccepted
 	isChange := isNeeded && state.ChangesPollAnswer(current, end.Unanswered)
-	isNews := isFinal || isChange || state.ReportsOtherJob(e, end.Result)
+	isNews := end.Result.CompletesJob() || isChange || state.ReportsOtherJob(e, end.Result)
 	if isNews && !a.logPoll(context.WithoutCancel(ctx), end) {
 		return false // the poll is still due
 	}

@@ -140,9 +140,8 @@ func (c *Contract) applyRules(rules []rule, v *scope) (Verdict, bool) {
 		if ok && rules[i].inconclusive {
 			return Verdict{Incomplete: "according to " + rules[i].name + ", the response proves nothing"}, false
 		}
-		if ok && verdict.NotFound && (nameless != "" || v.response.garbled) {
-			// do not report "not found": the service may have a record that the rules could not
-			// read (invariant O9)
+		if ok && rules[i].needsReadableResponse(verdict, v) && (nameless != "" || v.response.garbled) {
+			// The service may have a record that the rules could not read (invariant O9).
 			break
 		}
 		if ok {
@@ -153,6 +152,15 @@ func (c *Contract) applyRules(rules []rule, v *scope) (Verdict, bool) {
 		}
 	}
 	return Verdict{Nameless: nameless, Lacks: lacks, Garbled: v.response.garbled}, false
+}
+
+// needsReadableResponse reports whether the rule's verdict holds only if no earlier rule has missed the record
+// of the action. A job's query is about a record that the service is known to have.
+func (r *rule) needsReadableResponse(verdict Verdict, v *scope) bool {
+	if verdict.NotFound {
+		return true
+	}
+	return r.kind == ruleQuery && v.ProviderRef == "" && (verdict.Retry || verdict.isAbsenceIn(v.response.Response))
 }
 
 // evaluate evaluates the rule against a response. It returns false if the rule does not match or

@@ -372,6 +372,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 	c.checkRootKeyNames(s.get("secrets"))
 	c.warnAboutUnusedSecrets(out, s.get("secrets"))
 	c.checkStatedWait(out, s.get("expires"))
+	c.warnAboutAbsences(out, s.get("reconcile"))
 	out.referenceUses, out.secretUses, out.warnings = l.referenceUses, c.secretUses, c.warnings
 	out.sampled = l.sampled
 	out.computeGuarantees()

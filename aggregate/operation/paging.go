@@ -1,10 +1,12 @@
 package operation
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"net/url"
+	"slices"
 	"strings"
 
 	"cel.dev/cel-go/common/types"
@@ -25,7 +27,8 @@ type Finding struct {
 
 // RunQuery calls `send` to send the reconciliation query. It then follows `reconcile.query.next`
 // from page to page, until either a rule finds the effect or there are no more pages. It concludes
-// that the effect is absent only if every page proves this (invariant O13).
+// that the effect is absent only if every page proves this (invariant O13). A failure that may be an
+// earlier attempt's is the result only if no later page shows more.
 //
 // Errors from [Contract.HTTPQuery] and from `send` are returned unchanged.
 func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Finding, error) {
@@ -35,6 +38,7 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 	}
 	var f Finding
 	var inconclusivePages []Finding // pages that do not rule out the effect
+	var failure *Finding            // the first that may be an earlier attempt's
 	for {
 		response, err := send(call)
 		if err != nil {
@@ -44,7 +48,11 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 		f.Pages++
 		v := c.newResponseScope(response, in)
 		f.Verdict, f.Matched = c.match(c.Reconcile.rules, v)
-		if f.Verdict.Aborted || f.Matched && !f.Verdict.claimsAbsence() {
+		isFound := f.Matched && !f.Verdict.isAbsenceIn(response)
+		isFailure := f.Verdict.Outcome == events.OutcomeNoEffect || f.Verdict.Outcome == events.OutcomeFailed
+		if isFound && isFailure && in.FindsEarlierAttempts && response.isSuccess() {
+			failure = cmp.Or(failure, new(f))
+		} else if isFound || f.Verdict.Aborted {
 			return f, nil
 		}
 		// A 404 for a later page means that the cursor is invalid, not that the effect is absent.
@@ -55,6 +63,12 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 		switch {
 		case err != nil:
 			return f.markInconclusive(err.Error()), nil
+		case next == "" && failure != nil:
+			if i := slices.IndexFunc(inconclusivePages, Finding.isUnreadable); i >= 0 {
+				return f.markInconclusive(inconclusivePages[i].describeInconclusivePage()), nil
+			}
+			failure.Pages = f.Pages
+			return *failure, nil
 		case next == "":
 			for _, page := range inconclusivePages {
 				if page.Pages == f.Pages || !c.wouldProveAbsenceIfLastPage(page.Response, v) {
@@ -68,6 +82,11 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 		}
 		call.URL = next
 	}
+}
+
+// isUnreadable reports whether the page in f may have a record that no rule could read.
+func (f Finding) isUnreadable() bool {
+	return !f.Response.isSuccess() || f.Verdict.Garbled || f.Verdict.Nameless != "" || f.Verdict.NeedsPayload
 }
 
 // describeInconclusivePage returns a message explaining that the page in f does not prove that the
@@ -155,6 +174,12 @@ func (f Finding) markInconclusive(reason string) Finding {
 // that the rule found the service's record of the effect.
 func (v Verdict) claimsAbsence() bool {
 	return v.NotFound || v.Outcome == events.OutcomeNoEffect && v.ProviderRef == ""
+}
+
+// isAbsenceIn is like [Verdict.claimsAbsence], but a response without a success status shows no record,
+// whatever reference a rule takes from it.
+func (v Verdict) isAbsenceIn(r Response) bool {
+	return v.claimsAbsence() || v.Outcome == events.OutcomeNoEffect && !r.isSuccess()
 }
 
 var errPagesRemain = errors.New("the effect is not on this page of the results, and more pages remain")

@@ -14,6 +14,7 @@ import (
 // A rule derives an outcome from a response.
 type rule struct {
 	name     string // key in the contract, such as "outcomes[0]"
+	kind     ruleKind
 	when     *program
 	outcome  events.Outcome // empty if notFound is set
 	means    events.Means
@@ -63,7 +64,7 @@ func (c *compiler) parseRule(n *node, name string, l *exprCompiler, set ruleKind
 		keys = c.withFormat4Keys(keys, "inconclusive")
 	}
 	s := c.parseSection(n, keys...)
-	out := rule{name: name, when: c.compileExpression(s.requireField("when"), l, vars, boolKinds...)}
+	out := rule{name: name, kind: set, when: c.compileExpression(s.requireField("when"), l, vars, boolKinds...)}
 	if set == ruleQuery {
 		out.notFound = c.parseBoolValue(s.get("not_found"))
 	}
@@ -76,9 +77,14 @@ func (c *compiler) parseRule(n *node, name string, l *exprCompiler, set ruleKind
 			kind = "an inconclusive"
 		}
 		for _, key := range []string{"outcome", "means", "provider_ref", "cost", "audit", "cleanup", "retry", "retry_after", "result", "expected"} {
-			if extra := s.get(key); extra != nil {
-				c.errorf(extra, "%s rule does not determine an outcome, so it cannot set %q", kind, key)
+			extra, next := s.get(key), ""
+			if extra == nil {
+				continue
 			}
+			if out.notFound && key == "retry" {
+				next = howToRetryAbsence
+			}
+			c.errorf(extra, "%s rule does not determine an outcome, so it cannot set %q%s", kind, key, next)
 		}
 		return out
 	}

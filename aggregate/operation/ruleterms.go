@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"iter"
 	"slices"
 
 	"cel.dev/cel-go/common/types"
@@ -44,8 +45,7 @@ func (c *Contract) RuleTerms(r LoggedResponse) (RuleTerms, bool) {
 		return RuleTerms{}, false
 	}
 	named, v := &rules[i], &loggedScope{contract: c, logged: r}
-	t := RuleTerms{Outcome: named.outcome, Means: named.means, NotFound: named.notFound, Retry: named.retry,
-		HasProviderRef: named.providerRef != nil}
+	t := named.terms()
 	// An unknown operand is an error, and CEL ignores an error only where the result does not depend
 	// on it. A false condition is therefore false for every response.
 	match, _ := v.eval(named.when)
@@ -61,6 +61,25 @@ func (c *Contract) RuleTerms(r LoggedResponse) (RuleTerms, bool) {
 		}
 	}
 	return t, true
+}
+
+// terms returns the part of [RuleTerms] that depends on no response.
+func (r *rule) terms() RuleTerms {
+	return RuleTerms{Outcome: r.outcome, Means: r.means, NotFound: r.notFound, Retry: r.retry, HasProviderRef: r.providerRef != nil}
+}
+
+// QueryRules yields the name and the terms of each rule of the query, without Units, Cost and Excluded.
+func (c *Contract) QueryRules() iter.Seq2[string, RuleTerms] {
+	return func(yield func(string, RuleTerms) bool) {
+		if c.Reconcile == nil {
+			return
+		}
+		for i := range c.Reconcile.rules {
+			if r := &c.Reconcile.rules[i]; !yield(r.name, r.terms()) {
+				return
+			}
+		}
+	}
 }
 
 func (c *Contract) rulesForSource(source string) []rule {

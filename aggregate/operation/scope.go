@@ -30,6 +30,8 @@ type Input struct {
 	SentStatus int64
 	// Shredded is set if the payload no longer exists. Only rules that do not read it can then match.
 	Shredded bool
+	// FindsEarlierAttempts is set if a query can also find the record of an earlier attempt with the same key.
+	FindsEarlierAttempts bool
 }
 
 // A scope supplies the values of variables while an expression is being evaluated. The compiler has

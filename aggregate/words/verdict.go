@@ -76,6 +76,7 @@ var prerequisites = map[wire.Prerequisite]string{
 	wire.AfterAllow:      "the owner has allowed the operation after the gap (effectd ledger confirm-place --allow)",
 	wire.AfterRepair:     "the cause of the failures is fixed",
 	wire.AfterProof:      "the service's records show that nothing was done or charged",
+	wire.AfterWait:       "the answer may have changed",
 	wire.AfterCorrection: "the payload has been corrected",
 }
 

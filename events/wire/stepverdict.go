@@ -36,6 +36,21 @@ type StepVerdict struct {
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
 	// Instead tells an operator, in `effect.get`, how the work of a closed step can still be done.
 	Instead string `json:"instead,omitzero"`
+	// Query is set if the latest attempt is unknown, and its operation has a query that can find it.
+	Query *QueryOutlook `json:"query,omitzero"`
+}
+
+// A QueryOutlook tells why queries have not settled an unknown effect, and when another one can.
+type QueryOutlook struct {
+	// Why explains the result of the last query. It is absent before the first.
+	Why string `json:"why,omitzero"`
+	// Running is set while a reconciliation attempt is running, and Automatic if the node will make a query.
+	Running   bool `json:"running,omitzero"`
+	Automatic bool `json:"automatic,omitzero"`
+	// At is the time of that automatic query, or else the end of the wait for a late action.
+	At events.Instant `json:"at,omitzero"`
+	// Node must restart before a query can prove that the action did not happen.
+	Node string `json:"node,omitzero"`
 }
 
 // Superseded has the maximum costs of a request, and of the correction that has stopped it. Either is
@@ -84,6 +99,7 @@ const (
 	AfterAllow  Prerequisite = "allow"  // the owner allows the operation after a gap in the history
 	AfterRepair Prerequisite = "repair" // the cause of the failed sends has been fixed
 	AfterProof  Prerequisite = "proof"  // the service's records show that nothing was done or charged
+	AfterWait   Prerequisite = "wait"   // the answer to a query may have changed; see [QueryOutlook]
 	// AfterCorrection means that the request must have another payload than the one that was superseded.
 	AfterCorrection Prerequisite = "correction"
 )

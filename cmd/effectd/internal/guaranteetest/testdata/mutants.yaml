@@ -325,9 +325,9 @@ wrong clock exceeds a limit:
 
 wrong clock proves not found:
   guarantee: An effect that was claimed before the clock
-  file: aggregate/reconcile.go
-  old: "if t.s.HasUncertainSendTime(e) {"
-  new: "if false {"
+  file: aggregate/absence.go
+  old: "case s.HasUncertainSendTime(e):"
+  new: "case false:"
   test: aggregate.TestWrongClockPreventsResubmissionAndAbsence
 
 wrong clock proves an empty list:
@@ -603,16 +603,16 @@ operator settles its own effect:
 
 not found is proof while a program runs:
   guarantee: '"Not found" is proof only if'
-  file: aggregate/reconcile.go
+  file: aggregate/absence.go
   old: '&& !hasProgramExited(e)'
   new: '&& false'
   test: aggregate.TestNotFoundIsInconclusiveUntilProgramExits
 
 settling window ends during the query:
   guarantee: '"Not found" is proof only if'
-  file: aggregate/reconcile.go
-  old: e.Running().StartedAt >= over
-  new: t.in.At >= over
+  file: aggregate/absence.go
+  old: e.Running().StartedAt >= term.from
+  new: t.in.At >= term.from
   test: aggregate.TestNotFoundIsJudgedAtTheStartOfTheQuery
 
 key is resent without a margin:

@@ -1,0 +1,70 @@
+package operation
+
+import (
+	"slices"
+	"time"
+
+	"cel.dev/cel-go/common/types"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/duration"
+)
+
+// This file warns about query rules that record `no_effect` because the service has no record of an action.
+
+const howToRetryAbsence = `; to have a lost request sent again, write {when: …, outcome: no_effect, retry: true}, and set "keep_trying: true", ` +
+	`"reconcile.auto: true" and "reconcile.settling_window"; a window that is shorter than the service can take to show an action repeats the action`
+
+const setSettlingWindow = `set "reconcile.settling_window" to the longest time that the service can take to show an action`
+
+// keyMargin is the time for which the service must still retain a key after the ledger's retry has timed out.
+const keyMargin = time.Minute
+
+// warnAboutAbsences warns about each rule for an absence that counts too early, never, or too late for a retry.
+func (c *compiler) warnAboutAbsences(out *Contract, reconcile *node) {
+	r, items := out.Reconcile, reconcile.get("rules")
+	if r == nil || items == nil || len(c.faults) > 0 || out.Kind == KindCaller {
+		return
+	}
+	isRetried := false
+	for i := range r.rules {
+		switch rule := &r.rules[i]; {
+		case !out.isRuleForAbsence(rule):
+		case rule.retry && r.SettlingWindow == 0:
+			c.warn(items.items[i], `without a positive "settling_window", this rule never counts, so a lost request stays unknown`, setSettlingWindow)
+		case reconcile.get("settling_window") == nil:
+			c.warn(items.items[i], `without a "settling_window", this rule records no_effect as soon as the send has ended, `+
+				"although a slow service may still perform the action", setSettlingWindow)
+		case rule.retry:
+			isRetried = true
+		}
+	}
+	if isRetried {
+		c.warnAboutLongWindow(out, reconcile.get("settling_window"))
+	}
+}
+
+// isRuleForAbsence reports whether a query rule records `no_effect` without the service's record of the action.
+func (c *Contract) isRuleForAbsence(r *rule) bool {
+	canMatch := func(status int64) bool {
+		match, _ := (&loggedScope{contract: c, logged: LoggedResponse{Status: status}}).eval(r.when)
+		return match != types.False
+	}
+	if r.outcome != events.OutcomeNoEffect {
+		return false
+	}
+	return r.providerRef == nil || !slices.ContainsFunc([]int64{200, 201, 202, 204}, canMatch)
+}
+
+// warnAboutLongWindow warns if a send that times out and its window leave no time for the ledger's retry.
+func (c *compiler) warnAboutLongWindow(out *Contract, window *node) {
+	wait := out.Timeout + out.Reconcile.SettlingWindow
+	if out.KeepTrying && wait >= out.Expires {
+		c.warn(window, `a lost request is not sent again, because the "timeout" and the window take `+duration.Format(wait)+
+			`, and the effect "expires" after `+duration.Format(out.Expires), `raise "expires" to several times that wait`)
+	}
+	if i := out.Idempotency; i != nil && i.Retention > 0 && wait+out.Timeout+keyMargin >= i.Retention {
+		c.warn(window, `a lost request is not sent again, because two sends, the window and a minute take `+duration.Format(wait+out.Timeout+keyMargin)+
+			`, and "idempotency.retention" is `+duration.Format(i.Retention), "check both times with the service, and never shorten the window to make it fit")
+	}
+}
