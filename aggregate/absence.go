@@ -62,16 +62,16 @@ func (s *State) absenceKindOf(e *Effect, r Result) absenceKind {
 	return noAbsence
 }
 
-// MayFindEarlierAttempt reports whether a query about e can find the record of another attempt of its step.
-// A service that enforces the key has one record for all of them.
-func (s *State) MayFindEarlierAttempt(e *Effect) bool {
+// SharesKeyWithEarlierSend reports whether a query about e, whose contract is c, can find the record of an
+// earlier attempt. A service that enforces the key has one record for all attempts.
+func (e *Effect) SharesKeyWithEarlierSend(c *operation.Contract) bool {
 	link := e.Prepared.Binding.Retry
-	return link != nil && link.FirstClaimAt != 0 && !s.contract(&e.Prepared.Binding).Contract.Supports()["key_enforced"]
+	return link != nil && link.FirstClaimAt != 0 && !c.Supports()["key_enforced"]
 }
 
 // mayBeEarlierRecord reports whether the record that r shows may be that of an earlier attempt with e's key.
 func (s *State) mayBeEarlierRecord(e *Effect, r Result) bool {
-	if !s.MayFindEarlierAttempt(e) {
+	if !e.SharesKeyWithEarlierSend(s.contract(&e.Prepared.Binding).Contract) {
 		return false
 	}
 	own := e.causalRecord()
@@ -110,18 +110,21 @@ func (s *State) isSettledByRetriedAbsence(e *Effect) bool {
 
 // IsProvenAbsent reports whether the live effect of a concern ended because the service had no record of it
 // after a positive settling window, and nothing has put that in doubt.
-func (s *State) IsProvenAbsent(id events.EffectID, cause wire.AttentionCause) bool {
+func (s *State) IsProvenAbsent(n *NotDone, cause wire.AttentionCause) bool {
 	if cause != wire.AttentionRejected && cause != wire.AttentionNotRetried {
 		return false
 	}
-	e := s.Effect(id)
+	op := s.Operation(n.Operation, n.Version)
+	if op == nil || op.Contract.Reconcile == nil || op.Contract.Reconcile.SettlingWindow <= 0 {
+		return false // without reading the record
+	}
+	e := s.Effect(n.EffectID)
 	if e == nil || e.Unknown == nil || !e.isSettledByAbsence() || s.precedesGap(e) {
 		return false
 	}
 	// Releases before 0.10.0 did not wait for the window.
-	window := s.settlingWindow(e)
-	return window > 0 && slices.ContainsFunc(e.Attempts, func(a Attempt) bool {
-		return a.AttemptID == e.Settled.AttemptID && a.StartedAt >= e.Unknown.Since.Add(window)
+	return slices.ContainsFunc(e.Attempts, func(a Attempt) bool {
+		return a.AttemptID == e.Settled.AttemptID && a.StartedAt >= e.Unknown.Since.Add(s.settlingWindow(e))
 	})
 }
 

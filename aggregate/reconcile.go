@@ -171,11 +171,11 @@ func (t *draft) recordLateResult(e *Effect, c EndAttempt) {
 			actor, completing = a.AuthorizedBy, a.Completing
 		}
 	}
-	isQuery := !c.endsResubmission(e)
+	isQuery, isAboutJob := !c.endsResubmission(e), completing || c.AttemptID == ""
 	e = t.s.evidenceOwner(e, c.Result)
 	switch {
 	case c.Result.Outcome == events.OutcomeUnknown:
-	case isQuery && t.s.isLateAbsence(e, c.Result, completing):
+	case isQuery && t.s.isLateAbsence(e, c.Result, isAboutJob):
 	case completing && t.s.isCompletable(e) && c.Result.isFinal():
 		t.complete(e, actor, c.Result, settleOptions{})
 	case e.State == wire.StateSettled:

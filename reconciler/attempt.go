@@ -71,7 +71,7 @@ func (r *Reconciler) loadInput(ctx context.Context, q *runningAttempt) error {
 	}
 	q.input = operation.Input{Shredded: shredded, Payload: payload.WithReferences(b.References), Precondition: b.Precondition, Resource: b.Resource,
 		EffectID: e.SentID(), IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: q.clock.WallTime(e.SentAt()).Time(), Secret: q.secrets.Value}
-	q.input.FindsEarlierAttempts = e.Settled == nil && r.ledger.State().MayFindEarlierAttempt(e)
+	q.input.FindsEarlierAttempts = e.Settled == nil && e.SharesKeyWithEarlierSend(q.contract)
 	// A response that was cut, or that the rules could not read, might have matched one of them.
 	if u := e.Unknown; u != nil && u.Evidence != nil && u.Evidence.Detail == (operation.Verdict{}).NoMatch() {
 		q.input.SentStatus = u.Evidence.Status

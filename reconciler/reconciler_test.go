@@ -268,7 +268,7 @@ func TestUnansweredQueryDoesNotCount(t *testing.T) {
 		{200, `<html>sign in</html>`, "is not JSON", true},
 		{200, `{"state":"who knows"}`, "provider_ref does not evaluate to a valid provider reference", false},
 		{204, ``, "no rule", false},
-		{404, `{}`, "no record of the effect", false},
+		{404, `{}`, "no record of the effect, but the query was early", true},
 	} {
 		b := newFixture(t, events.MethodQuery)
 		b.respondWith(c.status, c.body)

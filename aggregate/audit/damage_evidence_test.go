@@ -121,9 +121,12 @@ func TestAuditDetectsEarlyNotFound(t *testing.T) {
 	w.Do(w.Start(rehearsal.Operator, id, events.MethodQuery))
 	w.Tick(10 * time.Second) // the window passes only after the query has started
 	end := w.End(id, events.OutcomeNoEffect, false)
-	end.Result.Evidence.Status, end.Result.Evidence.Rule = 404, "reconcile.rules[1]"
+	end.Result.Evidence.Status = 404
 	w.Do(end)
-	wantFinding(t, runAudit(w.Entries).First, audit.OutcomeUnfounded, events.Position{Seq: uint64(len(w.Entries)), Index: 1})
+	d := newTamperedLogFromStory(&sampleLog{World: w})
+	editEvent(d, id, func(_ *event, ended *events.ReconcileEnded) { ended.Evidence.Rule = "reconcile.rules[1]" })
+	editEvent(d, id, func(_ *event, settled *events.Settled) { settled.Evidence.Rule = "reconcile.rules[1]" })
+	wantFinding(t, runAudit(d.rebuildHashChain()).First, audit.OutcomeUnfounded, events.Position{Seq: uint64(len(w.Entries)), Index: 1})
 }
 
 func TestAuditDetectsRemovedRule(t *testing.T) {

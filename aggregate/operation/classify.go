@@ -160,7 +160,11 @@ func (r *rule) needsReadableResponse(verdict Verdict, v *scope) bool {
 	if verdict.NotFound {
 		return true
 	}
-	return r.kind == ruleQuery && v.ProviderRef == "" && (verdict.Retry || verdict.isAbsenceIn(v.response.Response))
+	if r.kind != ruleQuery || verdict.Outcome != events.OutcomeNoEffect || v.ProviderRef != "" {
+		return false
+	}
+	isFinding := verdict.ProviderRef != "" && v.response.isSuccess()
+	return verdict.Retry || !isFinding
 }
 
 // evaluate evaluates the rule against a response. It returns false if the rule does not match or

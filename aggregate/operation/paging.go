@@ -48,15 +48,19 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 		f.Pages++
 		v := c.newResponseScope(response, in)
 		f.Verdict, f.Matched = c.match(c.Reconcile.rules, v)
-		isFound := f.Matched && !f.Verdict.isAbsenceIn(response)
 		isFailure := f.Verdict.Outcome == events.OutcomeNoEffect || f.Verdict.Outcome == events.OutcomeFailed
+		// A 404 for a later page means that the cursor is invalid, not that the effect is absent.
+		isBadPage := f.Pages > 1 && !response.isSuccess()
+		isFound := f.Matched && !f.Verdict.claimsAbsence()
+		if isFailure && isBadPage {
+			isFound = false
+		}
 		if isFound && isFailure && in.FindsEarlierAttempts && response.isSuccess() {
 			failure = cmp.Or(failure, new(f))
 		} else if isFound || f.Verdict.Aborted {
 			return f, nil
 		}
-		// A 404 for a later page means that the cursor is invalid, not that the effect is absent.
-		if !f.Matched || f.Pages > 1 && !response.isSuccess() {
+		if !f.Matched || isBadPage {
 			inconclusivePages = append(inconclusivePages, f)
 		}
 		next, err := c.nextPage(call.URL, v)
@@ -174,12 +178,6 @@ func (f Finding) markInconclusive(reason string) Finding {
 // that the rule found the service's record of the effect.
 func (v Verdict) claimsAbsence() bool {
 	return v.NotFound || v.Outcome == events.OutcomeNoEffect && v.ProviderRef == ""
-}
-
-// isAbsenceIn is like [Verdict.claimsAbsence], but a response without a success status shows no record,
-// whatever reference a rule takes from it.
-func (v Verdict) isAbsenceIn(r Response) bool {
-	return v.claimsAbsence() || v.Outcome == events.OutcomeNoEffect && !r.isSuccess()
 }
 
 var errPagesRemain = errors.New("the effect is not on this page of the results, and more pages remain")
