@@ -93,5 +93,6 @@ func (e *Effect) causeOfDoubt() wire.AttentionCause {
 // ConcernView returns the API representation of a concern. `credential` is as in [State.RetryObstacle].
 func (s *State) ConcernView(c *Concern, credential events.Digest, at events.Instant) *wire.Concern {
 	id := c.Step.EffectID
-	return &wire.Concern{Cause: c.Cause, Since: c.Step.Since, NoRetry: s.RetryObstacle(s.Effect(id), credential, at), NoDismissal: s.dismissalObstacle(id, at)}
+	return &wire.Concern{Cause: c.Cause, Since: c.Step.Since, Absent: s.IsProvenAbsent(c.Step, c.Cause),
+		NoRetry: s.RetryObstacle(s.Effect(id), credential, at), NoDismissal: s.dismissalObstacle(id, at)}
 }

@@ -20,7 +20,9 @@ type sendingNode interface {
 	Fingerprint(*operation.Contract) events.Digest
 }
 
-func (f *filter) selectsConcerns() bool { return f.unindexed.Attention || f.unindexed.Cause != "" }
+func (f *filter) selectsConcerns() bool {
+	return f.unindexed.Attention || f.unindexed.Cause != "" || f.unindexed.Absent != nil
+}
 
 // A concernList is one list or survey of the effects that need attention.
 type concernList struct {
@@ -185,7 +187,7 @@ func (x *concernList) screen(d *notDoneDecoder, id events.EffectID, value []byte
 		return nil, false, nil
 	}
 	encoded, err := getOptional(x.rows, append(creationIndexPrefix(f.caller.Tenant), id...))
-	if len(encoded) == 0 || f.unindexed.SelectsNotDone() {
+	if len(encoded) == 0 || f.unindexed.SelectsNotDone() || f.unindexed.Absent != nil {
 		return nil, err == nil, err
 	}
 	v, err := f.summaries.decode(f.caller.Tenant, encoded)

@@ -26,9 +26,11 @@ type ConcernGroup struct {
 	Tenant    events.Tenant
 	Operation events.OperationName
 	Cause     wire.AttentionCause
-	Count     int64
-	Dropped   int64 // how many of them [Projection.Dropped] counts too
-	Amounts   events.Amounts
+	// Absent is set for the separate group of the effects that [aggregate.State.IsProvenAbsent] selects.
+	Absent  bool
+	Count   int64
+	Dropped int64 // how many of them [Projection.Dropped] counts too
+	Amounts events.Amounts
 	// Corrected is the sum of the maximum costs of the corrections that have stopped the effects, and
 	// Uncosted the number of effects without such a cost.
 	Corrected events.Amounts
@@ -100,7 +102,8 @@ func (p *Projection) endedConcerns(ctx context.Context, reader aggregate.Caller)
 			if err = errors.Join(err, s.state.Unread()); err != nil {
 				return err
 			}
-			if x.records > 0 { // collection can hide such an effect without changing its row
+			hasAbsent := slices.ContainsFunc(x.groups, func(g ConcernGroup) bool { return g.Absent })
+			if x.records > 0 || hasAbsent { // collection can hide or regroup such an effect without changing its row
 				until = min(until, now.Add(aggregate.AttentionGrace))
 			}
 			count = cachedCount[ConcernGroup]{totals: x.groups, basis: basis, from: now, until: until}
@@ -250,7 +253,9 @@ func (x *concernCounter) add(cause wire.AttentionCause, n *aggregate.NotDone, id
 		x.group(ConcernGroup{Tenant: n.Tenant})
 		return nil
 	}
-	g := x.group(ConcernGroup{Tenant: n.Tenant, Operation: n.Operation, Cause: cause, Since: n.Since})
+	step := *n
+	step.EffectID = events.EffectID(id) // a row has it in its key
+	g := x.group(ConcernGroup{Tenant: n.Tenant, Operation: n.Operation, Cause: cause, Absent: x.state.IsProvenAbsent(&step, cause), Since: n.Since})
 	g.addTotals(n, 1)
 	limit := maxConcernSamples
 	if cause == causeSuperseded {
@@ -260,14 +265,25 @@ func (x *concernCounter) add(cause wire.AttentionCause, n *aggregate.NotDone, id
 		delete(g.Waits, g.Samples[1])
 		g.Samples = slices.Delete(g.Samples, 1, 2)
 	}
-	g.Samples = append(g.Samples, events.EffectID(id))
+	g.Samples = append(g.Samples, step.EffectID)
 	return g
 }
 
 func (x *concernCounter) findGroup(like ConcernGroup) (i int, found bool) {
 	return slices.BinarySearchFunc(x.groups, like, func(a, b ConcernGroup) int {
-		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Cause, b.Cause))
+		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Cause, b.Cause), compareAbsent(a, b))
 	})
+}
+
+// compareAbsent puts the group of absent effects first.
+func compareAbsent(a, b ConcernGroup) int {
+	switch {
+	case a.Absent == b.Absent:
+		return 0
+	case a.Absent:
+		return -1
+	}
+	return 1
 }
 
 func (x *concernCounter) group(empty ConcernGroup) *ConcernGroup {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/url"
 	"slices"
+	"strconv"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events/wire"
@@ -119,7 +120,11 @@ func (i attentionItem) HasEffects() bool {
 
 // URL returns the address of a page for the item's work.
 func (i attentionItem) URL(path string) string {
-	return path + "?" + url.Values{"cause": {string(i.Cause)}, "operation": {string(i.Operation)}}.Encode()
+	q := url.Values{"cause": {string(i.Cause)}, "operation": {string(i.Operation)}}
+	if i.Absent != nil {
+		q.Set("absent", strconv.FormatBool(*i.Absent))
+	}
+	return path + "?" + q.Encode()
 }
 
 // OffersRetry reports whether the given form of a retry is recommended for some of the item's work. The

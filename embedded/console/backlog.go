@@ -101,7 +101,7 @@ func (v *userRequest) newBacklogPage() *backlogPage {
 	if p.IsRetry && v.formText("replace") != "" {
 		p.IsReplace, p.Task = true, events.TaskID(v.r.FormValue("task"))
 	}
-	for _, name := range []string{"effect", "operation", "cause"} {
+	for _, name := range []string{"effect", "operation", "cause", "absent"} {
 		if value := v.formText(name); value != "" {
 			p.Selection = append(p.Selection, queryParam{name, value})
 		}
@@ -184,7 +184,8 @@ func (v *userRequest) visitSelection(p *backlogPage, visit func(*wire.Effect)) *
 		return refusal
 	}
 	r := wire.ListRequest{Operation: events.OperationName(v.formText("operation")), EffectFilter: wire.EffectFilter{Attention: true,
-		ForRetry: p.IsRetry && !p.IsReplace, ForReplace: p.IsReplace, Cause: wire.AttentionCause(v.formText("cause"))}}
+		ForRetry: p.IsRetry && !p.IsReplace, ForReplace: p.IsReplace, Cause: wire.AttentionCause(v.formText("cause")),
+		Absent: parseAbsent(v.formText("absent"))}}
 	refusal, _ := errors.AsType[*wire.Error](v.forEachEffect(r, func(x *wire.Effect) error { visit(x); return nil }))
 	return refusal
 }

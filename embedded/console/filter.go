@@ -14,7 +14,7 @@ import (
 )
 
 // filterParams are the parameters that select the effects of a list, an export or a bulk action.
-var filterParams = []string{"state", "outcome", "operation", "search", "field", "contradicted", "not_done", "attention", "cause", "task", "resource", "run", "principal", "subject",
+var filterParams = []string{"state", "outcome", "operation", "search", "field", "contradicted", "not_done", "attention", "cause", "absent", "task", "resource", "run", "principal", "subject",
 	"approved_by", "min_cost", "min_unit", "token_id", "reason", "since", "until", "timezone"}
 
 // parseFilter reads the list filter from a query string or form. The times in the result are
@@ -26,7 +26,7 @@ func (v *userRequest) parseFilter(q url.Values) (wire.ListRequest, *wire.Error) 
 		EffectFilter: wire.EffectFilter{RunID: events.RunID(get("run")), Resource: get("resource"), Outcome: events.Outcome(get("outcome")),
 			Reason: events.Reason(get("reason")), Principal: events.Principal(get("principal")), Subject: get("subject"),
 			TokenID: get("token_id"), Contradicted: get("contradicted") != "", NotDone: get("not_done") != "", Dropped: get("not_done") == "dropped",
-			Attention: get("attention")+get("cause") != "", Cause: wire.AttentionCause(get("cause"))}}
+			Attention: get("attention")+get("cause")+get("absent") != "", Cause: wire.AttentionCause(get("cause")), Absent: parseAbsent(get("absent"))}}
 	if r.Attention && v.past != nil {
 		return r, wire.NewError(wire.InvalidRequest, "what needs attention is known only for the present")
 	}
@@ -67,6 +67,14 @@ func (v *userRequest) parseFilter(q url.Values) (wire.ListRequest, *wire.Error) 
 // filterLabels maps the members of a list request to the labels of the form's text fields.
 var filterLabels = map[string]string{"since": "Requested since", "until": "Requested before", "approved_by": "Approved by", "principal": "Requested by",
 	"subject": "On behalf of", "task_id": "Task", "run_id": "Run", "fields": "Exposed field", "token_id": "Token ID"}
+
+// parseAbsent returns the value of [wire.EffectFilter.Absent] for a parameter.
+func parseAbsent(text string) *bool {
+	if text == "" {
+		return nil
+	}
+	return new(text != "false")
+}
 
 // warnAboutMinutes tells how a bound such as 6m was read, because its author may have meant months.
 func warnAboutMinutes(q url.Values) (warnings []string) {

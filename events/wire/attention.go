@@ -62,8 +62,11 @@ type Attention struct {
 type AttentionItem struct {
 	Cause     AttentionCause       `json:"cause"`
 	Operation events.OperationName `json:"operation,omitzero"`
-	Count     int64                `json:"count"`
-	Amounts   events.Amounts       `json:"amounts,omitempty"` // the sum of the maximum costs
+	// Absent is true if the item has the effects with [Concern.Absent], and false if it has the others of the
+	// same operation and cause. It is not set if there are only such others.
+	Absent  *bool          `json:"absent,omitzero"`
+	Count   int64          `json:"count"`
+	Amounts events.Amounts `json:"amounts,omitempty"` // the sum of the maximum costs
 	// Corrected is the sum of the corrections' maximum costs, if the cause is "superseded". It is absent
 	// unless every one of them is known.
 	Corrected events.Amounts `json:"corrected,omitempty"`
@@ -92,6 +95,9 @@ type AttentionChoice struct {
 type Concern struct {
 	Cause AttentionCause `json:"cause"`
 	Since events.Instant `json:"since"`
+	// Absent is set if the effect is live, and a query after a positive settling window has proven that the
+	// service has no record of it.
+	Absent bool `json:"absent,omitzero"`
 	// NoRetry and NoDismissal explain why `effect.retry` or `effect.dismiss` would be refused, whoever the
 	// operator is. Each is absent if the command applies. With `for_retry`, NoRetry also marks a step whose
 	// work a later step may have done. With `for_replace`, it describes `effect.retry` with `replace`.

@@ -30,6 +30,8 @@ type EffectFilter struct {
 	// Attention selects the effects that need attention, and Cause those with one cause.
 	Attention bool           `json:"attention,omitzero"`
 	Cause     AttentionCause `json:"cause,omitzero"`
+	// Absent, if set, implies Attention, and selects only the effects with that value of [Concern.Absent].
+	Absent *bool `json:"absent,omitzero"`
 	// ForRetry widens Attention and Cause to the effects that do not need attention yet, but that only a retry
 	// would send. An admitted effect with outdated secrets then also matches "credential_changed".
 	ForRetry bool `json:"for_retry,omitzero"`
@@ -68,7 +70,11 @@ func (f *EffectFilter) Matches(x *Effect) bool {
 		(f.Principal == "" || x.Principal == f.Principal) && (f.Subject == "" || x.Subject == f.Subject) &&
 		(f.TokenID == "" || x.TokenID == f.TokenID) && (!f.Contradicted || x.ContradictionsOpen > 0) &&
 		(f.ApprovedBy == "" || slices.Contains(x.ApprovedBy(), events.ActorOf(x.Tenant, f.ApprovedBy))) &&
-		(f.MinCost == nil || isAtLeast(f.comparedCost(x), *f.MinCost)) && f.matchesNotDone(x.NotDone)
+		(f.MinCost == nil || isAtLeast(f.comparedCost(x), *f.MinCost)) && f.matchesNotDone(x.NotDone) && f.matchesAbsent(x.Attention)
+}
+
+func (f *EffectFilter) matchesAbsent(c *Concern) bool {
+	return f.Absent == nil || c != nil && c.Absent == *f.Absent
 }
 
 // SelectsNotDone reports whether the filter selects only steps that are not done.

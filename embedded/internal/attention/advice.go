@@ -80,6 +80,7 @@ func command(r wire.Remedy, effect events.EffectID) hint.Command {
 type groupAdvice struct {
 	group   projector.ConcernGroup
 	samples []sample
+	absent  *bool // as in [wire.AttentionItem]
 	// isRejected is set if the operation is held after a 401.
 	isRejected bool
 	// countUnknown counts the operation's unknown effects on demand, because it reads them all.
@@ -111,7 +112,7 @@ func (a groupAdvice) command(x sample, r wire.Remedy) string {
 	if slices.Contains(r.After, wire.AfterTask) {
 		retry = retry.With("--to-task TASK")
 	}
-	return retry.With("--operation %s --cause %s", a.group.Operation, a.group.Cause).String()
+	return narrow(retry.With("--operation %s --cause %s", a.group.Operation, a.group.Cause), a.absent).String()
 }
 
 var listPending = hint.New("pending", "")
@@ -306,7 +307,7 @@ func (a groupAdvice) closings() (all []choice) {
 			hint.New("revoke", "EFFECT")))
 	}
 	return append(all, suggestVerb(wire.EffectDismiss, onlySilence,
-		hint.New("dismiss", "--operation %s --cause %s --reason TEXT", a.group.Operation, a.group.Cause)))
+		narrow(hint.New("dismiss", "--operation %s --cause %s", a.group.Operation, a.group.Cause), a.absent).With("--reason TEXT")))
 }
 
 const onlySilence = "only silence this"
@@ -315,6 +316,6 @@ func (a groupAdvice) offers(verb wire.Verb) bool {
 	return slices.ContainsFunc(a.samples, func(x sample) bool { return x.Remedy(verb, false) != nil })
 }
 
-func listing(cause wire.AttentionCause, name events.OperationName) choice {
-	return suggestVerb(wire.EffectList, "list the effects", hint.New("list", "--attention --cause %s --operation %s", cause, name))
+func listing(cause wire.AttentionCause, name events.OperationName, absent *bool) choice {
+	return suggestVerb(wire.EffectList, "list the effects", narrow(hint.New("list", "--attention --cause %s --operation %s", cause, name), absent))
 }

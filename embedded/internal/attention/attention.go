@@ -134,7 +134,9 @@ func (x Sources) Report(ctx context.Context, c *aggregate.Caller) (Report, error
 		if g.Cause == "" {
 			b.report.Restricted = true
 		} else {
-			b.groups = append(b.groups, b.newAdvice(g))
+			a := b.newAdvice(g)
+			a.absent = selectAbsent(g, groups)
+			b.groups = append(b.groups, a)
 		}
 	}
 	for _, a := range b.groups {
@@ -157,7 +159,7 @@ func (x Sources) Report(ctx context.Context, c *aggregate.Caller) (Report, error
 	for i := range b.report.Items {
 		b.report.Items[i].composeMessage()
 	}
-	slices.SortFunc(b.report.Items, func(a, b Item) int {
+	slices.SortStableFunc(b.report.Items, func(a, b Item) int {
 		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Cause, b.Cause),
 			cmp.Compare(a.Producer, b.Producer))
 	})

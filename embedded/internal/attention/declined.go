@@ -18,7 +18,8 @@ func (a groupAdvice) isRefusedByService(x sample) bool {
 	if a.group.Cause == wire.AttentionCause(wire.NotDoneFailed) {
 		return true
 	}
-	return a.group.Cause == wire.AttentionRejected && x.isSettledFor(events.ReasonClassified)
+	isFinding := x.isSettledFor(events.ReasonReconciled) && x.effect.Settled.ProviderRef != "" && !a.group.Absent
+	return a.group.Cause == wire.AttentionRejected && (x.isSettledFor(events.ReasonClassified) || isFinding)
 }
 
 func (x sample) isSettledFor(reason events.Reason) bool {

@@ -57,14 +57,14 @@ func (b *builder) newAdvice(g projector.ConcernGroup) groupAdvice {
 func (b *builder) describeEffects(advice groupAdvice) Item {
 	g, samples := advice.group, advice.samples
 	advice.room = b.adviseOnRoom(advice)
-	runnable, list := advice.runnableCommand(), listing(g.Cause, g.Operation)
+	runnable, list := advice.runnableCommand(), listing(g.Cause, g.Operation, advice.absent)
 	item := Item{Tenant: g.Tenant, IsDropped: g.Dropped == g.Count, IsRunnable: runnable != "", Samples: g.Samples, risks: advice.describeRisks(),
 		resources: b.nameResources(g)}
-	item.AttentionItem = wire.AttentionItem{Cause: g.Cause, Operation: g.Operation, Count: g.Count, Amounts: g.Amounts, Since: g.Since,
+	item.AttentionItem = wire.AttentionItem{Cause: g.Cause, Operation: g.Operation, Absent: advice.absent, Count: g.Count, Amounts: g.Amounts, Since: g.Since,
 		Remedy:  cmp.Or(runnable, list.Command),
-		Summary: words.Count(int(g.Count), "effect", "effects") + " " + words.Cause(g.Cause),
+		Summary: words.Count(int(g.Count), "effect", "effects") + " " + describeCause(g),
 		Details: slices.Concat([]string{b.nameOrigin(g), item.resources}, b.describeDetails(advice), []string{describeGap(advice), b.describeExpiry(g)}),
-		Choices: slices.Concat(adviseOnCorrections(g, samples), b.adviseOnPace(g), b.adviseOnDelays(g, samples), advice.adviseOnStall(),
+		Choices: slices.Concat(b.adviseOnQueries(advice), adviseOnCorrections(g, samples), b.adviseOnPace(g), b.adviseOnDelays(g, samples), advice.adviseOnStall(),
 			advice.adviseOnRefusedRequests(), advice.adviseOnOtherStep(), advice.room, b.addMatch(advice, advice.continuations()), advice.closings(), []choice{list})}
 	if g.Uncosted == 0 {
 		item.Corrected = g.Corrected
@@ -85,11 +85,14 @@ func (b *builder) describeDetails(a groupAdvice) []string {
 	if a.recommends(a.awaitsCredential) {
 		return []string{"the service responded with 401 to the credential in " + strings.Join(b.state.Operation(g.Operation, 0).Contract.SentSecrets(), ", ")}
 	}
+	if g.Absent {
+		return []string{b.explainAbsent(a)}
+	}
 	switch g.Cause {
 	case causeSuperseded:
 		return b.describeOldRequests(g, a.samples)
 	case wire.AttentionUnknown:
-		return b.describeRunningCalls(a.samples)
+		return append(describeLastQueries(a.samples), b.describeRunningCalls(a.samples)...)
 	case wire.AttentionRejected:
 		return describeAbsences(a.samples)
 	case wire.AttentionExpiring:

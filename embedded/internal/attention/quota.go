@@ -185,7 +185,7 @@ func (b *builder) addQuotaItems() {
 		if item == nil || !exceedsResourceLimit(e) {
 			item = b.countInQuotaItem(q)
 		} else if !item.HasQuota { // the usual remedy would send the work of a runaway program
-			item.Choices, item.Remedy, item.IsRunnable, item.risks = []choice{listing(item.Cause, item.Operation)}, "", false, nil
+			item.Choices, item.Remedy, item.IsRunnable, item.risks = []choice{listing(item.Cause, item.Operation, item.Absent)}, "", false, nil
 		}
 		item.Summary, item.Details = joinClauses([]string{item.Summary, q.summarize()}), append(item.Details, q.describeEffects())
 		item.Choices, item.Remedy, item.HasQuota = append(q.choices(), item.Choices...), cmp.Or(item.Remedy, q.command().String()), true

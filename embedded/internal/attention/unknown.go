@@ -4,13 +4,15 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/embedded/internal/walltime"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 )
 
-// This file has the commands that resolve several unknown effects at once.
+// This file advises on unknown effects: what their queries have shown, and the commands for several at once.
 
 func hasSeveralUnknown(g projector.ConcernGroup) bool {
 	return g.Cause == wire.AttentionUnknown && g.Count > 1
@@ -84,4 +86,37 @@ func (b *builder) statementUnit(name events.OperationName) string {
 		return string(used[0])
 	}
 	return "UNIT"
+}
+
+// queryOutlooks returns the outlook of each sample that has one.
+func queryOutlooks(samples []sample) (all []wire.QueryOutlook) {
+	for _, x := range samples {
+		if x.Query != nil {
+			all = append(all, *x.Query)
+		}
+	}
+	return all
+}
+
+// describeLastQueries tells why queries have not settled the samples.
+func describeLastQueries(samples []sample) []string {
+	reasons, _ := words.DescribeQueries(queryOutlooks(samples))
+	isCommon := len(reasons) == 1 && !slices.ContainsFunc(samples, func(x sample) bool { return x.Query == nil || x.Query.Why == "" })
+	if isCommon {
+		return reasons
+	}
+	for i := range reasons {
+		reasons[i] = "for some, " + reasons[i]
+	}
+	return reasons
+}
+
+// adviseOnQueries returns the waits after which a query may settle the samples. They come before every command.
+func (b *builder) adviseOnQueries(a groupAdvice) (all []choice) {
+	outlooks := queryOutlooks(a.samples)
+	_, waits := words.DescribeQueries(walltime.Convert(b.state.Head().Clock, outlooks))
+	for _, wait := range waits {
+		all = append(all, choice{Text: wait})
+	}
+	return all
 }

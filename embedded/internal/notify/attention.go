@@ -56,6 +56,9 @@ func (n *subscriber) itemConditions(v *monitor.View, items []attention.Item, fin
 			notice.Text += "\nAmount: " + amounts
 		}
 		c := condition{notice: notice, key: fmt.Sprintf("item %s %s %s", item.Tenant, item.Cause, cmp.Or(string(item.Operation), string(item.Producer))), every: attentionInterval}
+		if item.Absent != nil && *item.Absent {
+			c.key += " absent"
+		}
 		if slices.Contains(outageCauses, item.Cause) {
 			c.outage = outageKeyPrefix + string(item.Operation)
 		}

@@ -68,6 +68,8 @@ func (e *Env) describeRemedies(x *wire.Effect) (lines []string) {
 	if x.Verdict != nil && x.Verdict.Instead != "" {
 		lines = append(lines, x.Verdict.Instead)
 	}
+	reasons, waits := words.DescribeQueries(QueryOutlooks([]wire.Effect{*x}))
+	lines = slices.Concat(lines, reasons, waits)
 	for _, r := range Remedies(x) {
 		lines = append(lines, e.DescribeRemedy(x, r))
 		for _, risk := range r.Risks {
@@ -109,11 +111,22 @@ func (e *Env) describeRemedy(x *wire.Effect, r wire.Remedy, effect events.Effect
 	return text
 }
 
-// CanReconcile reports whether the verdict of at least one of the effects offers a reconciliation method.
+// CanReconcile reports whether the verdict of at least one of the effects offers a reconciliation method
+// that can help now.
 func CanReconcile(m events.Method, effects []wire.Effect) bool {
 	return slices.ContainsFunc(effects, func(x wire.Effect) bool {
-		return slices.ContainsFunc(Remedies(&x), func(r wire.Remedy) bool { return r.Method == m })
+		return slices.ContainsFunc(Remedies(&x), func(r wire.Remedy) bool { return r.Method == m && len(r.After) == 0 })
 	})
+}
+
+// QueryOutlooks returns the outlook of each unknown effect that has one.
+func QueryOutlooks(effects []wire.Effect) (all []wire.QueryOutlook) {
+	for i := range effects {
+		if v := effects[i].Verdict; v != nil && v.Query != nil && v.Latest == effects[i].EffectID {
+			all = append(all, *v.Query)
+		}
+	}
+	return all
 }
 
 // PrintUnknownListingHint prints the hint for a listing that contains the given unknown effects.
@@ -122,9 +135,12 @@ func (e *Env) PrintUnknownListingHint(effects ...wire.Effect) {
 		return
 	}
 	text := "effects in the unknown state may have happened, so do not submit them as new requests; "
-	if CanReconcile(events.MethodQuery, effects) {
+	switch _, wait := words.DescribeQueries(QueryOutlooks(effects)); {
+	case CanReconcile(events.MethodQuery, effects):
 		text += "an operator can query the services: " + e.Suggest(hint.New("reconcile", "--all"))
-	} else {
+	case len(wait) > 0:
+		text += strings.Join(wait, "; ")
+	default:
 		text += "an operator can record the proven outcome: " + e.Suggest(hint.New("settle", "EFFECT --outcome OUTCOME --source TEXT --reference TEXT"))
 	}
 	if CanReconcile(events.MethodResubmitSameKey, effects) {

@@ -141,6 +141,9 @@ func describeItem(p *cli.Page, item wire.AttentionItem) string {
 	if item.Cause == wire.AttentionRejected { // the cause also covers work that the service never received
 		text = fmt.Sprintf("%d not done", item.Count)
 	}
+	if item.Absent != nil && *item.Absent {
+		text = fmt.Sprintf("%d absent", item.Count)
+	}
 	switch {
 	case len(item.Corrected) > 0:
 		text += ", " + describeAmounts(p, item.Amounts, item.Corrected)

@@ -23,6 +23,7 @@ import (
 type backlogFlags struct {
 	Effects   []string            `arg:"" optional:"" name:"effect" help:"Effect IDs. Without them, the flags select the effects."`
 	Cause     wire.AttentionCause `placeholder:"CAUSE" help:"Select the work with this cause, as shown by effectd attention."`
+	Absent    *bool               `negatable:"" help:"Select only the work that a query has proven absent, or only the rest."`
 	Operation string              `short:"o" placeholder:"NAME" help:"Select the work of this operation."`
 	Task      string              `short:"t" placeholder:"ID" help:"Select the work of this task, without its subtasks."`
 	RunID     string              `name:"run-id" placeholder:"ID" help:"Select the work of this run."`
@@ -35,8 +36,11 @@ const toSeeAttention = "to see what needs attention, an operator can run:"
 var showAttention = hint.New("attention", "")
 
 func (f *backlogFlags) validate() error {
+	if f.Absent != nil && string(f.Cause)+f.Operation+f.Task+f.RunID == "" {
+		return clierr.UsageWithCommand("--absent and --no-absent only narrow --cause, --operation, --task or --run-id", toSeeAttention, showAttention)
+	}
 	if f.Step != "" {
-		if f.RunID == "" || len(f.Effects) > 0 || string(f.Cause)+f.Operation+f.Task != "" {
+		if f.RunID == "" || len(f.Effects) > 0 || string(f.Cause)+f.Operation+f.Task != "" || f.Absent != nil {
 			return clierr.Usage("--step needs --run-id, and cannot be combined with effect IDs or other filters", "")
 		}
 		return nil
@@ -49,7 +53,7 @@ func (f *backlogFlags) validate() error {
 
 func (f *backlogFlags) buildRequest() wire.ListRequest {
 	return wire.ListRequest{Operation: events.OperationName(f.Operation), TaskID: events.TaskID(f.Task),
-		EffectFilter: wire.EffectFilter{Attention: true, Cause: f.Cause, RunID: events.RunID(f.RunID)}}
+		EffectFilter: wire.EffectFilter{Attention: true, Cause: f.Cause, Absent: f.Absent, RunID: events.RunID(f.RunID)}}
 }
 
 // A backlog is the work that an operator has selected, oldest first.
@@ -158,7 +162,7 @@ func listBacklog(e *cli.Env, l *client.Client, r wire.ListRequest) (b backlog, _
 	for r.Limit = view.MaxPageRows; ; {
 		list, err := l.List(e.Ctx, r)
 		if err != nil {
-			return nil, err
+			return nil, ExplainUnknownFilter(err)
 		}
 		for i := range list.Items {
 			b = append(b, newBacklogStep(&list.Items[i], list.Position))

@@ -27,7 +27,7 @@ func (c *DismissCmd) Validate() error {
 	switch {
 	case c.Cause == "" && c.Step == "" && len(c.Effects) == 0:
 		return clierr.UsageWithCommand("specify effect IDs, --cause, or --run-id and --step", toSeeAttention, showAttention)
-	case c.Cause == wire.AttentionDenied && c.Task+c.RunID != "":
+	case c.Cause == wire.AttentionDenied && (c.Task+c.RunID != "" || c.Absent != nil):
 		return clierr.Usage("denied requests can be selected only by --operation", "")
 	case strings.TrimSpace(c.Reason) == "":
 		return clierr.Usage("explain with --reason why the work needs no more attention", "")

@@ -45,6 +45,7 @@ type ListCmd struct {
 	Contradicted bool                `help:"Show only effects with an open contradiction."`
 	Attention    bool                `help:"Show only effects that need attention, with the cause."`
 	Cause        wire.AttentionCause `placeholder:"CAUSE" help:"Like --attention, but for one cause, as shown by effectd attention."`
+	Absent       *bool               `negatable:"" help:"Like --attention, but only the effects that a query has proven absent, or only the rest."`
 	NotDone      bool                `help:"Show each step whose action did not happen although nobody decided that, with the reason and the amount requested."`
 	Dropped      bool                `help:"Like --not-done, but show only the steps that expired or were not retried in the last seven days."`
 	CSV          bool                `name:"csv" help:"Print all matching effects as CSV, for use in a spreadsheet."`
@@ -201,13 +202,13 @@ func (c *ListCmd) export(e *cli.Env, each func(use func(*wire.List[wire.Effect])
 
 func (c *ListCmd) selectsNotDone() bool { return c.NotDone || c.Dropped }
 
-func (c *ListCmd) selectsAttention() bool { return c.Attention || c.Cause != "" }
+func (c *ListCmd) selectsAttention() bool { return c.Attention || c.Cause != "" || c.Absent != nil }
 
 func (c *ListCmd) buildRequest(e *cli.Env) (wire.ListRequest, error) {
 	r := wire.ListRequest{State: c.State, Operation: events.OperationName(c.Operation), TaskID: events.TaskID(c.Task),
 		Subtasks: c.Subtasks, Search: c.Search, Limit: c.Limit, MinPosition: c.MinPosition, EffectFilter: wire.EffectFilter{RunID: events.RunID(c.RunID), Resource: c.Resource,
 			Outcome: events.Outcome(c.Outcome), Reason: events.Reason(c.Reason), Principal: c.PrincipalOf(c.User), Subject: c.Subject, Contradicted: c.Contradicted,
-			NotDone: c.NotDone, Dropped: c.Dropped, Attention: c.selectsAttention(), Cause: c.Cause}}
+			NotDone: c.NotDone, Dropped: c.Dropped, Attention: c.selectsAttention(), Cause: c.Cause, Absent: c.Absent}}
 	if r.Attention && c.AsOf != "" {
 		return r, clierr.Usage("--attention and --cause cannot be used with --as-of, because the log does not record every wait", "for a past state, use --not-done")
 	}

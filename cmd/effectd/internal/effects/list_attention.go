@@ -42,6 +42,9 @@ func describeConcern(x *wire.Effect) string {
 	if concernOf(x).Cause == wire.AttentionRejected && x.Reason == events.ReasonReconciled {
 		detail = "proven not done"
 	}
+	if concernOf(x).Absent {
+		detail = "absent"
+	}
 	return strings.TrimSuffix(string(concernOf(x).Cause)+view.MarkEarlierAttempt(x)+", "+detail, ", ")
 }
 

@@ -133,6 +133,9 @@ func ExplainUnknownFilter(err error) error {
 	if errors.As(err, &refusal) && refusal.Code == wire.InvalidRequest && slices.Contains([]string{"not_done", "dropped"}, refusal.Field) {
 		return clierr.Hint(err, "the node is too old to list the steps that are not done; upgrade it to version 0.5.0 or later")
 	}
+	if refusal != nil && refusal.Code == wire.InvalidRequest && refusal.Field == "absent" {
+		return clierr.Hint(err, "the node is too old for --absent; upgrade it to version 0.10.0 or later")
+	}
 	if isUnknownFieldMember(err) {
 		return clierr.Hint(err, "the node is too old for --field and --show-field; upgrade it to version 0.7.0 or later, or let an auditor add --as-of 0s")
 	}

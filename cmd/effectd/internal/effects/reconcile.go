@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -74,7 +75,7 @@ type reconcileResult struct {
 	Attempt  *wire.Attempt   `json:"attempt,omitzero"` // set if the attempt was inconclusive
 	// Error is set if the ledger refused to attempt reconciliation.
 	Error  *wire.Error `json:"error,omitzero"`
-	effect wire.Effect // the effect before the attempt
+	effect wire.Effect // as the attempt has left it
 	result string      // shown in the table's RESULT column
 	tried  bool
 }
@@ -138,6 +139,13 @@ func (c *ReconcileCmd) printHintForUnknownEffects(e *cli.Env, items []reconcileR
 			remaining = append(remaining, a.effect)
 		}
 	}
+	reasons, waits := words.DescribeQueries(cli.QueryOutlooks(remaining))
+	for _, line := range slices.Concat(reasons, waits) {
+		e.Note("  → %s", cli.Sanitize(line))
+	}
+	if !slices.ContainsFunc(remaining, needsOperator) {
+		return
+	}
 	text := "effects that are still unknown may have happened; check the service's records, then record the proven outcome: " +
 		e.Suggest(hint.New("settle", "EFFECT --outcome OUTCOME --source TEXT --reference TEXT"))
 	if events.Method(c.Method) == events.MethodQuery && cli.CanReconcile(events.MethodResubmitSameKey, remaining) {
@@ -145,6 +153,12 @@ func (c *ReconcileCmd) printHintForUnknownEffects(e *cli.Env, items []reconcileR
 			e.Suggest(hint.New("reconcile", "EFFECT --method resubmit_same_key"))
 	}
 	e.Note("  → %s", text)
+}
+
+// needsOperator reports whether the unknown effect x has a remedy now, apart from waiting for a query.
+func needsOperator(x wire.Effect) bool {
+	remedies := cli.Remedies(&x)
+	return len(remedies) == 0 || !slices.Contains(remedies[0].After, wire.AfterWait)
 }
 
 // listUnknown returns the effects that are currently unknown.
@@ -177,7 +191,7 @@ func (c *ReconcileCmd) reconcileOne(ctx context.Context, l *client.Client, a *re
 	if err != nil {
 		return err
 	}
-	a.tried, a.State, a.Outcome, a.result = true, x.State, x.Outcome, words.State(&x)
+	a.tried, a.State, a.Outcome, a.result, a.effect = true, x.State, x.Outcome, words.State(&x), x
 	if n := len(x.Attempts); x.State == wire.StateUnknown && n > 0 {
 		a.Attempt = &x.Attempts[n-1]
 		a.result += "; attempt: " + words.Attempt(a.Attempt, string(a.Attempt.Result))
