@@ -181,6 +181,9 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 			out.Promises = append(out.Promises, guaranteeReport{g, GuaranteeDescriptions[g][0]})
 		} else {
 			says := GuaranteeDescriptions[g][1]
+			if g == events.GuaranteeConclusiveAbsence && hasAbsenceRule(c) {
+				says = `this guarantee needs a "not_found" rule, but the query's rule for no_effect counts after the "settling_window"`
+			}
 			if c.ReadOnly && (g == events.GuaranteeQuery || g == events.GuaranteeConclusiveAbsence) {
 				says = "not needed, because a read never has an unknown outcome"
 			}
@@ -198,6 +201,16 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 		out.Found = append(out.Found, finding{Line: f.Line, Column: f.Column, Key: f.Key, Says: f.Message})
 	}
 	return out
+}
+
+// hasAbsenceRule reports whether a query can record `no_effect` without the service's record of the action.
+func hasAbsenceRule(c *operation.Contract) bool {
+	for _, rule := range c.QueryRules() {
+		if rule.Outcome == events.OutcomeNoEffect && !rule.HasProviderRef && c.Reconcile.SettlingWindow > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // show prints the guarantees that the operation does and does not provide, followed by each problem

@@ -46,15 +46,17 @@ func (p *prober) checkQueryFindsEffect() (Verdict, string) {
 		f, byRef, err := p.query(first.in, first.providerRef())
 		v := f.Verdict
 		p.found = err == nil && f.Matched && !isAbsent(f)
+		isMissing := v.NotFound || isAbsent(f) && (v.ProviderRef == "" || f.Response.Status > 299)
+		isConclusive := isMissing && (!v.NotFound || r.NotFoundIsConclusive)
 		switch {
 		case err != nil || !f.Matched:
 			return explainInconclusiveQuery(f, err)
-		case v.NotFound && r.NotFoundIsConclusive && age >= r.SettlingWindow:
+		case isConclusive && age >= r.SettlingWindow:
 			return DoesNotHold, fmt.Sprintf("the request %s, but the query did not find the effect after the settling "+
 				"window, so effectd would record it as no_effect", first)
-		case v.NotFound && age < p.Wait && wait.For(p.ctx, min(queryInterval, p.Wait-age)):
+		case isMissing && age < p.Wait && wait.For(p.ctx, min(queryInterval, p.Wait-age)):
 			continue
-		case v.NotFound:
+		case isMissing:
 			return CannotBeTold, fmt.Sprintf("the query did not find the effect within %s, but according to the operation "+
 				"file, the effect may still appear later; use a longer --wait", p.Wait)
 		case v.ProviderRef != "" && first.providerRef() != "" && v.ProviderRef != first.providerRef():
