@@ -485,6 +485,7 @@ func (*Effect) ListedCost() events.Amounts                                 { pan
 func (*Effect) ChargedAt() events.Instant                                  { panic(0) }
 func (*Effect) Spending() (all []wire.Spending)                            { panic(0) }
 func (*Effect) MayHaveBeenSent() bool                                      { panic(0) }
+func (*Effect) ExtraWeight() int                                           { panic(0) }
 
 type EndAttempt struct {
 	EffectID   events.EffectID
@@ -723,6 +724,7 @@ const MaxAdmissionRefusals = 8
 const MaxAttemptDeadline time.Duration = 600000000000
 const MaxAttempts = 8
 const MaxAutoAttempts int = 4
+const MaxCollectableCount = 1000000
 const MaxCollected = 256
 const MaxEvidence = 8192
 const MaxPasskeys = 16
@@ -1093,6 +1095,7 @@ type State struct {
 	_ []int
 }
 
+func (*State) ExplainAbsence(refusal *wire.Error, isTrusted bool) *wire.Error      { panic(0) }
 func (*State) UserWithEmail(address string) (events.User, bool)                    { panic(0) }
 func (*State) PinnedAccount(u events.User) events.Account                          { panic(0) }
 func (*State) Longest(in wire.State, f func(e *Effect, since events.Instant) bool) { panic(0) }

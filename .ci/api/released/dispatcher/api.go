@@ -26,6 +26,7 @@ type Adapter interface{ Render(s Send) (Shot, error) }
 func Again(ctx context.Context, a Adapter, e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool), deadline time.Time) (operation.Response, error) {
 	panic(0)
 }
+func CheckCertificate(secret string, value string, now time.Time) error { panic(0) }
 
 type Config struct {
 	Self           events.Dispatcher
@@ -39,6 +40,8 @@ type Config struct {
 	KeepResponse   func(e *aggregate.Effect, c *operation.Contract, outcome events.Outcome, size int, scrub func() operation.Response, truncated bool)
 	Last           func() bool
 	Held           func() string
+	AwaitReady     func(ctx context.Context)
+	ReadLog        func(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 	ShutdownBudget time.Duration
 	Retry          time.Duration
 	SpoolAfter     time.Duration
@@ -53,9 +56,6 @@ type Dispatcher struct {
 func (*Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool)                         { panic(0) }
 func (*Dispatcher) HeldCohort(s *aggregate.State, c aggregate.Cohort) (wire.Held, bool) { panic(0) }
 func (*Dispatcher) Backlog() []wire.Held                                                { panic(0) }
-func (*Dispatcher) EachHeldResource(e *aggregate.Effect, f func(name string, heldBy wire.HeldBy, since events.Instant)) {
-	panic(0)
-}
 func (*Dispatcher) Grant(ctx context.Context, o ledger.Outcome, secret string) (ledger.Outcome, error) {
 	panic(0)
 }
@@ -64,9 +64,14 @@ func (*Dispatcher) Finish(ctx context.Context, c aggregate.FinishCall, errorText
 }
 func (*Dispatcher) Active() bool                                                  { panic(0) }
 func (*Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) error { panic(0) }
-func (*Dispatcher) Replay(ctx context.Context) error                              { panic(0) }
 func (*Dispatcher) ResumeResources(name events.OperationName) bool                { panic(0) }
-func (*Dispatcher) LookAfter(before events.Instant)                               { panic(0) }
+func (*Dispatcher) ResumeTask(tenant events.Tenant, id events.TaskID) bool        { panic(0) }
+func (*Dispatcher) Holds(e *aggregate.Effect) []wire.Hold                         { panic(0) }
+func (*Dispatcher) EachHeldResource(e *aggregate.Effect, f func(name string, heldBy wire.HeldBy, since events.Instant)) {
+	panic(0)
+}
+func (*Dispatcher) Replay(ctx context.Context) error { panic(0) }
+func (*Dispatcher) LookAfter(before events.Instant)  { panic(0) }
 func (*Dispatcher) AwaitTurn(ctx context.Context, c *operation.Contract, deadline time.Time) error {
 	panic(0)
 }

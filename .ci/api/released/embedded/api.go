@@ -67,6 +67,7 @@ type ConfirmedPlace struct {
 	Refused          []events.OperationName                  `json:"refused,omitzero"`
 	Until            map[events.OperationName]events.Instant `json:"until,omitempty"`
 	AlreadySent      []sentkeys.Summary                      `json:"already_sent,omitzero"`
+	AlsoRemoved      []string                                `json:"also_removed,omitzero"`
 	HeadKey          string                                  `json:"head_key,omitzero"`
 	BackupWithheld   bool                                    `json:"backup_withheld,omitzero"`
 	BackupTaken      bool                                    `json:"backup_taken,omitzero"`
@@ -86,6 +87,7 @@ var ErrForked error
 var ErrIncomplete error
 var ErrLeaderRunning error
 var ErrMigrating error
+var ErrNoRoom error
 var ErrOutdated error
 var ErrOutdatedAnchor error
 var ErrPartlyRestored error
@@ -186,7 +188,6 @@ type Node struct {
 }
 
 func (*Node) Live(within time.Duration) error                                  { panic(0) }
-func (*Node) Stop(ctx context.Context) error                                   { panic(0) }
 func (*Node) Done() <-chan struct{}                                            { panic(0) }
 func (*Node) Err() error                                                       { panic(0) }
 func (*Node) Reload(ctx context.Context) error                                 { panic(0) }
@@ -198,6 +199,7 @@ func (*Node) Writes() bool                                                     {
 func (*Node) Acknowledged() uint64                                             { panic(0) }
 func (*Node) Distrust(reason string)                                           { panic(0) }
 func (*Node) Standing() projector.Standing                                     { panic(0) }
+func (*Node) Stop(ctx context.Context) error                                   { panic(0) }
 func OpenBackup(ctx context.Context, location string) (*archive.Reader, error) { panic(0) }
 func OpenLog(ctx context.Context, opts Options) (log eventlog.Log, release func(), err error) {
 	panic(0)
@@ -262,7 +264,7 @@ type PlaceOptions struct {
 
 func PrepareKeys(data string, config string) (*home.Home, error) { panic(0) }
 
-const Program = "effectd/0.8.0"
+const Program = "effectd/0.9.0"
 
 func ReadPolicy(h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) { panic(0) }
 func ReadPolicyFor(contracts []*operation.Contract, file string) (*policy.Policy, error)  { panic(0) }
@@ -312,8 +314,10 @@ type Recovered struct {
 	Unread         string          `json:"unread,omitzero"`
 	BackupWithheld bool            `json:"backup_withheld,omitzero"`
 	Verdict
-	AlreadySent int    `json:"already_sent,omitzero"`
-	MissingKey  string `json:"missing_key,omitzero"`
+	AlreadySent      int               `json:"already_sent,omitzero"`
+	MissingKey       string            `json:"missing_key,omitzero"`
+	MissingPayloads  []events.EffectID `json:"missing_payloads,omitzero"`
+	NeedsRaisedLimit bool              `json:"needs_raised_limit,omitzero"`
 }
 
 const ReplicaRepair = "do not restart any other server; follow \"Repairing a damaged replica\" in docs/operations/runbook.md"
@@ -368,7 +372,7 @@ func Start(ctx context.Context, opts Options) (*Node, error) { panic(0) }
 
 type Verdict = trust.Verdict
 
-const Version = "0.8.0"
+const Version = "0.9.0"
 
 func VersionWarnings(h *home.Home, contracts []*operation.Contract, registered []*aggregate.Operation) []string {
 	panic(0)

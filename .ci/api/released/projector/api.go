@@ -33,6 +33,8 @@ type ConcernGroup struct {
 	ExpiresAt events.Instant
 	Samples   []events.EffectID
 	Resources map[string]int64
+	Tasks     map[events.TaskID]int64
+	Runs      map[events.RunID]int64
 	Waits     map[events.EffectID]aggregate.Wait
 }
 
@@ -112,6 +114,9 @@ func (*Projection) Snapshot() aggregate.Snapshot                   { panic(0) }
 func (*Projection) Fault() error                                   { panic(0) }
 func (*Projection) Sync() error                                    { panic(0) }
 func (*Projection) Close() (err error)                             { panic(0) }
+func (*Projection) SettledSends(ctx context.Context, t events.Tenant, name events.OperationName, perResource int) ([]*aggregate.Effect, error) {
+	panic(0)
+}
 func (*Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wire.Effect) bool) (*wire.Effect, error) {
 	panic(0)
 }

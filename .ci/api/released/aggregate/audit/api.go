@@ -15,6 +15,7 @@ type Audit struct {
 
 func (*Audit) State() *aggregate.State                { panic(0) }
 func (*Audit) Report() Report                         { panic(0) }
+func (*Audit) FirstFinding() *Finding                 { panic(0) }
 func (*Audit) Body(body []byte)                       { panic(0) }
 func (*Audit) Entry(stored events.Stored)             { panic(0) }
 func (*Audit) Next(d Digested)                        { panic(0) }

@@ -31,6 +31,7 @@ func Concludes(s trace.Span, o events.Outcome, why events.Reason) { panic(0) }
 type Config struct {
 	Writer        events.Incarnation
 	Read          func() Reading
+	LastTrusted   Reading
 	Entropy       io.Reader
 	Shared        bool
 	Full          func() string
@@ -50,6 +51,7 @@ type Endpoints struct {
 func (*Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error {
 	panic(0)
 }
+func (*Endpoints) State() *aggregate.State { panic(0) }
 func (*Endpoints) AcceptInOrder(ctx context.Context, c aggregate.Caller, requests []QueuedRequest) (accepted int, refusal *wire.Error) {
 	panic(0)
 }

@@ -193,6 +193,7 @@ func (*Contract) ValidateLogged(p Payload) error                                
 func (*Contract) Scrubber(in Input, tokens ...string) *Scrubber                        { panic(0) }
 func (*Contract) Scrub(text string, secret func(name string) (string, bool)) string    { panic(0) }
 func (*Contract) CheckSecrets(secret func(name string) (string, bool)) Faults          { panic(0) }
+func (*Contract) ClientCertificates() (all []TLS)                                      { panic(0) }
 func (*Contract) Findings() []Fault                                                    { panic(0) }
 func (*Contract) Unevaluable() Faults                                                  { panic(0) }
 func (*Contract) BusinessKey(p Payload) (string, error)                                { panic(0) }

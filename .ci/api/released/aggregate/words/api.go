@@ -4,6 +4,7 @@ package words
 
 import (
 	events "github.com/effectd/effectd/events"
+	hint "github.com/effectd/effectd/events/hint"
 	wire "github.com/effectd/effectd/events/wire"
 	time "time"
 )
@@ -45,6 +46,7 @@ const DuringHold = "one effect at a time is sent to test the service, and the ot
 
 func Event(ev *events.Event) string                      { panic(0) }
 func Evidence(e *events.Evidence) string                 { panic(0) }
+func ExceptionSubgroup(text string) string               { panic(0) }
 func ExceptionType(text string) string                   { panic(0) }
 func Explanation(item wire.HistoryItem) (lines []string) { panic(0) }
 func Fate(x *wire.Effect) string                         { panic(0) }
@@ -108,14 +110,19 @@ func RemedySentence(r wire.Remedy) string                                       
 func ResourceHold(name events.OperationName) string                              { panic(0) }
 func Restriction(operations []events.OperationName) string                       { panic(0) }
 func ResumeCommand(s wire.PauseScope) string                                     { panic(0) }
+
+const ResumeRisk = "if the cause remains, more sends fail and can become unknown"
+
 func ResumeWarnings(s wire.PauseScope, operations []events.OperationName, first func(wire.ListRequest) *wire.Effect) (all []string) {
 	panic(0)
 }
-func Risk(r wire.Risk) string                                     { panic(0) }
-func Ruling(r *wire.Ruling) string                                { panic(0) }
-func ShellWord(value string) string                               { panic(0) }
-func State(x *wire.Effect) string                                 { panic(0) }
-func SupersededAmounts(requested string, corrected string) string { panic(0) }
+func Risk(r wire.Risk) string                                          { panic(0) }
+func Ruling(r *wire.Ruling) string                                     { panic(0) }
+func ShellWord(value string) string                                    { panic(0) }
+func State(x *wire.Effect) string                                      { panic(0) }
+func SuggestRemedy(r wire.Remedy, effect events.EffectID) hint.Command { panic(0) }
+func SupersededAmounts(requested string, corrected string) string      { panic(0) }
+func TaskHold(name events.OperationName) string                        { panic(0) }
 
 type TextBlock struct {
 	Label string

@@ -64,6 +64,7 @@ type Layout struct {
 	Certificate  string
 	Key          string
 	Accounts     Accounts
+	_            []int
 }
 
 const Ledger Service = "ledger"
@@ -101,6 +102,7 @@ type Server struct {
 	_ []int
 }
 
+func (*Server) OnExpiredUser(f func(events.User))  { panic(0) }
 func (*Server) SetUsers(users []events.User) error { panic(0) }
 func (*Server) Conn(ctx context.Context, svc Service, opts ...nats.Option) (*nats.Conn, error) {
 	panic(0)
@@ -109,11 +111,14 @@ func (*Server) InProcessConn() (net.Conn, error)                             { p
 func (*Server) BoundCaches()                                                 { panic(0) }
 func (*Server) Compress(stream string, s2 bool) error                        { panic(0) }
 func (*Server) PurgeThrough(stream string, subject string, seq uint64) error { panic(0) }
-func (*Server) Frames(svc Service) (*Frames, error)                          { panic(0) }
-func (*Server) Reopen(ctx context.Context) error                             { panic(0) }
-func (*Server) ClientURL() string                                            { panic(0) }
-func (*Server) Stuck() bool                                                  { panic(0) }
-func (*Server) Shutdown(ctx context.Context) error                           { panic(0) }
+func (*Server) DropOldestBlocks(stream string, first uint64, last uint64) (before uint64, _ error) {
+	panic(0)
+}
+func (*Server) Frames(svc Service) (*Frames, error) { panic(0) }
+func (*Server) Reopen(ctx context.Context) error    { panic(0) }
+func (*Server) ClientURL() string                   { panic(0) }
+func (*Server) Stuck() bool                         { panic(0) }
+func (*Server) Shutdown(ctx context.Context) error  { panic(0) }
 
 type Service string
 

@@ -24,7 +24,7 @@ type Frame struct {
 	SHA256 events.Digest `json:"sha256"`
 }
 
-func HasSegments(dir string) (bool, error) { panic(0) }
+func HasSegments(dir string) (_ bool, _ error) { panic(0) }
 
 type Header struct {
 	LedgerID events.LedgerID `json:"ledger_id"`

@@ -199,6 +199,7 @@ type Refused struct {
 	Request     *wire.RequestStatus
 	Mismatch    *wire.Mismatch
 	NotReplaced events.EffectID
+	DueTo       wire.Cause
 }
 
 func (Refused) Snapshot() *wire.Effect { panic(0) }

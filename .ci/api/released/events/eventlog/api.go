@@ -120,15 +120,11 @@ func Salvage(ctx context.Context, js jetstream.JetStream, cfg Config) (*Stream, 
 func SaysNewer(reason string) bool                                                     { panic(0) }
 func Seen(ctx context.Context, log interface {
 	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
-}, seq uint64) (events.Stored, error) {
-	panic(0)
-}
+}, seq uint64) (events.Stored, error) { panic(0) }
 func Since(ctx context.Context, log interface {
 	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
 	Recent(events.Digest) (events.Stored, bool)
-}, from uint64, to Tip, limit int) ([]events.Stored, error) {
-	panic(0)
-}
+}, from uint64, to Tip, limit int) ([]events.Stored, error) { panic(0) }
 
 type Status struct {
 	Stream    string

@@ -41,6 +41,7 @@ type Info struct {
 	Passkeys      map[events.Actor][]events.Passkey `json:"passkeys,omitempty"`
 	Tokens        []events.Token                    `json:"tokens,omitempty"`
 	APIURL        string                            `json:"api_url,omitzero"`
+	WebCert       string                            `json:"web_cert,omitzero"`
 	Creds         string                            `json:"nats_creds,omitzero"`
 	ClientCert    string                            `json:"tls_client_cert,omitzero"`
 	ClientKey     string                            `json:"tls_client_key,omitzero"`

@@ -6,6 +6,7 @@ import (
 	testing "testing"
 )
 
+func Bubble(t *testing.T, f func(*testing.T))     { panic(0) }
 func Pick[T any](byDefault T, system T, soak T) T { panic(0) }
 func Rapid(checks int)                            { panic(0) }
 func Seed(t testing.TB) uint64                    { panic(0) }

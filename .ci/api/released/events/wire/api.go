@@ -151,6 +151,8 @@ const AttemptInProgress Code = "attempt_in_progress"
 
 type Attention struct {
 	Items      []AttentionItem `json:"items"`
+	Holds      []Hold          `json:"holds,omitempty"`
+	Cursor     string          `json:"cursor,omitzero"`
 	Restricted bool            `json:"restricted,omitzero"`
 	MayOmit    []Omission      `json:"may_omit,omitempty"`
 	Position   events.Position `json:"position"`
@@ -192,6 +194,12 @@ const AttentionNotRetried AttentionCause = "not_retried"
 const AttentionPartial AttentionCause = "partial"
 const AttentionQueued AttentionCause = "queued"
 const AttentionRejected AttentionCause = "rejected"
+
+type AttentionRequest struct {
+	Held   bool   `json:"held,omitzero"`
+	Cursor string `json:"cursor,omitzero"`
+}
+
 const AttentionRetrying AttentionCause = "retrying"
 const AttentionReturned AttentionCause = "returned"
 const AttentionStalled AttentionCause = "stalled"
@@ -274,6 +282,7 @@ const CauseMarkUnreadable Cause = "mark_unreadable"
 const CauseNewer Cause = "newer"
 const CauseRestartNeeded Cause = "restart_needed"
 const CauseRestoring Cause = "restoring"
+const CauseStopping Cause = "stopping"
 const CauseTwin Cause = "twin"
 
 type Change[T any] struct {
@@ -644,19 +653,20 @@ type Effect struct {
 	Repeat             bool                     `json:"repeat"`
 }
 
-func (*Effect) RequestError() *Error         { panic(0) }
-func (*Effect) FinalOutcome() events.Outcome { panic(0) }
-func (*Effect) ApprovedBy() []events.Actor   { panic(0) }
-func (*Effect) AdviceOrFallback() Advice     { panic(0) }
-func (*Effect) CurrentCost() events.Amounts  { panic(0) }
-func (*Effect) HasCost() bool                { panic(0) }
-func (*Effect) Caveat() string               { panic(0) }
-func (*Effect) Next() string                 { panic(0) }
-func (*Effect) IsSettleable() bool           { panic(0) }
-func (*Effect) IsCorrectable() bool          { panic(0) }
-func (*Effect) RefusalError() *Error         { panic(0) }
-func (*Effect) DescribeRunning() string      { panic(0) }
-func (*Effect) RunningWarning() string       { panic(0) }
+func (*Effect) RequestError() *Error                                                  { panic(0) }
+func (*Effect) FinalOutcome() events.Outcome                                          { panic(0) }
+func (*Effect) ApprovedBy() []events.Actor                                            { panic(0) }
+func (*Effect) AdviceOrFallback() Advice                                              { panic(0) }
+func (*Effect) CurrentCost() events.Amounts                                           { panic(0) }
+func (*Effect) HasCost() bool                                                         { panic(0) }
+func (*Effect) Caveat() string                                                        { panic(0) }
+func (*Effect) Next() string                                                          { panic(0) }
+func (*Effect) IsSettleable() bool                                                    { panic(0) }
+func (*Effect) CheckOmittedCost(outcome events.Outcome, stated events.Amounts) *Error { panic(0) }
+func (*Effect) IsCorrectable() bool                                                   { panic(0) }
+func (*Effect) RefusalError() *Error                                                  { panic(0) }
+func (*Effect) DescribeRunning() string                                               { panic(0) }
+func (*Effect) RunningWarning() string                                                { panic(0) }
 
 const EffectAcknowledge Verb = "effect.acknowledge"
 const EffectAdmit Verb = "effect.admit"
@@ -707,6 +717,16 @@ const EffectSubmit Verb = "effect.submit"
 const EffectWithdraw Verb = "effect.withdraw"
 
 type EmptyRequest struct {
+}
+
+type End struct {
+	Kind      string         `json:"kind"`
+	Name      string         `json:"name,omitzero"`
+	Tenant    events.Tenant  `json:"tenant,omitzero"`
+	At        events.Instant `json:"at"`
+	WarnsFrom events.Instant `json:"warns_from,omitzero"`
+	Estimated bool           `json:"estimated,omitzero"`
+	Message   string         `json:"message"`
 }
 
 type EnterRequest struct {
@@ -922,6 +942,19 @@ type HistoryRequest struct {
 	EffectID    events.EffectID `json:"effect_id"`
 	Cursor      string          `json:"cursor,omitzero"`
 	MinPosition string          `json:"min_position,omitzero"`
+}
+
+type Hold struct {
+	Operation events.OperationName `json:"operation"`
+	Version   int64                `json:"version"`
+	TaskID    events.TaskID        `json:"task_id,omitzero"`
+	Resource  string               `json:"resource,omitzero"`
+	HeldBy    HeldBy               `json:"held_by"`
+	Since     events.Instant       `json:"since"`
+	Until     events.Instant       `json:"until,omitzero"`
+	Status    int64                `json:"status,omitzero"`
+	Throttled bool                 `json:"throttled,omitzero"`
+	Effects   int64                `json:"effects,omitzero"`
 }
 
 type Holding struct {
@@ -1455,18 +1488,20 @@ type Referenced struct {
 func RefusalError(r events.Reason) *Error { panic(0) }
 
 type Remedy struct {
-	Who        events.Role     `json:"who"`
-	Verb       Verb            `json:"verb"`
-	EffectID   events.EffectID `json:"effect_id,omitzero"`
-	Retry      bool            `json:"retry,omitzero"`
-	Replace    bool            `json:"replace,omitzero"`
-	ReleaseKey bool            `json:"release_key,omitzero"`
-	Method     events.Method   `json:"method,omitzero"`
-	Version    int64           `json:"version,omitzero"`
-	After      []Prerequisite  `json:"after,omitempty"`
-	Pause      *PauseScope     `json:"pause,omitzero"`
-	Permanent  bool            `json:"permanent,omitzero"`
-	Risks      []Risk          `json:"risks,omitempty"`
+	Who         events.Role     `json:"who"`
+	Verb        Verb            `json:"verb"`
+	EffectID    events.EffectID `json:"effect_id,omitzero"`
+	Retry       bool            `json:"retry,omitzero"`
+	Replace     bool            `json:"replace,omitzero"`
+	ReleaseKey  bool            `json:"release_key,omitzero"`
+	JobFinished bool            `json:"job_finished,omitzero"`
+	Method      events.Method   `json:"method,omitzero"`
+	NeedsCost   bool            `json:"needs_cost,omitzero"`
+	Version     int64           `json:"version,omitzero"`
+	After       []Prerequisite  `json:"after,omitempty"`
+	Pause       *PauseScope     `json:"pause,omitzero"`
+	Permanent   bool            `json:"permanent,omitzero"`
+	Risks       []Risk          `json:"risks,omitempty"`
 }
 
 type Replay struct {
@@ -1746,6 +1781,7 @@ type Status struct {
 	Units            map[events.Unit]Currency `json:"units,omitempty"`
 	Pauses           []Pause                  `json:"pauses,omitempty"`
 	Held             []Held                   `json:"held,omitempty"`
+	Ends             []End                    `json:"ends,omitempty"`
 	Findings         []Finding                `json:"findings,omitzero"`
 	Troubles         []string                 `json:"troubles,omitzero"`
 	Warnings         []string                 `json:"warnings,omitzero"`

@@ -19,6 +19,8 @@ type Config struct {
 	Replicas      int
 	ResponseBytes int64
 	ResponseKeep  time.Duration
+	NoOverwrite   bool
+	Embedded      blockStore
 }
 
 func (Config) Stream(public string) jetstream.StreamConfig                       { panic(0) }
@@ -27,12 +29,17 @@ func Create(ctx context.Context, js jetstream.JetStream, c Config, k *Key) error
 var ErrAway error
 var ErrGone error
 
+func IsRecentOrphan(state *aggregate.State, stored events.Instant, at events.Instant) bool { panic(0) }
+
 type Key struct {
 	_ []int
 }
 
 func (*Key) Public() string             { panic(0) }
 func (*Key) CanOpen(sealed []byte) bool { panic(0) }
+func NeedsPayload(state *aggregate.State, e *aggregate.Effect, keep time.Duration, at events.Instant) bool {
+	panic(0)
+}
 func New(js jetstream.JetStream, c Config, load func() (*Key, error), log *slog.Logger) *Store {
 	panic(0)
 }
@@ -62,6 +69,7 @@ type Store struct {
 	_ []int
 }
 
+func (*Store) Hold(subject string) (release func()) { panic(0) }
 func (*Store) ResultSealer(ctx context.Context, e *aggregate.Effect) (func(events.Raw) string, error) {
 	panic(0)
 }
@@ -84,4 +92,8 @@ func (*Store) Tidy(ctx context.Context, keep time.Duration, now stateReader) (go
 	panic(0)
 }
 
+type blockStore interface {
+	BoundCaches()
+	DropOldestBlocks(stream string, first uint64, last uint64) (before uint64, err error)
+}
 type stateReader = func(context.Context) (*aggregate.State, events.Instant, error)

@@ -11,6 +11,7 @@ type Summary struct {
 	Known             int                  `json:"known"`
 	New               int                  `json:"new"`
 	Recorded          int                  `json:"recorded"`
+	Ambiguous         int                  `json:"ambiguous,omitzero"`
 	CallKeys          int                  `json:"call_keys,omitzero"`
 	Skipped           int                  `json:"skipped,omitzero"`
 	FirstSkipped      string               `json:"first_skipped,omitzero"`

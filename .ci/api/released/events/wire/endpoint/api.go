@@ -18,11 +18,9 @@ type Caller struct {
 func Decoded[C ~struct {
 	Tenant    events.Tenant
 	Principal events.Principal
-}, Q any](serve func(context.Context, C, Q) (any, *wire.Error)) Serve {
-	panic(0)
-}
-func EncodeRefusal(refusal *wire.Error) []byte             { panic(0) }
-func EncodeReply(buffer []byte, reply any) ([]byte, error) { panic(0) }
+}, Q any](serve func(context.Context, C, Q) (any, *wire.Error)) Serve { panic(0) }
+func EncodeRefusal(refusal *wire.Error) []byte                        { panic(0) }
+func EncodeReply(buffer []byte, reply any) ([]byte, error)            { panic(0) }
 
 const MaxInFlight = 8192
 
