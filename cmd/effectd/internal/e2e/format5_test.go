@@ -133,7 +133,8 @@ func TestFormat5BackupRestores(t *testing.T) {
 }
 
 // checkBackupRestores restores the backup of a fixture in which the step pay/paid has succeeded.
-func checkBackupRestores(t *testing.T, fixture string) {
+// It returns the new data directory, which is beside the fixture's, and whose node is still running.
+func checkBackupRestores(t *testing.T, fixture string) string {
 	dir := unpackFixture(t, fixture)
 	fresh, rooted := filepath.Join(dir, "new"), withRootKey(format4RootKey)
 	do := func(args ...string) cmdResult {
@@ -148,6 +149,7 @@ func checkBackupRestores(t *testing.T, fixture string) {
 	rooted.serve(t, fresh)
 	do("get", "--run-id", "pay", "--step", "paid").wantStdout(t, "succeeded")
 	do("verify")
+	return fresh
 }
 
 // An entry that version 0.5.0 guarded still finds its steps, performs new ones, and can be restored.

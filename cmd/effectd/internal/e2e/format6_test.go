@@ -102,13 +102,20 @@ func (l fixtureLedger) wantSavedReplies(effects, notDoneSteps int) {
 	}
 }
 
-// wantSavedAttention checks that the same work needs attention. The wording of an item may change.
-func (l fixtureLedger) wantSavedAttention() {
-	var was map[string]any
+// readSavedAttention omits the wording of the items, which may change.
+func (l fixtureLedger) readSavedAttention() (was map[string]any) {
 	readJSON(l.T, filepath.Join(l.dir, "attention.json"), &was)
 	for _, item := range was["items"].([]any) {
 		delete(item.(map[string]any), "message")
 		delete(item.(map[string]any), "remedy")
+	}
+	return was
+}
+
+// wantSavedAttention checks that the same work needs attention as in a release before 0.9.0.
+func (l fixtureLedger) wantSavedAttention() {
+	was := l.readSavedAttention()
+	for _, item := range was["items"].([]any) {
 		correctChoicesOfDecline(item.(map[string]any))
 	}
 	wantSubset(l.T, "attention.json", was, decodeMap(l.T, l.do("attention", "--json").want(l.T, 1)))
