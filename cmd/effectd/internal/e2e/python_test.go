@@ -180,7 +180,7 @@ func TestPythonOnceOnOldestAndNewest(t *testing.T) {
 func TestPythonOnceSharesKeysWithRelease(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release6, release7, release8} {
+	for _, r := range []release{release6, release7, release8, release9} {
 		t.Run(r.version, r.sharePythonKeys)
 	}
 }

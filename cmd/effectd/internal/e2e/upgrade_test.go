@@ -45,6 +45,7 @@ var (
 	release6 = release{"0.6.0", "bd5ffd48", 6}
 	release7 = release{"0.7.0", "5af7944c", 7}
 	release8 = release{"0.8.0", "f3b64c5a", 8}
+	release9 = release{"0.9.0", "ec361f47", 8}
 )
 
 // extract returns a directory with the release's source, which it reads from the repository's history.
@@ -157,13 +158,13 @@ func (c *chargeSubmitter) awaitProgress(when string) {
 func TestRollingUpgradeFromLastRelease(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	replaceNodes(t, release8.build(t), release8.format)
+	replaceNodes(t, release9.build(t), release9.format)
 }
 
 // This test runs the same upgrade from each earlier release.
 func TestRollingUpgrade(t *testing.T) {
 	tiertest.Soak(t)
-	for _, r := range []release{release1, release2, release3, release4, release5, release6, release7} {
+	for _, r := range []release{release1, release2, release3, release4, release5, release6, release7, release8} {
 		// Run the subtests serially, because nodes of versions before 0.3.0 fail over if the
 		// machine stalls even briefly.
 		t.Run(r.version, func(t *testing.T) { replaceNodes(t, r.build(t), r.format) })
@@ -460,7 +461,7 @@ func TestNewerFileFormatIsNotReportedAsCorruption(t *testing.T) {
 func TestReleasedClientsWorkWithThisNode(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release4, release5, release6, release7, release8} {
+	for _, r := range []release{release4, release5, release6, release7, release8, release9} {
 		t.Run(r.version, r.runClientTests)
 	}
 }
@@ -490,7 +491,7 @@ func (r release) runClientTests(t *testing.T) {
 func TestReleasedCommandLineRetriesExpiredApprovalOnce(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release5, release6, release7, release8} {
+	for _, r := range []release{release5, release6, release7, release8, release9} {
 		t.Run(r.version, r.retryExpiredApproval)
 	}
 }
@@ -524,7 +525,7 @@ func (r release) retryExpiredApproval(t *testing.T) {
 func TestReleasedOnceSharesKeysWithThisVersion(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release6, release7, release8} {
+	for _, r := range []release{release6, release7, release8, release9} {
 		t.Run(r.version, r.shareOnceKeys)
 	}
 }
