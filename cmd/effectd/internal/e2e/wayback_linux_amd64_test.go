@@ -10,16 +10,30 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// Version 0.8.0 verifies, serves and restores what this version has written, once the new settings
-// are removed. Add any new behaviour that stores something to [agingLedger.useNewBehaviour].
+const noOverwriteSetting = "payload_overwrite: false\n" // since 0.9.0
+
+// Version 0.9.0 verifies, serves and restores what this version has written. Add any new behaviour
+// that stores something to [agingLedger.useNewBehaviour].
+func TestWayBackToRelease9(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	release9.checkWayBack(t, noOverwriteSetting, func(string) bool { return false })
+}
+
+// Version 0.8.0 does the same, once the newer settings are removed.
 func TestWayBackToRelease8(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	current, release := testkit.Effectd(t), release8.build(t)
+	release8.checkWayBack(t, "", release8FaultPattern.MatchString)
+}
+
+// checkWayBack runs the release with the given settings. Only its own restore may have known faults.
+func (r release) checkWayBack(t *testing.T, settings string, isKnownFault func(string) bool) {
+	current, release := testkit.Effectd(t), r.build(t)
 	forEachBackup(t, current, func(s *agingSite) {
-		s.payloadBytes = "8MiB" // the release also restores expired payloads
+		s.payloadBytes = "8MiB" // version 0.8.0 also restores expired payloads
 		l := newAgingLedger(s)
-		l.visitWith(release, l.useNewBehaviour())
+		l.visitWith(release, l.useNewBehaviour(settings))
 
 		live := l.loseDisk()
 		l.restore(live)
@@ -32,22 +46,22 @@ func TestWayBackToRelease8(t *testing.T) {
 		s.program, l.faults = release, nil
 		l.restore(live)
 		for _, f := range l.faults {
-			if !releaseFaultPattern.MatchString(f) {
+			if !isKnownFault(f) {
 				s.Error(f)
 			}
 		}
 	})
 }
 
-// releaseFaultPattern matches what a restore by 0.8.0 also gets wrong with its own backups.
-var releaseFaultPattern = regexp.MustCompile(`mentions a profile|the restored limits|expired results are readable`)
+// release8FaultPattern matches what a restore by 0.8.0 also gets wrong with its own backups.
+var release8FaultPattern = regexp.MustCompile(`mentions a profile|the restored limits|expired results are readable`)
 
 // useNewBehaviour leaves a stopped ledger with a pruned backup, small and deleted blocks, and the record
-// of a refused producer. It returns the steps whose results are live.
-func (l *agingLedger) useNewBehaviour() (live []agingStep) {
-	l.settings = "payload_overwrite: false\n"
+// of a refused producer. It keeps only the given settings, and returns the steps whose results are live.
+func (l *agingLedger) useNewBehaviour(settings string) (live []agingStep) {
+	l.settings = noOverwriteSetting
 	l.age(2, 1)
-	l.settings = ""
+	l.settings = settings
 	l.serve(time.Hour)
 	producers := l.connect()
 	defer producers.close()
