@@ -2,8 +2,10 @@ package e2e
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"io"
 	"os/exec"
 	"strings"
 	"syscall"
@@ -53,7 +55,7 @@ func startAndWaitForOutput(t *testing.T, cmd *exec.Cmd, words string) *backgroun
 }
 
 // startWithLauncher is like [startAndWaitForOutput], but uses the `begin` function to start the
-// process.
+// process. If cmd.Stdout is set, it gets a copy of the output.
 func startWithLauncher(t *testing.T, cmd *exec.Cmd, words string, begin func(*exec.Cmd) error) *backgroundCmd {
 	t.Helper()
 	s := &backgroundCmd{cmd: cmd, errs: &syncBuffer{}, done: make(chan struct{})}
@@ -61,6 +63,8 @@ func startWithLauncher(t *testing.T, cmd *exec.Cmd, words string, begin func(*ex
 		cmd.Stderr = s.errs
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	outputCopy := cmp.Or(cmd.Stdout, io.Discard)
+	cmd.Stdout = nil
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +72,7 @@ func startWithLauncher(t *testing.T, cmd *exec.Cmd, words string, begin func(*ex
 	if err := begin(cmd); err != nil {
 		t.Fatal(err)
 	}
-	line := watchForLine(out, words, func() {
+	line := watchForLine(io.TeeReader(out, outputCopy), words, func() {
 		_ = cmd.Wait()
 		s.code = cmd.ProcessState.ExitCode()
 		close(s.done)

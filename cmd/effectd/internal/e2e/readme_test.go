@@ -40,11 +40,16 @@ import (
 //     the block.
 //   - `clone` continues in a Git clone of the directory, instead of running the block.
 //
-// A text block that follows it with the comment `<!-- test: output -->` shows what it prints.
-type docShellBlock struct{ mark, text, output string }
+// A text block that follows it with the comment `<!-- test: output -->` shows what it prints. One with
+// `<!-- test: helper output -->` shows what the page's helpers print, and the test waits for that.
+type docShellBlock struct {
+	mark, text, output string
+	helperOutput       *syncBuffer // shared by the blocks of a page
+}
 
 var fencedBlockPattern = regexp.MustCompile("(?m)(?:^<!-- test: ([^>]*) -->\n)?^```sh\n((?s:.*?))^```$" +
-	"(?:\n\n<!-- test: output -->\n```text\n((?s:.*?))^```$)?")
+	"(?:\n\n<!-- test: output -->\n```text\n((?s:.*?))^```$)?" +
+	"|^<!-- test: helper output -->\n```text\n((?s:.*?))^```$")
 
 // continuesMarkPattern matches the HTML comment which declares that a page's commands continue
 // where another page's commands left off.
@@ -66,8 +71,13 @@ func buildExampleBank(t *testing.T) string {
 const defaultAPIURL = "http://127.0.0.1:8222"
 
 func parseShellBlocks(text string) (out []docShellBlock) {
+	helperOutput := &syncBuffer{}
 	for _, m := range fencedBlockPattern.FindAllStringSubmatch(text, -1) {
-		out = append(out, docShellBlock{m[1], m[2], m[3]})
+		b := docShellBlock{mark: m[1], text: m[2], output: m[3], helperOutput: helperOutput}
+		if m[4] != "" {
+			b.mark, b.output = "helper output", m[4]
+		}
+		out = append(out, b)
 	}
 	return out
 }
@@ -91,6 +101,7 @@ func TestDocumentedCommandsRun(t *testing.T) {
 			if bytes.Contains(text, []byte(runExampleBank)) {
 				text = bytes.ReplaceAll(text, []byte(runExampleBank), []byte(buildExampleBank(t)+" -listen "+tutorialServiceAddr))
 			}
+			text = bytes.ReplaceAll(text, []byte("go -C ~/effectd "), []byte(`go -C "$EFFECTD_SOURCE" `))
 			if bytes.Contains(text, []byte(tutorialServiceAddr)) {
 				// Replace the port number wherever it appears, not just in the full address,
 				// because the programs on the page may specify the port separately from the host.
@@ -141,6 +152,10 @@ func (b docShellBlock) run(t *testing.T, dir string) (heard func()) {
 		t.Logf("not run, %s: %s", strings.TrimSpace(reason), strings.TrimSpace(b.text))
 		return nil
 	}
+	if b.mark == "helper output" {
+		b.awaitHelperOutput(t)
+		return nil
+	}
 	if b.mark == "python" {
 		installPythonClient(t, dir)
 		return nil
@@ -186,6 +201,9 @@ func (b docShellBlock) run(t *testing.T, dir string) (heard func()) {
 		cmd.Env = append(cmd.Env, "NATS_URL="+node.NATSURL, "NATS_TIMEOUT="+waitTimeout.String(), "XDG_CONFIG_HOME="+dir)
 		awaitFeed(t, dir)
 	}
+	if helper && b.helperOutput != nil {
+		cmd.Stdout = b.helperOutput
+	}
 	if background {
 		s := startAndWaitForOutput(t, cmd, words)
 		if client {
@@ -215,6 +233,12 @@ func (b docShellBlock) run(t *testing.T, dir string) (heard func()) {
 		t.Errorf("the page shows the line %q, want it in the output of\n%s", line, b.text)
 	}
 	return nil
+}
+
+func (b docShellBlock) awaitHelperOutput(t *testing.T) {
+	t.Helper()
+	defer func() { t.Logf("the helpers printed:\n%s", b.helperOutput) }()
+	eventually(t, "a helper prints "+b.output, func() bool { return findMissingLine(b.output, b.helperOutput.String()) == "" })
 }
 
 var dataFlagPattern = regexp.MustCompile(`--data (\S+)`)
@@ -416,6 +440,23 @@ func TestQuickStartShowsExampleOperation(t *testing.T) {
 	text := readDocPage(t, "quickstart.md")
 	if want := strings.Replace(node.NoteContract, "ROOT", "/…/effectd-data/notes", 1); !slices.Contains(extractCodeBlocks(text, "yaml"), want) {
 		t.Errorf("the quick start does not show\n%s", want)
+	}
+}
+
+// The page about lost requests stays short, and shows the request that its producer publishes.
+func TestLostRequestsPageIsShortAndShowsItsRequest(t *testing.T) {
+	t.Parallel()
+	page := readDocPage(t, "lost-requests.md")
+	if words := len(strings.Fields(page)); words > 900 {
+		t.Errorf("the page has %d words, want at most 900", words)
+	}
+	script := strings.Join(extractCodeBlocks(page, "sh"), "")
+	if script = regexp.MustCompile(`(?s)<<'YAML'.*?\nYAML`).ReplaceAllString(script, ""); strings.Count(script, "\n") > 8 {
+		t.Errorf("the page's commands are:\n%swant at most 8", script)
+	}
+	request := strings.TrimSpace(extractCodeBlocks(page, "json")[0])
+	if !isExcerptOf(strings.ReplaceAll(readFile(t, repoDir+"/docs/nats/pay/main.go"), "%d", "1"), request) {
+		t.Errorf("the page shows %s, want the first request of docs/nats/pay", request)
 	}
 }
 
