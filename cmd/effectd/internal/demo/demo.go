@@ -47,7 +47,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	}
 	s := &demoState{Options: o, ctx: ctx, data: filepath.Join(dir, "data"), policy: demoPolicy, tasks: map[events.TaskID]int64{shopTask: shopBudgetCents, saleTask: saleOrdersInBudget * orderCents}}
 	chapters := []func() error{s.showFirstCharge, s.repeatRequest, s.changePayload, s.raceForBudget, s.requireApproval, s.crashDuringSend,
-		s.reconcile, s.finishBacklog, s.auditLog, s.replayLog}
+		s.reconcile, s.loseRequest, s.finishBacklog, s.finishLostRequest, s.auditLog, s.replayLog}
 	if o.Agent {
 		s.policy, s.tasks, s.limits = agentPolicy, map[events.TaskID]int64{billsTask: billsBudgetCents}, billsLimits
 		chapters = []func() error{s.showAgentPayment, s.showAgentRetry, s.showRenamedStepRefused, s.showSplitPayment, s.showAgentApproval,
@@ -70,14 +70,15 @@ func Run(ctx context.Context, o Options) (err error) {
 // A demoState holds the state of one demo run: the node, the payment service and the clients.
 type demoState struct {
 	Options
-	ctx     context.Context
-	data    string
-	policy  string                  // appended to the default policy
-	tasks   map[events.TaskID]int64 // the budget of each task, in cents
-	limits  []events.TaskLimit      // limits that apply to every task
-	service *payments.Service
-	mailer  *mailer     // nil unless this is the producer demo
-	node    *child.Node // nil while the node is down
+	ctx      context.Context
+	data     string
+	policy   string                  // appended to the default policy
+	tasks    map[events.TaskID]int64 // the budget of each task, in cents
+	limits   []events.TaskLimit      // limits that apply to every task
+	service  *payments.Service
+	mailer   *mailer     // nil unless this is the producer demo
+	refunder *refunder   // nil unless this is the producer demo
+	node     *child.Node // nil while the node is down
 
 	producer, operator *client.Client
 	agent              *scriptedAgent // nil until an agent connects
@@ -87,6 +88,7 @@ type demoState struct {
 	audited uint64 // the last entry that the auditor has checked
 	first   order
 	lost    order
+	refund  order
 }
 
 // setUp starts the service, creates the ledger and starts its node.
@@ -109,6 +111,11 @@ func (s *demoState) setUp() error {
 			return err
 		}
 		files["operations/send_receipt.yaml"] = strings.ReplaceAll(receiptContract, "SERVICE", s.mailer.url)
+		s.refunder, err = startRefunder()
+		if err != nil {
+			return err
+		}
+		files["operations/refund.yaml"] = strings.ReplaceAll(refundContract, "SERVICE", s.refunder.url)
 	}
 	for name, text := range files {
 		file := filepath.Join(s.data, name)
@@ -203,6 +210,9 @@ func (s *demoState) close() (err error) {
 	}
 	if s.mailer != nil {
 		err = errors.Join(err, s.mailer.server.Close())
+	}
+	if s.refunder != nil {
+		err = errors.Join(err, s.refunder.server.Close())
 	}
 	if s.service != nil {
 		err = errors.Join(err, s.service.Close(ctx))

@@ -298,6 +298,9 @@ func TestDemoChecksAllPass(t *testing.T) {
 		if len(story.args) == 1 && !containsInOrder(r.out, "JetStream", "POSITION", ".0 ", "prepared", "new Pebble projection", "✓ the new projection has the same state") {
 			t.Errorf("want positions, and a replay at the end:\n%s", r.out)
 		}
+		if len(story.args) == 1 && !containsInOrder(r.out, "The request is lost", "no_effect", "✓ the node makes a second attempt", "✓ the service lost one request") {
+			t.Errorf("want a lost request that the node finishes:\n%s", r.out)
+		}
 		t.Log(r.out)
 		for line := range strings.Lines(runBinary(t, append(story.args, "--json")...).want(t, 0).out) {
 			var c demo.Claim
