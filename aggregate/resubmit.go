@@ -60,6 +60,82 @@ func (s *State) isResubmittable(e *Effect, at events.Instant) bool {
 		s.sendRefusal(e, byResubmission, at) == "" && s.PauseOf(e) == nil && !s.hasUncertainKeyAge(e)
 }
 
+// ResubmissionDeadline returns the time before which a resubmission of e must start to get the default
+// deadline, or zero if it is too late or e cannot be resubmitted. It also reports whether the idempotency key
+// sets that time, rather than the expiry of a task or a user.
+//
+// It is cheap enough to call for every unknown effect, because it leaves the policy and the business key to
+// [State.ResubmissionPrerequisites]. Neither considers a running attempt or the operation's secrets.
+func (s *State) ResubmissionDeadline(e *Effect, at events.Instant) (deadline events.Instant, isKeyExpiry bool) {
+	if e.State != wire.StateUnknown || e.Claim == nil || e.Unknown.Reason == events.ReasonHistoryMissing {
+		return 0, false
+	}
+	keyExpiry := e.Claim.IdempotencyUntil.Add(-resubmitMargin)
+	if at >= keyExpiry || e.StepEnded != nil || e.countedAttempts() >= MaxAttempts || s.precedesGap(e) || s.hasUncertainKeyAge(e) {
+		return 0, false
+	}
+	op := s.contract(&e.Prepared.Binding)
+	if op == nil || op.Retired || op.Contract.Reconcile == nil || !op.Contract.Reconcile.ResubmitSameKey {
+		return 0, false
+	}
+	end := s.authorityEnd(e, at, keyExpiry)
+	if deadline = end.Add(-DefaultAttemptDeadline); at >= deadline {
+		return 0, false
+	}
+	return deadline, end == keyExpiry
+}
+
+// authorityEnd returns the time at which e's tasks, producer or approvers stop authorizing it, or `limit` if
+// that is earlier.
+func (s *State) authorityEnd(e *Effect, at, limit events.Instant) events.Instant {
+	end := limit
+	for _, task := range s.taskWithAncestors(e.Tenant, e.TaskID()) {
+		if task.Closed != nil {
+			return at
+		}
+		end = min(end, task.ExpiresAt)
+	}
+	if producer, _ := s.User(e.Actor()); producer.ExpiresAt != 0 {
+		end = min(end, producer.ExpiresAt)
+	}
+	if e.Permit == nil || e.Permit.Authorization.Kind != events.AuthorizationApproval {
+		return end
+	}
+	for _, name := range append(approverNames(e.Approvals), e.Permit.Authorization.Approver) {
+		if approver, _ := s.User(name); approver.Expired(end) && s.isApprovalRevoked(e, approver.ExpiresAt) {
+			end = approver.ExpiresAt
+		}
+	}
+	return end
+}
+
+// ResubmissionPrerequisites reports whether an effect that has a [State.ResubmissionDeadline] is still
+// authorized. If so, it returns [wire.AfterPolicy] unless the policy permits one of the given users to
+// resubmit the effect, and [wire.AfterResume] if the effect is paused.
+func (s *State) ResubmissionPrerequisites(e *Effect, by []Caller, at events.Instant) (after []wire.Prerequisite, isAuthorized bool) {
+	op := s.contract(&e.Prepared.Binding)
+	if op == nil || s.sendRefusal(e, byResubmission, at) != "" {
+		return nil, false
+	}
+	isPermitted := func(c Caller) bool {
+		user, _ := s.User(c.Actor())
+		if user.Role != events.RoleOperator || user.Tenant != e.Tenant || user.Expired(at) || e.isOwnedBy(user) {
+			return false
+		}
+		return !slices.ContainsFunc([]string{policy.ActionResubmit, policy.ActionReconcile}, func(action string) bool {
+			decision, _ := s.authorize(action, user, op.Contract, s.policyContext(e, op.Contract))
+			return !decision.Allow
+		})
+	}
+	if !slices.ContainsFunc(by, isPermitted) {
+		after = append(after, wire.AfterPolicy)
+	}
+	if s.PauseOf(e) != nil {
+		after = append(after, wire.AfterResume)
+	}
+	return after, true
+}
+
 // checkResubmittable checks that the effect's contract and original claim allow it to be
 // resubmitted with the same idempotency key before the deadline.
 func checkResubmittable(e *Effect, c *operation.Contract, deadline events.Instant, credential events.Digest) *wire.Error {

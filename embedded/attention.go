@@ -31,10 +31,14 @@ func (n *Node) findAttention(ctx context.Context, c *aggregate.Caller, timeout t
 	defer cancel()
 	x := attention.Sources{Projection: n.store.projection, Now: n.ledger.Instant(), Waits: n.waits, Fingerprint: n.sending.currentFingerprint,
 		Concurrency: monitor.AdviseOnConcurrency, OperationFiles: n.dir.Home.OperationFiles, Units: n.dir.Config.DisplayUnits(),
-		Refusals: n.allRefusals(), InvalidCertificate: n.describeInvalidCertificate, Holds: holds}
+		Refusals: n.allRefusals(), InvalidCertificate: n.describeInvalidCertificate, Holds: holds, Credential: n.resubmissionCredential}
 	queueErr := n.addRequests(ctx, &x, timeout/2)
 	report, err := x.Report(ctx, c)
 	return report, errors.Join(queueErr, err)
+}
+
+func (n *Node) resubmissionCredential(id events.EffectID) events.Digest {
+	return n.sending.reconciler.Credential(id)
 }
 
 func (n *Node) findAttentionForHealth(c *aggregate.Caller) (attention.Report, error) {

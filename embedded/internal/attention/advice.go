@@ -83,8 +83,8 @@ type groupAdvice struct {
 	absent  *bool // as in [wire.AttentionItem]
 	// isRejected is set if the operation is held after a 401.
 	isRejected bool
-	// countUnknown counts the operation's unknown effects on demand, because it reads them all.
-	countUnknown func() int64
+	// resubmission returns the operation's offer, or nil. It reads all unknown effects.
+	resubmission func() *Resubmission
 	room         []choice // the amendments that the remedies need first
 }
 

@@ -32,6 +32,9 @@ type Sources struct {
 	// Waits tells why admitted effects wait, and Fingerprint with which secrets they would be sent.
 	Waits       func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait
 	Fingerprint func(*operation.Contract) events.Digest
+	// Credential, if set, returns the fingerprint of the secrets with which an effect would be resubmitted,
+	// or "" if that is not known.
+	Credential func(events.EffectID) events.Digest
 	// Holds returns the first page of the caller's holds of an operation. Without it, no item names
 	// the work to set aside.
 	Holds func(context.Context, events.OperationName) (*HoldPage, error)
@@ -187,6 +190,9 @@ type builder struct {
 	demands        map[events.Tenant]demand
 	fullQuotas     []fullQuota
 	coverage       map[versionKey]policy.Coverage // what the caller may observe
+
+	resubmissions []Resubmission
+	hasSearched   bool // for the resubmissions
 }
 
 // A scope groups requests. Its operation is empty for all names that are not registered.

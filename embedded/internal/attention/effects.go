@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
@@ -51,7 +50,7 @@ func (b *builder) credential(e *aggregate.Effect) events.Digest {
 
 func (b *builder) newAdvice(g projector.ConcernGroup) groupAdvice {
 	return groupAdvice{group: g, samples: b.review(g), isRejected: b.state.RejectedCredential(g.Operation) != "",
-		countUnknown: sync.OnceValue(func() int64 { return int64(len(findUnknown(b.state, scope{g.Tenant, g.Operation}))) })}
+		resubmission: func() *Resubmission { return b.findResubmission(scope{g.Tenant, g.Operation}) }}
 }
 
 func (b *builder) describeEffects(advice groupAdvice) Item {
@@ -64,8 +63,9 @@ func (b *builder) describeEffects(advice groupAdvice) Item {
 		Remedy:  cmp.Or(runnable, list.Command),
 		Summary: words.Count(int(g.Count), "effect", "effects") + " " + describeCause(g),
 		Details: slices.Concat([]string{b.nameOrigin(g), item.resources}, b.describeDetails(advice), []string{describeGap(advice), b.describeExpiry(g)}),
-		Choices: slices.Concat(b.adviseOnQueries(advice), adviseOnCorrections(g, samples), b.adviseOnPace(g), b.adviseOnDelays(g, samples), advice.adviseOnStall(),
-			advice.adviseOnRefusedRequests(), advice.adviseOnOtherStep(), advice.room, b.addMatch(advice, advice.continuations()), advice.closings(), []choice{list})}
+		Choices: slices.Concat(b.adviseOnQueries(advice), adviseOnCorrections(g, samples), b.adviseOnPace(g), b.adviseOnDelays(g, samples),
+			advice.adviseOnStall(), advice.adviseOnRefusedRequests(), advice.adviseOnOtherStep(), advice.room,
+			b.addMatch(advice, b.addResubmission(advice, advice.continuations())), advice.closings(), []choice{list})}
 	if g.Uncosted == 0 {
 		item.Corrected = g.Corrected
 	}

@@ -35,7 +35,11 @@ func (a groupAdvice) canReconcileAll(m events.Method) bool {
 	if !hasSeveralUnknown(a.group) {
 		return false
 	}
-	return m == events.MethodQuery || a.countUnknown() == a.group.Count
+	if m == events.MethodQuery {
+		return true
+	}
+	r := a.resubmission()
+	return r != nil && r.selectsAll
 }
 
 func reconcileAll(name events.OperationName, m events.Method) hint.Command {
