@@ -87,7 +87,7 @@ func (n *Node) watchEnds(ctx context.Context) {
 
 // addEnds completes a view with the latest facts.
 func (n *Node) addEnds(v *monitor.View) {
-	v.Node, v.Credentials = n.self.Node, &n.monitor.Credentials
+	v.Node, v.Credentials, v.ResubmissionCredential = n.self.Node, &n.monitor.Credentials, n.resubmissionCredential
 	if certificates := n.ends.certificates.Load(); certificates != nil {
 		v.Certificates = *certificates
 	}

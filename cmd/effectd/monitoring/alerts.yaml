@@ -176,8 +176,8 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has not been able to write its backup for {{ $value | humanizeDuration }}."
-      # A user, a token, a client certificate, a certificate's chain or the room in a store ends soon. See
-      # docs/operations/monitoring.md#what-ends.
+      # A user, a token, a client certificate, a certificate's chain, the room in a store or the time for a
+      # resubmission ends soon. See docs/operations/monitoring.md#what-ends.
       # Action: Run `effectd doctor` for the date and the remedy.
       - alert: EffectdEndsSoon
         expr: effectd_ends_soon > 0

@@ -17,8 +17,7 @@ const alertNeedsAttention = "EffectdNeedsAttention"
 // has a finding, unless a more specific one reports it.
 func (v *View) Assess(r Reader) ([]Finding, []attention.Item) {
 	all := v.specificFindings(r)
-	mayAsk := r.isOwner || r.user.Role == events.RoleOperator || r.user.Role == events.RoleAuditor
-	if v.FindAttention == nil || v.State.Format() < 6 || !mayAsk {
+	if v.FindAttention == nil || v.State.Format() < 6 || !r.mayReadAttention() {
 		return all, nil
 	}
 	report, err := v.FindAttention(r.Caller())

@@ -31,6 +31,8 @@ type end struct {
 	at         events.Instant // in ledger time
 	notice     time.Duration  // how long before `at` the warning begins
 	isEstimate bool
+	// episode is set if the warning is notified only once. See [Notice.Episode].
+	episode events.Instant
 	// describe returns a summary, and the warning unless none is planned. A ledger can have thousands
 	// of ends, so it is called only for those that are reported.
 	describe func() (summary string, warning *Finding)
@@ -46,7 +48,7 @@ func (v *View) ends(r Reader) []end { return append(v.nodeEnds(), v.ledgerEnds(r
 func (v *View) nodeEnds() []end { return append(v.certificateEnds(), v.spaceEnds()...) }
 
 func (v *View) ledgerEnds(r Reader) []end {
-	return slices.Concat(v.taskEnds(r), v.userEnds(r), v.tokenEnds(r))
+	return slices.Concat(v.taskEnds(r), v.userEnds(r), v.tokenEnds(r), v.resubmissionEnds(r))
 }
 
 func sortByTime(all []end) []end {
@@ -89,7 +91,8 @@ func (v *View) completeNotice(f *Finding, e end, n int) {
 		return
 	}
 	f.Notice.Subject, f.Notice.Text = f.ID+" "+string(e.tenant)+"/"+e.name, "Node "+v.Node+" reports: "+f.Line()
-	if !e.isEstimate { // a renewed credential gets a new notification, but a revised estimate does not
+	f.Notice.Episode = e.episode
+	if !e.isEstimate && e.episode == 0 { // a renewed credential gets a new notification, but a revised estimate does not
 		f.Notice.Subject += " " + formatTime(v.wallTime(e.at))
 	}
 }

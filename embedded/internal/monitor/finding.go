@@ -64,6 +64,9 @@ type Notice struct {
 	Title, Text string
 	Path        string // the console's page about the problem
 	Operation   events.OperationName
+	// Episode is when the problem arose, if it is notified only once. A notification covers every problem
+	// with its subject that has arisen by then.
+	Episode events.Instant
 }
 
 // NotifyFailing is the kind of notice that reports a failing operation.

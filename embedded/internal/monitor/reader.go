@@ -37,6 +37,10 @@ func (r Reader) oversees(t events.Tenant) bool {
 	return r.isOwner || r.user.Tenant == t && r.user.Role != events.RoleProducer && r.user.Role != events.RoleExecutor
 }
 
+func (r Reader) mayReadAttention() bool {
+	return r.isOwner || r.user.Role == events.RoleOperator || r.user.Role == events.RoleAuditor
+}
+
 // MayCount reports whether the reader may learn that an effect exists and what state it is in.
 func (r Reader) MayCount(s *aggregate.State, e *aggregate.Effect) bool {
 	return r.oversees(e.Tenant) || r.maySee(s, e)

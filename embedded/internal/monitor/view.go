@@ -60,6 +60,8 @@ type View struct {
 	CountDropped func(*aggregate.Caller) DroppedCount
 	// FindAttention is like CountDropped for what needs attention. It also reads the queue and the denials.
 	FindAttention func(*aggregate.Caller) (attention.Report, error)
+	// ResubmissionCredential is like [attention.Sources.Credential]. It may be nil.
+	ResubmissionCredential func(events.EffectID) events.Digest
 	// CountFailing counts the held effects by operation, including those of held resources. It may be nil.
 	CountFailing func() map[events.OperationName]int64
 	// FailsAlone returns a predicate for the effects whose task or resource is held while the service

@@ -78,6 +78,19 @@ type condition struct {
 	every  time.Duration
 	// outage is a second key, shared by the symptoms of one operation's outage, of which one is reported.
 	outage string
+	// episode is set if the condition is reported only once. See [monitor.Notice.Episode].
+	episode events.Instant
+}
+
+// onceKeyPrefix begins the keys of the conditions that are reported only once. Their entries in the history
+// are in ledger time, and are never forgotten.
+const onceKeyPrefix = "once "
+
+func (c condition) isReported(notified notificationHistory) bool {
+	if c.episode != 0 {
+		return !notified[c.key].Before(c.episode.Time())
+	}
+	return time.Since(notified[c.key]) < c.every || time.Since(notified[c.outage]) < c.every
 }
 
 // outageGap is how long an outage must have been over before the next one counts as new.
@@ -97,11 +110,13 @@ func (r *conditionReporter) poll(ctx context.Context, current []condition, notif
 	r.forgetEndedOutages(current, notified)
 	for _, c := range current {
 		r.firstSeen[c.key] = cmp.Or(earlier[c.key], time.Now())
-		isDue := time.Since(r.firstSeen[c.key]) >= c.after && time.Since(notified[c.key]) >= c.every
-		if !isDue || time.Since(notified[c.outage]) < c.every || r.post(ctx, c.notice) != nil {
+		if time.Since(r.firstSeen[c.key]) < c.after || c.isReported(notified) || r.post(ctx, c.notice) != nil {
 			continue
 		}
 		notified[c.key], changed = time.Now(), true
+		if c.episode != 0 {
+			notified[c.key] = max(c.notice.At, c.episode).Time()
+		}
 		if c.outage != "" {
 			notified[c.outage] = time.Now()
 		}
@@ -146,6 +161,9 @@ func (n *subscriber) currentConditions() (all []condition) {
 		case own != nil && n.isEnabled(own.On):
 			c = condition{key: strings.TrimSpace(own.On + " " + own.Subject), every: repeatInterval,
 				notice: &Notice{On: own.On, Title: own.Title, Text: own.Text, Operation: own.Operation, Link: n.Link(own.Path), At: v.Now}}
+			if own.Episode != 0 {
+				c.key, c.episode = onceKeyPrefix+c.key, own.Episode
+			}
 		case wantsRest && !n.isFindingReported(&v, f):
 			c = n.findingCondition(&v, f)
 		default:

@@ -9,7 +9,7 @@
 //	    acknowledged, or a condition is marked as reported, only after the receiver has accepted
 //	    the notification.
 //	N2  The notification for an ongoing condition is repeated after a day, but no sooner. One of
-//	    the kind "attention" can be repeated after an hour.
+//	    the kind "attention" can be repeated after an hour. The deadline of a resubmission is not repeated.
 //	N3  A notification never contains a payload, a secret or anything that is sufficient to approve
 //	    an effect. It has an effect's amount and resource only if the receiver asks for details.
 //	N4  After a failed post, nothing is posted to that receiver until the backoff or

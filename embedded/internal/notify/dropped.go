@@ -42,7 +42,7 @@ func (n notificationHistory) setDropMark(t events.Tenant, m aggregate.DropMark) 
 
 // isOutdated reports whether an entry of a [notificationHistory] can be forgotten.
 func isOutdated(key string, at time.Time) bool {
-	return !strings.HasPrefix(key, droppedKeyPrefix) && time.Since(at) >= repeatInterval
+	return !strings.HasPrefix(key, droppedKeyPrefix) && !strings.HasPrefix(key, onceKeyPrefix) && time.Since(at) >= repeatInterval
 }
 
 // A dropBurst tracks the newly dropped steps of one tenant.
