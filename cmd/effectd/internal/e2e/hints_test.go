@@ -198,6 +198,26 @@ forbid (principal, action == Action::"commit", resource);`
 	do("pause", "--task", "nosuch", "--reason", "x").want(t, 1).wantStderr(t, "no such task: nosuch", "effectd task tree")
 }
 
+func TestTaskOpenTellsHowManyEffectsItAllows(t *testing.T) {
+	t.Parallel()
+	dir := newLedgerDir(t)
+	serve(t, dir)
+	open := func(args ...string) cmdResult {
+		t.Helper()
+		return effectd(t, append([]string{"task", "open", "--data", dir, "--holder", "producer", "--holder", "operator"}, args...)...).want(t, 0)
+	}
+	if help := strings.Join(strings.Fields(open("--help").out), " "); !strings.Contains(help, "1,000 effects") || !strings.Contains(help, "effects=N") {
+		t.Errorf("help = %q, want the default number of effects and its flag", help)
+	}
+	open("shop", "-b", "USD=100000").wantStderr(t, "the task allows 1,000 effects", "effectd task amend shop --budget effects=N")
+	for _, args := range [][]string{{"small", "-b", "effects=5"}, {"scripted", "--json"}} {
+		if r := open(args...); strings.Contains(r.out+r.err, "allows") {
+			t.Errorf("output for %q = %q, want no note", args, r.out+r.err)
+		}
+	}
+	open("child", "--parent", "small").wantStderr(t, "the task allows 5 effects")
+}
+
 // If a request duplicates an earlier effect that failed but still incurred a cost, the hint
 // explains how to release the key, and following the hint works.
 func TestHintForDuplicateOfChargedFailure(t *testing.T) {

@@ -34,7 +34,7 @@ type Cmd struct {
 type taskOpenCmd struct {
 	cli.Target
 	Task     string          `arg:"" help:"ID of the new task."`
-	Budget   cli.AmountsFlag `short:"b" sep:"none" placeholder:"UNIT=N" help:"Spending limit for each unit. An effect is refused if it has a cost in a unit that has no budget. Money can be written in its currency, as in USD=12.50."`
+	Budget   cli.AmountsFlag `short:"b" sep:"none" placeholder:"UNIT=N" help:"Spending limit for each unit. An effect is refused if it has a cost in a unit that has no budget. Money can be written in its currency, as in USD=12.50. A task allows at most 1,000 effects, unless you give it more with --budget effects=N."`
 	Exposure cli.AmountsFlag `sep:"none" placeholder:"UNIT=N" help:"Maximum amount of each unit that can be reserved for unresolved effects at one time."`
 	limitFlags
 	Holder  []string `placeholder:"TENANT/NAME" help:"User who may use the task (default: the user who opens it)."`
@@ -64,9 +64,22 @@ func (c *taskOpenCmd) Run(e *cli.Env) error {
 		t, err := l.TaskOpen(ctx, r)
 		if err == nil {
 			defer warnAboutTask(ctx, e, l, &c.Target, &t)
+			defer noteDefaultEffects(e, r, &t)
 		}
 		return showTask(e, &t, cli.MarkOutcomeUnknown(err))
 	})
+}
+
+// noteDefaultEffects points out the budget that a task has although its request named none.
+func noteDefaultEffects(e *cli.Env, r wire.TaskOpenRequest, t *wire.Task) {
+	if _, isNamed := r.Budgets[aggregate.UnitEffects]; isNamed || e.JSON {
+		return
+	}
+	allowed := words.Count(t.Budgets[aggregate.UnitEffects].Max, "effect", "effects") // a parent can allow fewer
+	if t.Budgets[aggregate.UnitEffects].Max == aggregate.DefaultEffects {
+		allowed = "1,000 effects"
+	}
+	e.Note("note: the task allows %s; to allow more, run: %s", allowed, hint.New("task amend", "%s --budget effects=N", t.TaskID))
 }
 
 // warnAboutTask warns about task settings that are probably mistakes.
