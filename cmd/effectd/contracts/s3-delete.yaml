@@ -77,7 +77,9 @@ reconcile:
     url: https://your-bucket.s3.us-east-1.amazonaws.com/${payload.key}
   # A missing object proves nothing, because another client may have deleted it. An unchanged ETag
   # proves nothing either, because the same bytes may have been stored again. For a versioned bucket,
-  # add "version_id" to the precondition. If that version is still current, nothing was deleted.
+  # add "version_id" to the precondition. If that version is still current, the effect is
+  # settled as no_effect. That is wrong if the object was deleted and then undeleted, because removing
+  # the delete marker makes the same version current again, and leaves no trace for the query.
   rules:
     # A deletion would have made a delete marker the current version. [guide DeleteMarker]
     - when: >-
