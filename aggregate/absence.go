@@ -71,20 +71,22 @@ func (e *Effect) SharesKeyWithEarlierSend(c *operation.Contract) bool {
 
 // mayBeEarlierRecord reports whether the record that r shows may be that of an earlier attempt with e's key.
 func (s *State) mayBeEarlierRecord(e *Effect, r Result) bool {
-	if !e.SharesKeyWithEarlierSend(s.contract(&e.Prepared.Binding).Contract) {
+	if e.Prepared.Binding.Retry == nil {
 		return false
 	}
-	own := e.causalRecord()
+	own, isShared := e.causalRecord(), e.SharesKeyWithEarlierSend(s.contract(&e.Prepared.Binding).Contract)
 	for _, c := range s.step(own).withKeyOf(own) {
 		earlier := s.Effect(c.EffectID)
 		switch {
 		case c.EffectID == e.ID:
 			return false
-		case earlier == nil && c.Claimed:
+		case earlier == nil && c.Claimed && isShared:
 			return true
 		case earlier == nil, earlier.Claim == nil, earlier.loggedReason() == events.ReasonNotSent, earlier.isSettledByAbsence():
 			// It has left no record.
-		case earlier.ProviderRef() == "", r.ProviderRef == "", earlier.ProviderRef() == r.ProviderRef:
+		case isSameReference(earlier.ProviderRef(), r.ProviderRef):
+			return true
+		case isShared && (earlier.ProviderRef() == "" || r.ProviderRef == ""):
 			return true
 		}
 	}
@@ -252,7 +254,7 @@ func (t *draft) judgeAbsence(e *Effect, c EndAttempt) EndAttempt {
 	if kind == noAbsence {
 		return c
 	}
-	term := t.s.absenceTermOf(e, kind, t.in.At)
+	term := t.s.absenceTermOf(e.withSendEndedAt(c.SendEndedAt), kind, t.in.At)
 	counts := e.Running().StartedAt >= term.from
 	switch {
 	case counts && c.NotFound:
@@ -266,6 +268,18 @@ func (t *draft) judgeAbsence(e *Effect, c EndAttempt) EndAttempt {
 		c.Unanswered = true
 	}
 	return c
+}
+
+// withSendEndedAt returns the unknown effect e as if its send had reported its end at the given time, unless
+// that is zero.
+func (e *Effect) withSendEndedAt(at events.Instant) *Effect {
+	if at == 0 || e.Unknown.SendEnded {
+		return e
+	}
+	ended, unknown := *e, *e.Unknown
+	unknown.SendEnded, unknown.Since = true, max(at, unknown.Since)
+	ended.Unknown = &unknown
+	return &ended
 }
 
 // isLateAbsence reports whether r, the result of a query that is no longer running, rests on an absence.

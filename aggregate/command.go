@@ -322,5 +322,8 @@ type (
 		// count toward [MaxAttempts].
 		Unanswered bool
 		Result     Result
+		// SendEndedAt is set by the writer if the send's [Report] came after the effect had been marked
+		// unknown. It is the time of that report, for which the log has no event.
+		SendEndedAt events.Instant
 	}
 )

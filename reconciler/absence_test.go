@@ -240,14 +240,16 @@ func TestRecordOfAnEarlierAttemptIsAnAbsence(t *testing.T) {
 			t.Errorf("%s: settled = %+v, want the record on the first page", record, e.Settled)
 		}
 	}
-	s := newLostRequest(t, "  settling_window: 2m\n", "")
-	s.timeOut()
-	s.query(respond(200, `{"busy": true, "id": "p0"}`))
-	s.claim()
-	s.timeOut()
-	wantInconclusive(t, s.query(respond(200, `{"busy": true, "id": "p0"}`)), "settling_window", false)
-	s.query(respond(200, `{"busy": true, "id": "p1"}`))
-	s.wantAttempts(3, wire.StateAdmitted)
+	for _, key := range []string{"", enforcedKey} {
+		s := newLostRequest(t, "  settling_window: 2m\n", "", "reconcile:\n", key+"reconcile:\n")
+		s.timeOut()
+		s.query(respond(200, `{"busy": true, "id": "p0"}`))
+		s.claim()
+		s.timeOut()
+		wantInconclusive(t, s.query(respond(200, `{"busy": true, "id": "p0"}`)), "settling_window", false)
+		s.query(respond(200, `{"busy": true, "id": "p1"}`))
+		s.wantAttempts(3, wire.StateAdmitted)
+	}
 }
 
 // A slow query has found nothing, and a webhook or an operator has since shown the action.

@@ -87,6 +87,8 @@ type Ledger struct {
 	appendStarted atomic.Pointer[Reading] // start time of the append in flight; nil if none
 	appendTook    atomic.Int64            // duration of the last successful append
 
+	lateReports lateReports
+
 	canceledRuns chan aggregate.CancelRun // for the sweeper
 	fullSweeps   []uint64                 // the entries of the latest ones; only the sweeper uses it
 	// appliedPolicy is a revision of the policy that no waiting effect violates. The log does not record it, so a new
@@ -197,6 +199,15 @@ func (l *Ledger) Distrusted() string {
 // `clock_untrusted`. When the ledger's rules refuse the command, Do reports the refusal in the
 // outcome and does not return an error.
 func (l *Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (Outcome, error) {
+	o, err := l.submit(ctx, who, l.lateReports.complete(c))
+	if err == nil {
+		l.lateReports.note(c, &o)
+	}
+	return o, err
+}
+
+// submit implements [Ledger.Do].
+func (l *Ledger) submit(ctx context.Context, who events.Actor, c aggregate.Command) (Outcome, error) {
 	if f := l.fatalErr.Load(); f != nil {
 		return Outcome{}, f
 	}
