@@ -25,7 +25,11 @@ func (v *userRequest) verdictOf(x *wire.Effect) *wire.StepVerdict {
 // offers returns a test for whether the verdict on an effect has an operator's remedy.
 func offers(verb wire.Verb, method events.Method) func(*userRequest, *wire.Effect) bool {
 	return func(v *userRequest, x *wire.Effect) bool {
-		return slices.ContainsFunc(v.verdictOf(x).Remedies, func(r wire.Remedy) bool { return r.Verb == verb && r.Method == method })
+		verdict := v.verdictOf(x)
+		if verb == wire.EffectReconcile && verdict.Query != nil && verdict.Query.Running {
+			return false
+		}
+		return slices.ContainsFunc(verdict.Remedies, func(r wire.Remedy) bool { return r.Verb == verb && r.Method == method })
 	}
 }
 
