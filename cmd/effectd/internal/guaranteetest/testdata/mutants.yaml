@@ -615,6 +615,55 @@ settling window ends during the query:
   new: t.in.At >= term.from
   test: aggregate.TestNotFoundIsJudgedAtTheStartOfTheQuery
 
+absence counts at once:
+  guarantee: An absence frees a step only
+  file: aggregate/absence.go
+  old: 'case isUnproven, r.Retry:'
+  new: 'case false:'
+  test: reconciler.TestEachRuleWaitsForItsProof
+
+absence is retried without a window:
+  guarantee: An absence frees a step only
+  file: aggregate/absence.go
+  old: 'kind == retriedAbsence && window <= 0'
+  new: 'false'
+  test: reconciler.TestEachRuleWaitsForItsProof
+
+absence of an ended query counts:
+  guarantee: An absence frees a step only
+  file: aggregate/reconcile.go
+  old: 'case isQuery && t.s.isLateAbsence'
+  new: 'case false && isQuery && t.s.isLateAbsence'
+  test: reconciler.TestEachRuleWaitsForItsProof
+
+absence completes a job:
+  guarantee: An absence frees a step only
+  file: aggregate/absence.go
+  old: 'if r.Retry && r.isAbsence() {'
+  new: 'if false {'
+  test: reconciler.TestEachRuleWaitsForItsProof
+
+absence counts after the key has expired:
+  guarantee: An absence frees a step only
+  file: aggregate/absence.go
+  old: 'endsTooLate || at >= e.Claim.IdempotencyUntil'
+  new: 'endsTooLate'
+  test: reconciler.TestAbsenceLeadsToARetryOnlyWhileTheKeyIsRetained
+
+absences are retried without a limit:
+  guarantee: An absence frees a step only
+  file: aggregate/keeptrying.go
+  old: '>= maxAttemptsAfterAbsence'
+  new: '> maxAttemptsAfterAbsence'
+  test: reconciler.TestLedgerMakesFiveAttemptsAfterAbsences
+
+an earlier attempt ends the next one:
+  guarantee: An absence frees a step only
+  file: aggregate/absence.go
+  old: 'r.showsNoRecord() || s.mayBeEarlierRecord(e, r)'
+  new: 'r.showsNoRecord()'
+  test: reconciler.TestRecordOfAnEarlierAttemptIsAnAbsence
+
 key is resent without a margin:
   guarantee: An idempotency key is resent only
   file: aggregate/resubmit.go
