@@ -101,6 +101,7 @@ export interface AttentionChoice {
 export interface AttentionItem {
   cause: string;
   operation?: string;
+  absent?: boolean;
   count: number;
   amounts?: Amounts;
   corrected?: Amounts;
@@ -236,6 +237,7 @@ export interface Completion {
 export interface Concern {
   cause: string;
   since: string;
+  absent?: boolean;
   no_retry?: string;
   no_dismissal?: string;
 }
@@ -896,6 +898,7 @@ export interface ListRequest {
   dropped?: boolean;
   attention?: boolean;
   cause?: string;
+  absent?: boolean;
   for_retry?: boolean;
   for_replace?: boolean;
   approved_by?: string;
@@ -1142,6 +1145,14 @@ export interface Previewed {
 export interface Process {
   host: string;
   pid: number;
+}
+
+export interface QueryOutlook {
+  why?: string;
+  running?: boolean;
+  automatic?: boolean;
+  at?: string;
+  node?: string;
 }
 
 export interface Quorum {
@@ -1431,6 +1442,7 @@ export interface StepVerdict {
   remedies?: Remedy[];
   obstacles?: Obstacle[];
   instead?: string;
+  query?: QueryOutlook;
 }
 
 export interface Store {
