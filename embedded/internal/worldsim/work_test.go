@@ -38,7 +38,8 @@ func (w *world) confirmsReason(e *effect, at time.Time) bool {
 	case events.ReasonReissued:
 		return e.wasReissued
 	case events.ReasonTokenRemoved:
-		return w.hasLostToken(e)
+		hasLeftWithUser := e.format < 7 && e.token != "" && s.producer.isGone // for an older effect, any missing token counts
+		return w.hasLostToken(e) || hasLeftWithUser
 	case events.ReasonTaskClosed:
 		return e.hasLostTask() || s.producer.isGone || s.task.hasBeenClosed()
 	case events.ReasonRunCancelled:
