@@ -116,6 +116,9 @@ func (w *world) newActionPicker() func() func(*world) {
 	if w.traits.isUnattended {
 		added = append(added, unattendedActions...)
 	}
+	if w.traits.hasLosses {
+		added = append(added, lossActions...)
+	}
 	for _, a := range added {
 		urn = append(urn, slices.Repeat([]action{a}, a.weight)...)
 	}

@@ -42,7 +42,7 @@ func (w *world) settleByHand() {
 			r.Cost = events.Amounts{cents: pick(w, 0, e.amount/10, e.amount)}
 		}
 		w.settle(e, r)
-	case !e.step.hasPendingCharge():
+	case !e.step.hasPendingCharge() && e.backlogged == 0:
 		w.settleTruthfully(e)
 	}
 }

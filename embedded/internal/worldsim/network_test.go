@@ -50,9 +50,23 @@ func (w *world) strikes(f fault) bool { return !w.isCalm && w.chance(w.traits.fa
 
 var errNoResponse = errors.New("no response arrived")
 
+// A connection carries one request and its response.
+type connection struct {
+	node     *node
+	closedAt time.Time
+}
+
+// end returns the time at which the sender stopped waiting, or zero if it still waits.
+func (c *connection) end() time.Time {
+	if stopped := c.node.stoppedAt; c.closedAt.IsZero() || !stopped.IsZero() && stopped.Before(c.closedAt) {
+		return stopped
+	}
+	return c.closedAt
+}
+
 // exchange sends a request from one of the node's goroutines, and waits for the response. The
 // driver calls `depart` when the request leaves, and the function that it returns on each arrival.
-func (n *node) exchange(name string, deadline time.Time, depart func() func() response) (operation.Response, error) {
+func (n *node) exchange(name string, deadline time.Time, depart func(*connection) func() response) (operation.Response, error) {
 	type reply struct {
 		operation.Response
 		err error
@@ -64,23 +78,23 @@ func (n *node) exchange(name string, deadline time.Time, depart func() func() re
 			replies <- reply{err: aggregate.NotSent("the connection was refused")}
 			return
 		}
-		isOver := false
+		c := &connection{node: n}
 		finish := func(r response, err error) {
-			if !isOver {
-				isOver = true
+			if c.closedAt.IsZero() {
+				c.closedAt = w.now()
 				n.unrecorded = append(n.unrecorded, r.fact)
 				replies <- reply{r.Response, err}
 			}
 		}
 		w.after(patience, func() { finish(response{}, errNoResponse) })
-		arrive := depart()
+		arrive := depart(c)
 		if w.strikes(requestLost) {
 			w.tell("the request is lost")
 			return
 		}
 		// The sender may stop waiting at any time, so a request takes less than the settling window.
 		w.after(w.latency(requestDelayed, settlingWindow-time.Millisecond), func() {
-			if r := w.balance(arrive); !w.strikes(responseLost) {
+			if r := w.balance(arrive); !r.isWithheld && !w.strikes(responseLost) {
 				w.after(w.latency(responseDelayed, 4*time.Second), func() { finish(r, nil) })
 			}
 		})
@@ -103,9 +117,17 @@ func (w *world) latency(delay fault, longest time.Duration) time.Duration {
 // pay sends the request of an effect.
 func (n *node) pay(id events.EffectID, key events.IdempotencyKey, isResubmission bool, deadline time.Time) (operation.Response, error) {
 	w := n.w
-	return n.exchange("pay"+string(id), deadline, func() func() response {
+	return n.exchange("pay"+string(id), deadline, func(c *connection) func() response {
 		d := w.depart(w.byID[id], key, isResubmission)
+		d.effect.sends = append(d.effect.sends, c)
 		return func() response {
+			switch {
+			case d.effect.step.isCutOff && !w.isCalm, !w.canBook(c):
+				w.tell("%v is lost", d)
+				return response{isWithheld: true}
+			case w.isBacklogged():
+				return w.bookLate(d, c, deadline)
+			}
 			r := w.execute(d)
 			// A proxy repeats the request. That is harmless only if the service has stored the key.
 			if w.findReplayed(d) != nil && w.strikes(requestDuplicated) {
@@ -146,7 +168,7 @@ func (n *node) Again(_ context.Context, e *aggregate.Effect, _ operation.Payload
 // Ask sends a query for the reconciler.
 func (n *node) Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
 	_, key, _ := strings.Cut(call.URL, "key=")
-	return n.exchange(fmt.Sprint("query", key, ctx.Value(callerKey{})), deadline, func() func() response {
+	return n.exchange(fmt.Sprint("query", key, ctx.Value(callerKey{})), deadline, func(*connection) func() response {
 		return func() response { return n.w.lookUp(events.IdempotencyKey(key)) }
 	})
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/aggregate/operation"
-	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/internal/webhook"
@@ -34,6 +33,7 @@ type node struct {
 	ctx        context.Context
 	cancel     context.CancelFunc
 	running    sync.WaitGroup
+	stoppedAt  time.Time // zero while it runs
 
 	ledger    *ledger.Ledger
 	endpoints *ledger.Endpoints            // for the queue
@@ -57,7 +57,7 @@ const (
 func (w *world) startNode(state *aggregate.State, first func()) {
 	w.site.incarnations++
 	n := &node{w: w, gate: gate{posted: make(chan struct{}, 1), closed: make(chan struct{})},
-		self: events.Dispatcher{Node: rehearsal.Node, Incarnation: incarnation(w.site.incarnations)}}
+		self: events.Dispatcher{Node: w.site.name, Incarnation: incarnation(w.site.incarnations)}}
 	w.node = n
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.ledger = ledger.New(ledger.Config{Writer: n.self.Incarnation, Entropy: w.entropy, Read: func() ledger.Reading {
@@ -107,6 +107,7 @@ const restartDelay = 300 * time.Millisecond
 
 // stop ends the incarnation abruptly. Commands that are waiting at the gate are never decided.
 func (n *node) stop() {
+	n.stoppedAt = n.w.now()
 	n.cancel()
 	synctest.Wait()
 	close(n.gate.closed)

@@ -162,7 +162,7 @@ func (w *world) isDropped(e *effect) answer {
 		return no
 	case e.reason == events.ReasonExpired:
 		return yes
-	case !e.isInterrupted, w.now().Sub(e.endedAt) < time.Minute:
+	case !e.isInterrupted, w.now().Sub(e.endedAt) < time.Minute, w.now().Sub(e.spooledAt) < time.Minute:
 		return no
 	case w.advice(e) == wire.AdviceRetry && !e.isRevised:
 		return yes

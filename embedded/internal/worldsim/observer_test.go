@@ -36,6 +36,7 @@ func (w *world) observe(ev *events.Event) {
 	e.changedAt = ev.Time.Time()
 	w.observeProgress(e, ev.Data, ev.Time.Time())
 	w.observeRevision(e, ev.Data)
+	w.observeLoss(e, ev.Data, ev.Time.Time())
 	if record := w.node.ledger.State().Effect(e.id); record != nil {
 		if e.booked = 0; record.Admission != nil {
 			e.receipt = &record.Admission.Receipt
@@ -55,6 +56,9 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 	case events.Permitted:
 		if e.wasPermitted = true; w.rules.permitTTL > 0 {
 			e.expireBy(at.Add(w.rules.permitTTL))
+		}
+		if c := w.traits.contract; c.keyRetention > 0 && !c.isByCaller { // it limits a permit too
+			e.expireBy(at.Add(c.keyRetention))
 		}
 	case events.Admitted:
 		e.admitted, e.admittedAt, e.terms, e.predatesUpgrade = w.nextMoment(), at, w.termsOf(e), w.isInFormat3()
@@ -95,7 +99,7 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		e.isProvenUnsent = d.Outcome == events.OutcomeNoEffect && d.Reason != events.ReasonOperatorEstablished
 		e.isSettledInDoubt = e.wasResubmitted && d.Late && d.AttemptID == ""
 		w.checkOutcome(e)
-		if e.hadWrongClock && d.Evidence.Status == http.StatusNotFound {
+		if e.hadWrongClock && needsProof(d) {
 			w.violate("X17", "%v was concluded to be absent, want it to stay unknown", e)
 		}
 		if e.isInFlight && d.Evidence.Status == http.StatusTooManyRequests {
@@ -207,6 +211,7 @@ func (w *world) addEffect(ev *events.Event, d *events.Prepared) {
 	}
 	if e.retriedBy == events.SystemActor {
 		e.expireBy(s.latest().expires)
+		w.checkRetryAfterAbsence(e, s.latest())
 		w.leakToken(s.producer, e.token)
 	}
 	w.checkTwins(e)
@@ -233,7 +238,11 @@ func summarize(data events.Data) string {
 	case events.StepEnded:
 		return " " + string(d.Reason)
 	case events.ReconcileStarted:
-		return " " + string(d.Method)
+		return fmt.Sprint(" ", d.Method, " by ", d.AuthorizedBy)
+	case events.ReconcileEnded:
+		if d.Evidence != nil && d.Evidence.Detail != "" {
+			return " (" + d.Evidence.Detail + ")"
+		}
 	}
 	return ""
 }

@@ -52,7 +52,7 @@ func (w *world) mustCommand(c aggregate.Command) {
 }
 
 func (w *world) openLedger(store events.Digest, upgrade bool) {
-	w.mustCommand(aggregate.OpenLedger{LedgerID: rehearsal.LedgerID, Writer: w.node.self.Incarnation, Node: rehearsal.Node,
+	w.mustCommand(aggregate.OpenLedger{LedgerID: rehearsal.LedgerID, Writer: w.node.self.Incarnation, Node: w.node.self.Node,
 		Program: "worldsim", Limits: w.limits(), Fingerprint: store, Upgrade: upgrade})
 }
 
@@ -179,7 +179,7 @@ func (w *world) addVersion() {
 	if u.isApprovable = u.isDeclared && w.chance(0.65); u.isApprovable {
 		u.lifters = w.randomLifters()
 	}
-	v := version{unique: u}
+	v := version{unique: u, query: w.chooseQueryRules()}
 	if w.traits.contract.isPaced {
 		v.perMinute = pick(w, slowRate, fastRate, fastRate)
 	}
@@ -246,7 +246,7 @@ func (w *world) changeCapacity() { w.setCapacity(pick(w, 24, w.limits().EffectRe
 
 func (w *world) setCapacity(records int64) {
 	limits := w.limits()
-	limits.EffectRecords = records
+	limits.EffectRecords, w.rules.capacity = records, records
 	w.mustCommand(aggregate.ChangeLimits{Limits: limits})
 }
 
@@ -296,7 +296,7 @@ func (w *world) recoverStore() {
 			if w.rules.allowsRefunds {
 				allowed = append(allowed, refundOperation)
 			}
-			w.mustCommand(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored", Allowed: allowed}})
+			w.mustCommand(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: w.node.self.Node, Place: "restored", Allowed: allowed}})
 			w.mustCommand(aggregate.LoseTrack{Limit: len(w.effects) + 1})
 		}
 	})
@@ -317,7 +317,7 @@ func (w *world) maintain() {
 	}
 	w.mustCommand(pick[aggregate.Command](w,
 		aggregate.ReadBarrier{},
-		aggregate.RecordStop{Dispatcher: events.Dispatcher{Node: rehearsal.Node, Incarnation: head.Nodes[rehearsal.Node].Incarnation}},
+		aggregate.RecordStop{Dispatcher: events.Dispatcher{Node: w.node.self.Node, Incarnation: head.Nodes[w.node.self.Node].Incarnation}},
 		aggregate.ForgetMark{Mark: events.MarkForgotten{Mark: "backup", Node: rehearsal.Node}},
 		aggregate.Sweep{Limit: 4, Recheck: true},
 		aggregate.EnterStandby{Node: "standby", Incarnation: incarnation(1000 + w.nextMoment()), Program: "worldsim"},

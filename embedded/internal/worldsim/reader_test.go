@@ -92,7 +92,7 @@ func (w *world) readAttention() (all []report) {
 		return err
 	})
 	for _, item := range found.Reply().Items {
-		r := report{item, w.list(wire.EffectFilter{Attention: true, Cause: item.Cause})}
+		r := report{item, w.list(wire.EffectFilter{Attention: true, Cause: item.Cause, Absent: item.Absent})}
 		r.effects = filter(r.effects, func(v *wire.Effect) bool { return v.Operation == item.Operation })
 		if item.Cause != wire.AttentionDenied && int64(len(r.effects)) != item.Count {
 			w.violate("X19", "the list has %d effects for the item %v, want its count", len(r.effects), r)

@@ -44,6 +44,7 @@ type step struct {
 	isUnderstated   bool // an operator has stated a success at a low cost, which no evidence states
 	isDefaulted     bool // an operator has let the cost default to the maximum
 	isShredded      bool
+	isCutOff        bool // its requests are lost until the faults stop
 	isReported      bool // the owner has recorded its idempotency key as already sent
 	isOld           bool // the step had evidence while the log was in the former format
 }
@@ -108,6 +109,7 @@ type effect struct {
 	wasSent    bool
 	receipt    *events.Receipt
 	call       callRecord
+	lossRecord
 
 	hasKey  bool
 	terms   terms         // at the admission

@@ -33,8 +33,9 @@ func (w *world) addRefundOperation() {
 	if !w.traits.hasRefunds || w.rules.allowsRefunds || w.isInFormat3() {
 		return
 	}
+	v := version{unique: refundUniqueness, query: w.rules.versions[0].query}
 	text := strings.NewReplacer("name: pay", "name: refund", "[invoice, vendor, amount]", "[invoice, vendor, amount, payment]",
-		"properties: {", "properties: {payment: {type: string, format: effect-ref}, ").Replace(w.traits.contract.compile(1, version{unique: refundUniqueness}).Text)
+		"properties: {", "properties: {payment: {type: string, format: effect-ref}, ").Replace(w.traits.contract.compile(1, v).Text)
 	w.mustCommand(aggregate.RegisterOperation{Contract: must(operation.Compile("refund.yaml", []byte(text+refundConditions)))})
 	w.rules.allowsRefunds = true
 }

@@ -32,6 +32,7 @@ type rules struct {
 
 	removedTokens []string
 	allowsRefunds bool
+	capacity      int64         // in effect records; zero until the owner has changed it
 	permitTTL     time.Duration // zero unless the owner has chosen one
 
 	// The moments of the owner's latest changes that can stop an admitted payment.
@@ -45,6 +46,7 @@ type version struct {
 	holdAfter   int
 	isRetired   bool
 	keepsTrying bool
+	query       queryRules
 }
 
 // uniqueness is the `unique` section of a version.
@@ -87,15 +89,19 @@ type contractTraits struct {
 	isByCaller  bool
 	isProtected bool
 	statesCost  bool          // the rules read the amount that was taken
-	isAutomatic bool          // the node queries and polls by itself, and believes "not found"
+	isAutomatic bool          // the node queries and polls by itself
 	within      time.Duration // how long a paid invoice stays unique; zero means forever
 
 	expires            time.Duration // zero leaves the product's default
-	keyRetention       time.Duration
+	keyRetention       time.Duration // zero if the service has no deduplication
+	omitsResubmission  bool
 	isPaced            bool // every version has a rate
 	waitsIfUnreachable bool
 	holdAfter          int  // of the versions that are added in log format 5
 	keepsTrying        bool // in the versions that are added in log format 6
+
+	listsCharges bool // the response to a query is a list, which may be empty
+	declines     declineKind
 }
 
 // lifetime returns how long the manual says that a request of the operation lives.
@@ -118,24 +124,19 @@ adapter:
   url: https://pay.example/charges
   headers: {Authorization: "Bearer ${secret.API_KEY}"}
 secrets: [API_KEY, WEBHOOK_KEY]
-idempotency: {header: Idempotency-Key, scope: account, retention: %[2]v, concurrent: true, mismatch: rejected}
+%[2]s
 outcomes:
   - {when: 'response.status == 200 && response.json.status == "pending"', outcome: succeeded, means: accepted, provider_ref: response.json.id}
   - {when: 'response.status == 200 && response.json.status == "paid"', outcome: succeeded, means: completed, provider_ref: response.json.id%[3]s}
   - {when: 'response.status == 200 && response.json.status in ["failed", "returned"]', outcome: failed, provider_ref: response.json.id, cost: {usd_cents: "0"}}
   - {when: response.status == 402, outcome: failed, cost: {usd_cents: "0"}}
   - {when: response.status == 429, outcome: no_effect, retry: true}
-  - {when: response.status == 400, outcome: no_effect}
+  - {when: response.status == 400, outcome: no_effect}%[7]s
 reconcile:
   query:
     url: https://pay.example/charges?key=${idempotency_key}
     headers: {Authorization: "Bearer ${secret.API_KEY}"}
   rules:
-    - {when: 'response.status == 200 && response.json.status == "pending"', outcome: succeeded, means: accepted, provider_ref: response.json.id}
-    - {when: 'response.status == 200 && response.json.status == "paid"', outcome: succeeded, means: completed, provider_ref: response.json.id%[3]s}
-    - {when: 'response.status == 200 && response.json.status in ["failed", "returned"]', outcome: failed, provider_ref: response.json.id, cost: {usd_cents: "0"}}
-    - {when: response.status == 404, not_found: true}
-  resubmit_same_key: true
 %[5]s
 webhook:
   verify: {scheme: hmac_sha256, secret: WEBHOOK_KEY, header: X-Signature}
@@ -153,14 +154,12 @@ var senderSections = regexp.MustCompile(`(?m)^(adapter|idempotency|outcomes):.*\
 var contracts sync.Map
 
 func (c contractTraits) compile(number int, v version) *operation.Contract {
-	responseCost, webhookCost, automatic := "", "", "  not_found_is_conclusive: false"
+	responseCost, webhookCost := "", ""
 	if c.statesCost {
 		responseCost, webhookCost = ", cost: {usd_cents: response.json.amount}", ", cost: {usd_cents: request.json.amount}"
 	}
-	if c.isAutomatic {
-		automatic = fmt.Sprintf("  not_found_is_conclusive: true\n  settling_window: %v\n  auto: true\n  auto_for: 20s", settlingWindow)
-	}
-	text := fmt.Sprintf(contractText, number, c.keyRetention, responseCost, webhookCost, automatic, sendTimeout)
+	text := fmt.Sprintf(contractText, number, c.idempotencyText(), responseCost, webhookCost, c.reconcileText(v.query, responseCost), sendTimeout,
+		c.declines.ruleText("  "))
 	if c.isByCaller {
 		text = senderSections.ReplaceAllString(strings.Replace(text, "resubmit_same_key", "by_caller", 1), "") + "adapter: {kind: caller}\n"
 	}

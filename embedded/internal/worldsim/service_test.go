@@ -10,8 +10,15 @@ import (
 )
 
 // The service promises that it executes an idempotency key once within its retention, that a
-// request arrives within settlingWindow after its sender stopped waiting or never, that it takes no
+// request arrives within its lateness after its sender stopped waiting or never, that it takes no
 // more than the requested amount, and that it takes nothing if it responds with a refusal.
+type serviceTraits struct {
+	lateness       time.Duration
+	backlog        float64 // the probability that it books a request only after the end of its send
+	forgetsCharges bool    // a query finds a charge only while its key is retained
+}
+
+// settlingWindow is the usual lateness, and the longest delay of a request in the network.
 const settlingWindow = 4 * time.Second
 
 // A service is the payment service. Its charges are the truth.
@@ -26,6 +33,7 @@ const (
 	statusPending  status = "pending"
 	statusPaid     status = "paid"
 	statusFailed   status = "failed"
+	statusDeclined status = "declined" // see declineKind
 	statusReturned status = "returned" // paid, and later sent back by the recipient's bank
 )
 
@@ -35,6 +43,7 @@ type charge struct {
 	ref      string
 	amount   int64
 	status   status
+	bookedAt time.Time
 	paidAt   time.Time
 	told     status // the latest status that the ledger has received
 	provenAt int    // the moment at which a live effect received the proof of the payment
@@ -71,11 +80,12 @@ func (c *charge) describe() fact {
 // A response is the service's response, and the fact that it contains, if any.
 type response struct {
 	operation.Response
-	fact fact
+	fact       fact
+	isWithheld bool // the sender gets no response
 }
 
 func respond(code int64, f fact) response {
-	r := response{operation.Response{Status: code, Headers: map[string]string{"content-type": "application/json"}, Body: f.body}, f}
+	r := response{Response: operation.Response{Status: code, Headers: map[string]string{"content-type": "application/json"}, Body: f.body}, fact: f}
 	if f.body == nil {
 		r.Body = []byte("{}")
 	}
@@ -95,6 +105,10 @@ func (w *world) execute(d *departure) response {
 	switch {
 	case w.strikes(rateLimit):
 		refusal = http.StatusTooManyRequests
+	case w.traits.contract.declines != failedDeclines && w.strikes(decline):
+		c := w.charge(d, statusDeclined)
+		c.isReplayed = false
+		return respond(http.StatusOK, c.describe())
 	case w.strikes(decline):
 		refusal = pick[int64](w, http.StatusPaymentRequired, http.StatusPaymentRequired, http.StatusBadRequest)
 	case w.strikes(serverError):
@@ -121,29 +135,77 @@ func (w *world) execute(d *departure) response {
 
 func (w *world) findReplayed(d *departure) *charge {
 	for _, c := range d.effect.step.charges {
-		if c.isReplayed && c.effect.key == d.effect.key && w.now().Sub(c.at) < w.traits.contract.keyRetention+settlingWindow {
+		if c.isReplayed && c.effect.key == d.effect.key && w.retainsKey(c) {
 			return c
 		}
 	}
 	return nil
 }
 
+func (w *world) retainsKey(c *charge) bool {
+	return w.now().Sub(c.bookedAt) < w.traits.contract.keyRetention
+}
+
+// canBook reports whether the service may still book the request of c without breaking its promise.
+func (w *world) canBook(c *connection) bool {
+	return c.end().IsZero() || w.now().Sub(c.end()) < w.traits.service.lateness
+}
+
+func (w *world) isBacklogged() bool {
+	return w.traits.service.backlog > 0 && w.strays(w.traits.service.backlog)
+}
+
+// bookLate executes a request after its sender's timeout or a gateway's, often at the last moment.
+func (w *world) bookLate(d *departure, c *connection, deadline time.Time) response {
+	latest := w.traits.service.lateness - time.Millisecond
+	r, delay := respond(http.StatusGatewayTimeout, fact{}), pick(w, latest, w.upTo(latest))
+	if w.chance(0.7) {
+		r.isWithheld, delay = true, max(deadline.Sub(w.now()), 0)+delay
+	}
+	w.tell("the service will book %v in %v", d, delay)
+	d.effect.backlogged++
+	if len(d.effect.step.charges) > 0 || w.chance(0.3) {
+		w.queryAfter(delay-w.upTo(latest), d.effect)
+	}
+	w.after(delay, func() {
+		d.effect.backlogged--
+		if w.canBook(c) { // a crash may have ended the send early
+			w.count(bookedLate)
+			w.execute(d)
+		}
+	})
+	return r
+}
+
 // lookUp handles a query. It returns the latest charge that has the key.
 func (w *world) lookUp(key events.IdempotencyKey) response {
 	charges := filter(w.service.charges, func(c *charge) bool { return c.effect.key == key })
-	switch {
-	case w.strikes(serverError):
+	if w.strikes(serverError) {
 		return respond(http.StatusServiceUnavailable, fact{})
-	case len(charges) == 0:
-		return respond(http.StatusNotFound, fact{})
 	}
-	return respond(http.StatusOK, charges[len(charges)-1].describe())
+	if w.traits.service.forgetsCharges && len(charges) > 0 {
+		charges = filter(charges, w.retainsKey)
+		w.countIf(len(charges) == 0, keyForgotten)
+	}
+	var latest fact
+	if len(charges) > 0 {
+		latest = charges[len(charges)-1].describe()
+	}
+	w.noteQuery(key, latest)
+	r := respond(http.StatusOK, latest)
+	switch {
+	case w.traits.contract.listsCharges:
+		r.Body = fmt.Appendf(nil, `{"data":[%s]}`, latest.body)
+	case len(charges) == 0:
+		r.Status, r.Body = http.StatusNotFound, fmt.Appendf(nil, `{"request_id":"req_%d"}`, w.nextMoment())
+	}
+	return r
 }
 
 // charge records a new charge, and schedules what happens to it later.
 func (w *world) charge(d *departure, initial status) *charge {
 	s := d.effect.step
-	c := &charge{departure: d, ref: fmt.Sprint("ch_", len(w.service.charges)+1), amount: d.effect.amount, isReplayed: true}
+	c := &charge{departure: d, ref: fmt.Sprint("ch_", len(w.service.charges)+1), amount: d.effect.amount, bookedAt: w.now(), isReplayed: true}
 	w.service.charges, s.charges = append(w.service.charges, c), append(s.charges, c)
 	w.setStatus(c, initial)
 	if initial == statusPending {
@@ -192,5 +254,7 @@ func (w *world) setStatus(c *charge, to status) {
 		}
 	}
 	w.tell("the service records %v as %s", c, to)
-	w.sendWebhook(c.describe())
+	if to != statusDeclined {
+		w.sendWebhook(c.describe())
+	}
 }

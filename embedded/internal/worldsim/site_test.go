@@ -20,7 +20,8 @@ import (
 // A site holds everything that survives a restart of the node.
 type site struct {
 	log          *observedLog
-	disk         *vfs.MemFS // holds the spool
+	*host        // the leader's
+	spare        *host
 	incarnations int
 	isCutOff     atomic.Bool // the service refuses connections
 	secrets      sync.Map    // values by name
@@ -28,8 +29,16 @@ type site struct {
 	firstEffects sync.Map    // the first effect of each idempotency key, as the projection indexes it
 }
 
+// A host is a machine that can run the node.
+type host struct {
+	name     string
+	disk     *vfs.MemFS // holds the spool
+	isBroken bool       // it has failed as the leader, and has not started since
+}
+
 func newSite() *site {
-	s := &site{log: &observedLog{Memory: eventlog.NewMemory(rehearsal.LedgerID, epoch)}, disk: vfs.NewMem()}
+	s := &site{log: &observedLog{Memory: eventlog.NewMemory(rehearsal.LedgerID, epoch)},
+		host: &host{name: rehearsal.Node, disk: vfs.NewMem()}, spare: &host{name: "spare", disk: vfs.NewMem()}}
 	s.secrets.Store(apiSecret, "first API key")
 	s.secrets.Store(webhookSecret, webhookKey)
 	return s

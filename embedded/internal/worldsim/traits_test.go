@@ -7,6 +7,7 @@ import "time"
 type traits struct {
 	theme    theme
 	contract contractTraits
+	service  serviceTraits
 	faults   [faultCount]float64
 	actions  int           // the number of actions before the faults stop
 	pace     time.Duration // the longest time between two actions
@@ -21,6 +22,7 @@ type traits struct {
 	hasQueue        bool
 	isUnattended    bool // see leaveUnattended
 	hasRetryLoops   bool
+	hasLosses       bool // see runLosses
 	isCareless      bool // see addCarelessOperators
 	// hasFixedNames is set if the producers name each step after its invoice. A new step then needs
 	// a person, who gets involved only if there is a cause to fix.
@@ -58,6 +60,7 @@ func (w *world) randomTraits() traits {
 		theme: pick(w, noTheme, outage, dishonesty, slowJobs, congestion, delegation),
 		contract: contractTraits{isProtected: w.chance(0.3), statesCost: w.chance(0.5), isAutomatic: w.chance(0.4), within: pick(w, 0, 0, 0, 30*time.Second),
 			expires: 40 * time.Second, keyRetention: 100 * time.Second},
+		service:       serviceTraits{lateness: settlingWindow},
 		actions:       90,
 		hasFixedNames: w.chance(0.5),
 		pace:          pick(w, 300*time.Millisecond, time.Second, 2*time.Second),

@@ -95,7 +95,7 @@ func (w *world) attend() {
 func (w *world) followRemedy(item report, v *wire.Effect) {
 	switch e := w.byID[v.EffectID]; {
 	case item.Cause == wire.AttentionUnknown, item.Cause == wire.AttentionContradicted, item.Cause == wire.AttentionUnfinished && !w.isCollected(e):
-		if !e.step.hasPendingCharge() { // the operator looks it up on the service's dashboard
+		if !e.step.hasPendingCharge() && e.backlogged == 0 { // the operator looks it up on the service's dashboard
 			w.repair(e)
 		}
 	case v.Verdict.Remedy(wire.EffectRetry, false) != nil && w.retryAsOperator(e):

@@ -48,6 +48,10 @@
 //	    amount is not claimed, retried, resubmitted or reissued.
 //	X24 An operator reissues only the same request of an unpaid step that nobody has stopped, and not
 //	    from an outdated list. A step that did not happen can be closed.
+//	X25 An absence counts only once the window has passed since the end of every send. With `retry`,
+//	    it also needs a window and a key that the service still has, and never ends a job.
+//	X26 With `keep_trying`, `auto`, a window and `retry`, the node finishes a lost request without a
+//	    person, in at most five further attempts.
 //
 // A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
 // The node's goroutines stop at a gate before every command and request, and the driver lets them
@@ -144,7 +148,11 @@ func (w *world) runSends() {
 		w.pass(2 * time.Minute)
 		w.collect()
 	}
+	if w.traits.hasLosses {
+		w.loseLastRequests()
+	}
 	w.stopFaults()
+	w.awaitLostRequests()
 	w.listUnaccounted()
 	if w.traits.isUnattended {
 		w.finishUnattended()
@@ -165,6 +173,12 @@ func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0)), entropy: rand.NewChaCha8(key), began: time.Now(),
 		byID: map[events.EffectID]*effect{}, endedRuns: map[events.RunID]events.RunOutcome{}, queues: map[events.Principal]*queue{},
 		result: result{counts: map[situation]int{}, commands: map[string]bool{}}}
+	w.chooseTraits(seed)
+	return w
+}
+
+// chooseTraits draws the traits, and adds the features that the seed selects.
+func (w *world) chooseTraits(seed uint64) {
 	w.traits = w.randomTraits()
 	if seed%5 == 0 {
 		w.addLongWaits()
@@ -189,7 +203,6 @@ func newWorld(t *testing.T, seed uint64) *world {
 	if seed%4 == 1 {
 		w.leaveUnattended()
 	}
-	return w
 }
 
 // epoch is the time at which every run begins. The calendar hour ends during most runs.
