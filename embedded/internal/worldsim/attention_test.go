@@ -34,6 +34,9 @@ func (w *world) checkAttention() []report {
 		for _, v := range r.effects {
 			e := w.byID[v.EffectID]
 			isReported[e.step.invoice] = true
+			if r.Absent != nil && *r.Absent {
+				w.checkListedAsAbsent(e)
+			}
 			w.countIf(e.format < 6, oldStepReported)
 			w.countIf(e.isCorrected && e.taken() > 0, paidBeforeCorrected)
 			if w.isPlainlyPaid(e) && !e.wasCorrected {

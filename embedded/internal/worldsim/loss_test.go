@@ -22,6 +22,7 @@ var (
 	retriedAfterFinding = expect("the node retried after a query had found a decline")
 	absentAfterFailover = expect("an absence counted after a failed leader had come back")
 	absentFiveTimes     = expect("the node gave up after five attempts that followed an absence")
+	absentReported      = expect("a step needed attention as proven absent")
 	lostRequestPaid     = expect("a lost request was paid without a person after the faults had stopped")
 )
 
@@ -280,6 +281,14 @@ func (w *world) checkAbsence(e *effect, d events.Settled, at time.Time) {
 	case w.finishesLostRequests(e):
 		// The world records a person's action only after the ledger has accepted it.
 		w.after(0, func() { w.checkRetried(e, at) })
+	}
+}
+
+// checkListedAsAbsent checks a member of the item whose command sends all its steps again (invariant X25).
+func (w *world) checkListedAsAbsent(e *effect) {
+	w.count(absentReported)
+	if !e.isAbsent || w.queryRulesOf(e).window == 0 || e.prepared < w.rules.gapDeclared || w.isCollected(e) {
+		w.violate("X25", "%v (%s) is listed as proven absent, want only live effects that were absent after a window and precede no gap", e, e.reason)
 	}
 }
 
