@@ -23,7 +23,7 @@ const (
 	noAbsence       absenceKind = iota // the result counts at once
 	plainAbsence                       // it waits for the end of the send and the settling window
 	notFoundAbsence                    // it also needs `not_found_is_conclusive`
-	retriedAbsence                     // it also needs a positive window, and a key that the service retains
+	strictAbsence                      // it also needs a positive window, and a key that the service retains
 )
 
 // isAbsence reports whether r, the result of a query, is `no_effect` without the service's record of the action.
@@ -52,11 +52,12 @@ func (s *State) absenceKindOf(e *Effect, r Result) absenceKind {
 	if r.Evidence.Rule == "" || r.Outcome != events.OutcomeNoEffect && !isFailure {
 		return noAbsence
 	}
-	isUnproven := r.showsNoRecord() || s.mayBeEarlierRecord(e, r)
 	switch {
-	case isUnproven && r.Retry:
-		return retriedAbsence
-	case isUnproven, r.Retry:
+	case r.showsNoRecord() && r.Retry:
+		return strictAbsence
+	case !r.showsNoRecord() && s.mayBeEarlierRecord(e, r): // the owner's rule was not meant for an absence
+		return strictAbsence
+	case r.showsNoRecord(), r.Retry:
 		return plainAbsence
 	}
 	return noAbsence
@@ -105,9 +106,9 @@ func (e *Effect) settlingQueryResult() Result {
 // isSettledByAbsence includes a conclusive "not found".
 func (e *Effect) isSettledByAbsence() bool { return e.settlingQueryResult().isAbsence() }
 
-// isSettledByRetriedAbsence reports whether only the settling window makes the attempt after e safe.
-func (s *State) isSettledByRetriedAbsence(e *Effect) bool {
-	return s.absenceKindOf(e, e.settlingQueryResult()) == retriedAbsence
+// isSettledByStrictAbsence reports whether only the settling window makes the attempt after e safe.
+func (s *State) isSettledByStrictAbsence(e *Effect) bool {
+	return s.absenceKindOf(e, e.settlingQueryResult()) == strictAbsence
 }
 
 // IsProvenAbsent reports whether the live effect of a concern ended because the service had no record of it
@@ -147,6 +148,9 @@ type absenceTerm struct {
 	obstacle string
 }
 
+const forLaterEffects = ` (if the service shows every action within a known "settling_window", a new version can finish later ` +
+	"effects; see docs/start/lost-requests.md)"
+
 // absenceTermOf has every condition under which the ledger accepts an absence of the unknown effect e. The
 // reconciler checks the account and the service's clock, which the log does not show.
 func (s *State) absenceTermOf(e *Effect, kind absenceKind, at events.Instant) absenceTerm {
@@ -162,11 +166,9 @@ func (s *State) absenceTermOf(e *Effect, kind absenceKind, at events.Instant) ab
 	case c.MCP != nil && c.MCP.Command != nil:
 		return never("the MCP server keeps running, and may still process the call")
 	case kind == notFoundAbsence && !c.Reconcile.NotFoundIsConclusive:
-		return never(`its version of the operation lacks "not_found_is_conclusive", which a new version can set with a ` +
-			`"settling_window" if the service guarantees to show every action by then`)
-	case kind == retriedAbsence && window <= 0:
-		return never(`its version of the operation lacks a positive "settling_window", which a new version can set ` +
-			`if the service guarantees to show every action by then`)
+		return never(`its version of the operation lacks "not_found_is_conclusive"` + forLaterEffects)
+	case kind == strictAbsence && window <= 0:
+		return never(`its version of the operation lacks a positive "settling_window"` + forLaterEffects)
 	case s.HasUncertainSendTime(e):
 		return never("the clock may have been wrong when the effect was sent")
 	}
@@ -174,7 +176,7 @@ func (s *State) absenceTermOf(e *Effect, kind absenceKind, at events.Instant) ab
 	if term.from != Never {
 		term.from = term.from.Add(window)
 	}
-	if kind != retriedAbsence || term.obstacle != "" || e.Claim == nil || e.Claim.IdempotencyUntil == 0 {
+	if kind != strictAbsence || term.obstacle != "" || e.Claim == nil || e.Claim.IdempotencyUntil == 0 {
 		return term
 	}
 	endsTooLate := term.from != Never && term.from >= e.Claim.IdempotencyUntil

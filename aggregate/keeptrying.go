@@ -59,7 +59,7 @@ func (t *draft) keepTrying(e *Effect) {
 		return // the operator who accepted the unknown outcome may have done the work in another way
 	}
 	expires := e.Prepared.Binding.ExpiresAt
-	if t.s.isSettledByRetriedAbsence(e) {
+	if t.s.isSettledByStrictAbsence(e) {
 		if t.s.countAttemptsAfterAbsence(attempts) >= maxAttemptsAfterAbsence {
 			return
 		}
@@ -95,7 +95,7 @@ func (s *State) countAttemptsAfterAbsence(attempts step) (n int) {
 		if c.Retry.By != events.SystemActor {
 			continue
 		}
-		if previous := s.Effect(c.Retry.Previous); previous == nil || s.isSettledByRetriedAbsence(previous) {
+		if previous := s.Effect(c.Retry.Previous); previous == nil || s.isSettledByStrictAbsence(previous) {
 			n++
 		}
 	}

@@ -234,6 +234,7 @@ func TestRecordOfAnEarlierAttemptIsAnAbsence(t *testing.T) {
 		if e := s.query(firstPage, paid); e.Settled == nil || e.Settled.Outcome != events.OutcomeSucceeded {
 			t.Errorf("%s: settled = %+v, want the success on the second page", record, e.Settled)
 		}
+		wantInconclusive(t, retry("  settling_window: 2m\n", "").query(stale), "settling_window", false)
 		s = retry()
 		s.wait(storyWindow)
 		if e := s.query(firstPage, respond(200, `{}`)); e.Settled == nil || e.Settled.Evidence.Rule == "reconcile.rules[4]" {

@@ -618,14 +618,14 @@ settling window ends during the query:
 absence counts at once:
   guarantee: An absence frees a step only
   file: aggregate/absence.go
-  old: 'case isUnproven, r.Retry:'
+  old: 'case r.showsNoRecord(), r.Retry:'
   new: 'case false:'
   test: reconciler.TestEachRuleWaitsForItsProof
 
 absence is retried without a window:
   guarantee: An absence frees a step only
   file: aggregate/absence.go
-  old: 'kind == retriedAbsence && window <= 0'
+  old: 'kind == strictAbsence && window <= 0'
   new: 'false'
   test: reconciler.TestEachRuleWaitsForItsProof
 
@@ -660,12 +660,12 @@ absences are retried without a limit:
 an earlier attempt ends the next one:
   guarantee: An absence frees a step only
   file: aggregate/absence.go
-  old: 'r.showsNoRecord() || s.mayBeEarlierRecord(e, r)'
-  new: 'r.showsNoRecord()'
+  old: '!r.showsNoRecord() && s.mayBeEarlierRecord(e, r)'
+  new: 'false'
   test: reconciler.TestRecordOfAnEarlierAttemptIsAnAbsence
 
 key is resent without a margin:
-  guarantee: An idempotency key is resent only
+  guarantee: An unknown effect is resubmitted only
   file: aggregate/resubmit.go
   old: deadline.Add(resubmitMargin) >=
   new: deadline >=
@@ -739,7 +739,7 @@ late result allows a retry after a resubmission:
 ledger retry extends the expiry:
   guarantee: "The ledger's own retry has the same"
   file: aggregate/keeptrying.go
-  old: "e.Prepared.Binding.ExpiresAt, credential"
+  old: "expires, credential"
   new: "t.s.operatorExpiry(e, t.s.destinationOf(e).contract, t.in.At), credential"
   test: aggregate.TestLedgerRetriesWithTheSameRequest
 
