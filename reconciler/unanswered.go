@@ -20,7 +20,10 @@ func describeUnanswered(status int64) string {
 	switch {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden, status == http.StatusProxyAuthRequired:
 		hint = "the credentials were rejected, so check the operation's secrets"
-	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed, status == http.StatusGone:
+	case status == http.StatusNotFound, status == http.StatusGone:
+		return fmt.Sprintf("the contract has no rule for the answer to the query (status %d), so it proves nothing; "+
+			"if the service should have the action, check the query's URL", status)
+	case status == http.StatusMethodNotAllowed:
 		hint = "the contract has no rule for this status, so check the query's URL"
 	case status == http.StatusTooManyRequests:
 		hint = "the service is busy, so reconcile again later"

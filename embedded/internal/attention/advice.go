@@ -307,7 +307,7 @@ func (a groupAdvice) closings() (all []choice) {
 			hint.New("revoke", "EFFECT")))
 	}
 	return append(all, suggestVerb(wire.EffectDismiss, onlySilence,
-		narrow(hint.New("dismiss", "--operation %s --cause %s", a.group.Operation, a.group.Cause), a.absent).With("--reason TEXT")))
+		narrow(hint.New("dismiss", "--operation %s --cause %s --reason TEXT", a.group.Operation, a.group.Cause), a.absent)))
 }
 
 const onlySilence = "only silence this"

@@ -92,21 +92,16 @@ func (b *builder) statementUnit(name events.OperationName) string {
 	return "UNIT"
 }
 
-// queryOutlooks returns the outlook of each sample that has one.
-func queryOutlooks(samples []sample) (all []wire.QueryOutlook) {
-	for _, x := range samples {
-		if x.Query != nil {
-			all = append(all, *x.Query)
-		}
-	}
-	return all
-}
-
 // describeLastQueries tells why queries have not settled the samples.
 func describeLastQueries(samples []sample) []string {
-	reasons, _ := words.DescribeQueries(queryOutlooks(samples))
-	isCommon := len(reasons) == 1 && !slices.ContainsFunc(samples, func(x sample) bool { return x.Query == nil || x.Query.Why == "" })
-	if isCommon {
+	var outlooks []wire.QueryOutlook
+	for _, x := range samples {
+		if x.Query != nil && x.Query.Why != "" {
+			outlooks = append(outlooks, *x.Query)
+		}
+	}
+	reasons, _ := words.DescribeQueries(outlooks)
+	if len(reasons) == 1 && len(outlooks) == len(samples) {
 		return reasons
 	}
 	for i := range reasons {
@@ -117,7 +112,14 @@ func describeLastQueries(samples []sample) []string {
 
 // adviseOnQueries returns the waits after which a query may settle the samples. They come before every command.
 func (b *builder) adviseOnQueries(a groupAdvice) (all []choice) {
-	outlooks := queryOutlooks(a.samples)
+	var outlooks []wire.QueryOutlook
+	for _, x := range a.samples {
+		// If a query is due and can help, there is nothing to wait for.
+		isDue := x.Query != nil && x.Query.At == b.Now && len(x.Remedies[0].After) == 0
+		if x.Query != nil && !isDue {
+			outlooks = append(outlooks, *x.Query)
+		}
+	}
 	_, waits := words.DescribeQueries(walltime.Convert(b.state.Head().Clock, outlooks))
 	for _, wait := range waits {
 		all = append(all, choice{Text: wait})

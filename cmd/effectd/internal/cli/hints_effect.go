@@ -32,6 +32,7 @@ func (e *Env) PrintEffectHints(x *wire.Effect) {
 	e.PrintRemedies(x)
 	switch {
 	case e.JSON, x.Outcome == events.OutcomeSucceeded, x.Evidence == nil:
+	case x.Evidence.Source == string(events.MethodQuery): // the response to a query is never stored
 	case !x.Guarded && x.Evidence.Status != 0:
 		e.Note("  → an operator can read the service's response, if it was stored: %s", forOperator(hint.New("response", "%s", x.EffectID)))
 	}

@@ -68,7 +68,7 @@ var GuaranteeDescriptions = map[events.Guarantee][2]string{
 		"service detects duplicates by idempotency key"},
 	events.GuaranteeKeyEnforced: {"the service processes each idempotency key at most once within a declared period", "the contract does not declare that the " +
 		"service processes each idempotency key at most once; see the \"idempotency\" section"},
-	events.GuaranteeResubmitSameKey: {"an operator can resend the request with the same key", "the request is never resent"},
+	events.GuaranteeResubmitSameKey: {"an operator can resend the request with the same key", "an unknown effect is never resent"},
 	events.GuaranteePrecondition: {"a request can include the expected state of the resource", "a request cannot include the expected state " +
 		"of the resource"},
 	events.GuaranteePreconditionRequired: {"every request must include a precondition", "a request does not need a precondition"},
@@ -175,14 +175,18 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 	if c.CouldKeepTrying() {
 		out.Suggestions = append(out.Suggestions, `add "keep_trying: true", which requires "expires", so that the node retries temporary failures that provably had no effect`)
 	}
+	absence, hasAbsenceRule := findAbsenceRule(c)
+	if hasAbsenceRule && absence.Retry && !c.Reconcile.Auto {
+		out.Suggestions = append(out.Suggestions, `add "auto: true" to "reconcile", so that a lost request does not wait for an operator's query`)
+	}
 	supports := c.Supports()
 	for _, g := range events.Guarantees() {
 		if supports[string(g)] {
 			out.Promises = append(out.Promises, guaranteeReport{g, GuaranteeDescriptions[g][0]})
 		} else {
 			says := GuaranteeDescriptions[g][1]
-			if g == events.GuaranteeConclusiveAbsence && hasAbsenceRule(c) {
-				says = `this guarantee needs a "not_found" rule, but the query's rule for no_effect counts after the "settling_window"`
+			if g == events.GuaranteeConclusiveAbsence && hasAbsenceRule {
+				says = `not needed, because the query's rule for no_effect counts after the "settling_window"`
 			}
 			if c.ReadOnly && (g == events.GuaranteeQuery || g == events.GuaranteeConclusiveAbsence) {
 				says = "not needed, because a read never has an unknown outcome"
@@ -203,14 +207,15 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 	return out
 }
 
-// hasAbsenceRule reports whether a query can record `no_effect` without the service's record of the action.
-func hasAbsenceRule(c *operation.Contract) bool {
+// findAbsenceRule returns the first rule by which a query records `no_effect` after a positive settling window,
+// without the service's record of the action.
+func findAbsenceRule(c *operation.Contract) (operation.RuleTerms, bool) {
 	for _, rule := range c.QueryRules() {
 		if rule.Outcome == events.OutcomeNoEffect && !rule.HasProviderRef && c.Reconcile.SettlingWindow > 0 {
-			return true
+			return rule, true
 		}
 	}
-	return false
+	return operation.RuleTerms{}, false
 }
 
 // show prints the guarantees that the operation does and does not provide, followed by each problem
