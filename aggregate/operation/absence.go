@@ -26,17 +26,32 @@ func (c *compiler) warnAboutAbsences(out *Contract, reconcile *node) {
 	if r == nil || items == nil || len(c.faults) > 0 || out.Kind == KindCaller {
 		return
 	}
-	isRetried := false
+	isRetried, absences := false, 0
 	for i := range r.rules {
-		switch rule := &r.rules[i]; {
-		case !out.isRuleForAbsence(rule):
+		if r.rules[i].notFound || out.isRuleForAbsence(&r.rules[i]) {
+			absences++
+		}
+	}
+	for i := range r.rules {
+		rule, item := &r.rules[i], items.items[i]
+		switch isAbsence := out.isRuleForAbsence(rule); {
+		case !isAbsence && !rule.retry:
+		case out.MCP != nil && out.MCP.Command != nil:
+			c.warn(item, "this rule never settles an unknown effect, because the MCP server keeps running and may process a call late", "remove the rule")
+		case !isAbsence && r.SettlingWindow == 0:
+			c.warn(item, `without a positive "settling_window", this rule has a request sent again at once, and does not count after an earlier attempt`,
+				setSettlingWindow)
+		case !isAbsence:
 		case rule.retry && r.SettlingWindow == 0:
-			c.warn(items.items[i], `without a positive "settling_window", this rule never counts, so a lost request stays unknown`, setSettlingWindow)
+			c.warn(item, `without a positive "settling_window", this rule never counts, so a lost request stays unknown`, setSettlingWindow)
 		case reconcile.get("settling_window") == nil:
-			c.warn(items.items[i], `without a "settling_window", this rule records no_effect as soon as the send has ended, `+
+			c.warn(item, `without a "settling_window", this rule records no_effect as soon as the send has ended, `+
 				"although a slow service may still perform the action", setSettlingWindow)
 		case rule.retry:
 			isRetried = true
+		case absences > 1 && out.canMatchSuccess(rule):
+			c.warn(item, `without a "provider_ref", this rule means that the service has no record of the action`,
+				`if it describes a decline, add the "provider_ref" of the service's record`)
 		}
 	}
 	if isRetried {
@@ -46,14 +61,17 @@ func (c *compiler) warnAboutAbsences(out *Contract, reconcile *node) {
 
 // isRuleForAbsence reports whether a query rule records `no_effect` without the service's record of the action.
 func (c *Contract) isRuleForAbsence(r *rule) bool {
-	canMatch := func(status int64) bool {
-		match, _ := (&loggedScope{contract: c, logged: LoggedResponse{Status: status}}).eval(r.when)
-		return match != types.False
-	}
 	if r.outcome != events.OutcomeNoEffect {
 		return false
 	}
-	return r.providerRef == nil || !slices.ContainsFunc([]int64{200, 201, 202, 204}, canMatch)
+	return r.providerRef == nil || !c.canMatchSuccess(r)
+}
+
+func (c *Contract) canMatchSuccess(r *rule) bool {
+	return slices.ContainsFunc([]int64{200, 201, 202, 204}, func(status int64) bool {
+		match, _ := (&loggedScope{contract: c, logged: LoggedResponse{Status: status}}).eval(r.when)
+		return match != types.False
+	})
 }
 
 // warnAboutLongWindow warns if a send that times out and its window leave no time for the ledger's retry.

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -126,9 +127,9 @@ func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 
 func (c *Contract) applyRules(rules []rule, v *scope) (Verdict, bool) {
 	scrubber := func(limit int) *Scrubber { return c.newScrubberWithLimit(limit, v.Input, v.response.Tokens) }
-	nameless, lacks := "", ""
+	nameless, lacks, unevaluated := "", "", ""
 	for i := range rules {
-		v.abort = abort{}
+		v.abort, v.hasFailed = abort{}, false
 		verdict, ok := rules[i].evaluate(v, scrubber)
 		if v.abort.cause != "" {
 			// A later rule proves nothing, because this one might have matched first.
@@ -144,8 +145,15 @@ func (c *Contract) applyRules(rules []rule, v *scope) (Verdict, bool) {
 			// The service may have a record that the rules could not read (invariant O9).
 			break
 		}
+		if ok && unevaluated != "" && rules[i].retriesOnStatusAlone(v) {
+			return Verdict{Incomplete: unevaluated + ".when cannot be evaluated on the response, which may show the action, and " +
+				rules[i].name + " does not read the body"}, false
+		}
 		if ok {
 			return verdict, true
+		}
+		if v.hasFailed {
+			unevaluated = cmp.Or(unevaluated, rules[i].name)
 		}
 		if nameless == "" {
 			nameless, lacks = verdict.Nameless, verdict.Lacks
@@ -167,6 +175,13 @@ func (r *rule) needsReadableResponse(verdict Verdict, v *scope) bool {
 	return verdict.Retry || !isFinding
 }
 
+// retriesOnStatusAlone reports whether the rule would send a request again only because no earlier rule has found
+// it in a query's successful response.
+func (r *rule) retriesOnStatusAlone(v *scope) bool {
+	readsBody := r.when.readsPath("response", "json") || r.when.readsPath("response", "xml") || r.when.readsPath("response", "text")
+	return r.kind == ruleQuery && r.retry && v.response.isSuccess() && !readsBody
+}
+
 // evaluate evaluates the rule against a response. It returns false if the rule does not match or
 // cannot be evaluated (invariant O6). The rule's `cost` and `result` expressions have no influence
 // on whether it matches, because an invalid cost or result must not change the outcome. The result
@@ -184,6 +199,7 @@ func (r *rule) evaluate(v *scope, scrubber func(limit int) *Scrubber) (Verdict, 
 		return Verdict{Nameless: r.name, Lacks: "when cannot be evaluated on the XML response"}, false
 	}
 	if err != nil || match != types.True {
+		v.hasFailed = err != nil
 		return Verdict{}, false
 	}
 	v.missed = false

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"slices"
 	"strings"
 
 	"cel.dev/cel-go/common/types"
@@ -28,7 +27,7 @@ type Finding struct {
 // RunQuery calls `send` to send the reconciliation query. It then follows `reconcile.query.next`
 // from page to page, until either a rule finds the effect or there are no more pages. It concludes
 // that the effect is absent only if every page proves this (invariant O13). A failure that may be an
-// earlier attempt's is the result only if no later page shows more.
+// earlier attempt's is the result only if every other page proves the absence too.
 //
 // Errors from [Contract.HTTPQuery] and from `send` are returned unchanged.
 func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Finding, error) {
@@ -39,6 +38,7 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 	var f Finding
 	var inconclusivePages []Finding // pages that do not rule out the effect
 	var failure *Finding            // the first that may be an earlier attempt's
+	var final *Finding              // the first `no_effect` without `retry`, which may be a decline
 	for {
 		response, err := send(call)
 		if err != nil {
@@ -62,35 +62,37 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 		}
 		if !f.Matched || isBadPage {
 			inconclusivePages = append(inconclusivePages, f)
+		} else if f.Verdict.Outcome == events.OutcomeNoEffect && !f.Verdict.Retry {
+			final = cmp.Or(final, new(f))
 		}
 		next, err := c.nextPage(call.URL, v)
 		switch {
 		case err != nil:
 			return f.markInconclusive(err.Error()), nil
-		case next == "" && failure != nil:
-			if i := slices.IndexFunc(inconclusivePages, Finding.isUnreadable); i >= 0 {
-				return f.markInconclusive(inconclusivePages[i].describeInconclusivePage()), nil
-			}
-			failure.Pages = f.Pages
-			return *failure, nil
 		case next == "":
 			for _, page := range inconclusivePages {
 				if page.Pages == f.Pages || !c.wouldProveAbsenceIfLastPage(page.Response, v) {
 					return f.markInconclusive(page.describeInconclusivePage()), nil
 				}
 			}
+			pages := f.Pages
+			if failure != nil {
+				f = *failure
+			} else if f.Verdict.Retry && final != nil {
+				f = *final
+			}
+			f.Pages = pages
 			return f, nil
 		case f.Pages == MaxPages:
-			return f.markInconclusive(fmt.Sprintf("the effect was not found in the first %d pages of results, and more pages "+
-				"remain; narrow the query, for example by filtering on sent_at", MaxPages)), nil
+			problem := "the effect was not found"
+			if failure != nil {
+				problem = "only a record that may be an earlier attempt's was found"
+			}
+			return f.markInconclusive(fmt.Sprintf("%s in the first %d pages of results, and more pages "+
+				"remain; narrow the query, for example by filtering on sent_at", problem, MaxPages)), nil
 		}
 		call.URL = next
 	}
-}
-
-// isUnreadable reports whether the page in f may have a record that no rule could read.
-func (f Finding) isUnreadable() bool {
-	return !f.Response.isSuccess() || f.Verdict.Garbled || f.Verdict.Nameless != "" || f.Verdict.NeedsPayload
 }
 
 // describeInconclusivePage returns a message explaining that the page in f does not prove that the

@@ -47,6 +47,7 @@ type scope struct {
 	// collected is set if nothing is known about the effect. missed is set once an expression has
 	// read a variable that is unavailable for that reason, or because the payload was shredded.
 	collected, missed bool
+	hasFailed         bool // the condition of the current rule could not be evaluated
 	// defect is set once the current expression has read a part of the response that has no value.
 	defect string
 	abort  abort

@@ -210,6 +210,9 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 // findAbsenceRule returns the first rule by which a query records `no_effect` after a positive settling window,
 // without the service's record of the action.
 func findAbsenceRule(c *operation.Contract) (operation.RuleTerms, bool) {
+	if c.Kind == operation.KindCaller || c.MCP != nil && c.MCP.Command != nil { // the action may still be running
+		return operation.RuleTerms{}, false
+	}
 	for _, rule := range c.QueryRules() {
 		if rule.Outcome == events.OutcomeNoEffect && !rule.HasProviderRef && c.Reconcile.SettlingWindow > 0 {
 			return rule, true

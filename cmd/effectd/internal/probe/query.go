@@ -47,11 +47,11 @@ func (p *prober) checkQueryFindsEffect() (Verdict, string) {
 		v := f.Verdict
 		p.found = err == nil && f.Matched && !isAbsent(f)
 		isMissing := v.NotFound || isAbsent(f) && (v.ProviderRef == "" || f.Response.Status > 299)
-		isConclusive := isMissing && (!v.NotFound || r.NotFoundIsConclusive)
+		neverCounts := v.NotFound && !r.NotFoundIsConclusive || v.Retry && r.SettlingWindow == 0
 		switch {
 		case err != nil || !f.Matched:
 			return explainInconclusiveQuery(f, err)
-		case isConclusive && age >= r.SettlingWindow:
+		case isMissing && !neverCounts && age >= r.SettlingWindow:
 			return DoesNotHold, fmt.Sprintf("the request %s, but the query did not find the effect after the settling "+
 				"window, so effectd would record it as no_effect", first)
 		case isMissing && age < p.Wait && wait.For(p.ctx, min(queryInterval, p.Wait-age)):
