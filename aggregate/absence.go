@@ -112,7 +112,7 @@ func (s *State) isSettledByStrictAbsence(e *Effect) bool {
 }
 
 // IsProvenAbsent reports whether the live effect of a concern ended because the service had no record of it
-// after a positive settling window, and nothing has put that in doubt.
+// after a positive settling window, and neither a gap nor an acknowledgement may hide that it was done otherwise.
 func (s *State) IsProvenAbsent(n *NotDone, cause wire.AttentionCause) bool {
 	if cause != wire.AttentionRejected && cause != wire.AttentionNotRetried {
 		return false
@@ -122,7 +122,7 @@ func (s *State) IsProvenAbsent(n *NotDone, cause wire.AttentionCause) bool {
 		return false // without reading the record
 	}
 	e := s.Effect(n.EffectID)
-	if e == nil || e.Unknown == nil || !e.isSettledByAbsence() || s.precedesGap(e) {
+	if e == nil || e.Unknown == nil || !e.isSettledByAbsence() || e.Acknowledged != nil || s.precedesGap(e) {
 		return false
 	}
 	// Releases before 0.10.0 did not wait for the window.
@@ -173,6 +173,13 @@ func (s *State) absenceTermOf(e *Effect, kind absenceKind, at events.Instant) ab
 		return never("the clock may have been wrong when the effect was sent")
 	}
 	term := s.sendCutoff(e, c)
+	if kind != notFoundAbsence && s.precedesGap(e) {
+		// The missing history may have found the same absence, and sent the step again with the same key.
+		if !s.head.Gap.Confirmed {
+			return never("part of the ledger's history is missing, and its owner has not confirmed that")
+		}
+		term.from = max(term.from, s.head.Gap.Since)
+	}
 	if term.from != Never {
 		term.from = term.from.Add(window)
 	}

@@ -48,10 +48,15 @@ func (s *State) expectedAbsence(e *Effect) absenceKind {
 			return notFoundAbsence
 		}
 		r := Result{Outcome: rule.Outcome, Retry: rule.Retry, Evidence: events.Evidence{Rule: name, Status: evidence.Status}}
-		r.ProviderRef = namedTestimony(events.Contradicted{Evidence: evidence}, e).providerRef
+		r.ProviderRef = evidenceReference(e, evidence)
 		return s.absenceKindOf(e, r)
 	}
 	return noAbsence
+}
+
+// evidenceReference returns the provider reference that a rule has taken from a response about e, or "".
+func evidenceReference(e *Effect, evidence events.Evidence) string {
+	return namedTestimony(events.Contradicted{Evidence: evidence}, e).providerRef
 }
 
 func isAbsenceRule(r operation.RuleTerms) bool {
@@ -121,7 +126,10 @@ func (s *State) explainLastQuery(e *Effect, term absenceTerm) string {
 	if last.Evidence != nil {
 		evidence = *last.Evidence
 	}
-	const foundNothing = "the last query did not find the action"
+	foundNothing := "the last query did not find the action"
+	if evidence.Status <= 299 && evidenceReference(e, evidence) != "" {
+		foundNothing = "the last query found a record that may be an earlier attempt's"
+	}
 	isAbsence := evidence.Rule != "" && s.expectedAbsence(e) != noAbsence
 	switch {
 	case isAbsence && term.obstacle != "":

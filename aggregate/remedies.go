@@ -286,6 +286,9 @@ func (r *review) retryRisks(next *Effect) (risks []wire.Risk) {
 	if r.standing.State.Terminal() && !r.standing.retryable {
 		risks = append(risks, wire.RiskFinalAnswer)
 	}
+	if r.latest.Acknowledged != nil && r.latest.settlingQueryResult().Outcome == events.OutcomeNoEffect {
+		risks = append(risks, wire.RiskAcknowledged)
+	}
 	if next.BusinessKey() == "" {
 		risks = append(risks, wire.RiskNoBusinessKey)
 	}

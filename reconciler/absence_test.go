@@ -26,7 +26,7 @@ reconcile:
     - {when: response.status == 200 && response.json.busy, outcome: no_effect, retry: true, provider_ref: response.json.id}
     - {when: response.status == 200 && response.json.declined, outcome: no_effect, provider_ref: response.json.id}
     - {when: response.status == 200 && response.json.failed, outcome: failed, cost: {usd_cents: "0"}}
-    - {when: response.status == 404 || response.status == 200, outcome: no_effect, retry: true}
+    - {when: response.status == 404 || size(response.json.items) == 0, outcome: no_effect, retry: true}
 `
 
 const storyWindow = 2 * time.Minute
@@ -79,7 +79,7 @@ func TestEarlyQueriesLeaveTheAutomaticOnesToFinishTheStep(t *testing.T) {
 }
 
 func TestAnswerThatCanNeverCountUsesAnAttempt(t *testing.T) {
-	s := newLostRequest(t, "response.status == 200, outcome: no_effect, retry: true", "response.status == 200, not_found: true")
+	s := newLostRequest(t, "== 0, outcome: no_effect, retry: true", "== 0, not_found: true")
 	wantInconclusive(t, s.loseRequest(), "not_found_is_conclusive", false)
 }
 
@@ -191,13 +191,50 @@ func TestLedgerDoesNotRetryAnAcknowledgedAbsence(t *testing.T) {
 	s.timeOut()
 	s.must(aggregate.Acknowledge{Caller: rehearsal.Operator, EffectID: s.first, Reason: "paid by hand"})
 	s.wait(storyWindow)
-	s.query(absent)
+	e := s.query(absent)
 	s.wantAttempts(1, wire.StateSettled)
+	now, _ := s.Now()
+	if s.State().ConcernView(s.State().EndedConcern(e.ID), "", now).Absent {
+		t.Error("the step is listed as absent, want it to stay out of the command that sends those")
+	}
+	if got := s.verdict().Remedies[0].Risks; !slices.Contains(got, wire.RiskAcknowledged) {
+		t.Errorf("the risks of a retry = %v, want the acknowledgement", got)
+	}
+}
+
+func TestDeclineOnOnePageOutweighsARetryOnAnother(t *testing.T) {
+	s := newLostRequest(t, "response.json.declined, outcome: no_effect, provider_ref: response.json.id", "response.json.declined, outcome: no_effect")
+	s.timeOut()
+	s.wait(storyWindow)
+	s.query(withNextPage(respond(200, `{"declined": true}`)), respond(200, `{"items": []}`))
+	s.wantAttempts(1, wire.StateSettled)
+}
+
+func withNextPage(r operation.Response) operation.Response {
+	r.Headers = map[string]string{"link": `</more>; rel="next"`}
+	return r
+}
+
+// The list has the action, but also an item on which the rule that looks for it fails.
+func TestStatusAloneIsNoAbsenceAfterARuleHasFailed(t *testing.T) {
+	s := newStory(t, `reconcile:
+  settling_window: 2m
+  `+queryByKey+`
+  rules:
+    - {when: "response.status == 200 && size(response.json.items.filter(c, c.key == idempotency_key)) > 0", outcome: succeeded}
+    - {when: response.status == 200, outcome: no_effect, retry: true}
+`)
+	s.timeOut()
+	s.wait(storyWindow)
+	ours := string(s.latest().Prepared.Binding.IdempotencyKey)
+	wantInconclusive(t, s.query(respond(200, `{"items": [{"key": "`+ours+`"}, {}]}`)), "reconcile.rules[0].when", false)
+	s.query(respond(200, `{"items": [{"key": "another"}]}`))
+	s.wantAttempts(2, wire.StateAdmitted)
 }
 
 func TestAbsenceProvesNothingIfAnEarlierRuleCouldNotReadTheResponse(t *testing.T) {
 	for _, body := range []string{`{"paid": true, "id": ""}`, `{"paid": true, "id": "", "busy": true}`, "Please log in."} {
-		s := newLostRequest(t)
+		s := newLostRequest(t, "size(response.json.items) == 0", "response.text != ''")
 		s.timeOut()
 		s.wait(storyWindow)
 		if e := s.query(respond(200, body)); e.State != wire.StateUnknown {
@@ -226,8 +263,10 @@ func TestRecordOfAnEarlierAttemptIsAnAbsence(t *testing.T) {
 		s := retry()
 		wantInconclusive(t, s.query(stale), "the query was early", true)
 		s.wait(storyWindow)
-		firstPage := stale
-		firstPage.Headers = map[string]string{"link": `</more>; rel="next"`}
+		firstPage := withNextPage(stale)
+		if e := s.query(withNextPage(respond(200, `{"items": ["pending"]}`)), stale); e.State != wire.StateUnknown {
+			t.Errorf("%s: beside a record that no rule matches, the effect is %s, want unknown", record, e.State)
+		}
 		if e := s.query(firstPage, respond(500, "")); e.State != wire.StateUnknown {
 			t.Errorf("%s: without the second page, the effect is %s, want unknown", record, e.State)
 		}
@@ -237,7 +276,7 @@ func TestRecordOfAnEarlierAttemptIsAnAbsence(t *testing.T) {
 		wantInconclusive(t, retry("  settling_window: 2m\n", "").query(stale), "settling_window", false)
 		s = retry()
 		s.wait(storyWindow)
-		if e := s.query(firstPage, respond(200, `{}`)); e.Settled == nil || e.Settled.Evidence.Rule == "reconcile.rules[4]" {
+		if e := s.query(firstPage, respond(200, `{"items": []}`)); e.Settled == nil || e.Settled.Evidence.Rule == "reconcile.rules[4]" {
 			t.Errorf("%s: settled = %+v, want the record on the first page", record, e.Settled)
 		}
 	}
@@ -269,7 +308,7 @@ func TestVerdictRecommendsOnlyWhatCanHelp(t *testing.T) {
 	const (
 		retried  = "outcome: no_effect, retry: true}\n"
 		manual   = "  auto: true\n"
-		absence  = "response.status == 404 || response.status == 200, "
+		absence  = "response.status == 404 || size(response.json.items) == 0, "
 		notFound = absence + "not_found: true}\n"
 	)
 	for name, c := range map[string]struct {
@@ -313,8 +352,11 @@ func TestVerdictRecommendsOnlyWhatCanHelp(t *testing.T) {
 func TestAbsenceAfterARestoreIsNotRetried(t *testing.T) {
 	s := newLostRequest(t)
 	s.timeOut()
-	s.must(aggregate.ConfirmPlace{HistoryMissing: true, Since: s.world.At,
+	lost := s.world.At
+	s.wait(time.Hour)
+	s.must(aggregate.ConfirmPlace{HistoryMissing: true, Since: lost,
 		Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: []events.OperationName{"pay"}}})
+	wantInconclusive(t, s.query(absent), "the query was early", true) // a retry in the gap may still be booked
 	s.wait(storyWindow)
 	s.query(absent)
 	s.wantAttempts(1, wire.StateSettled)

@@ -44,13 +44,13 @@ func describeWaitForQuery(o wire.QueryOutlook) string {
 	case o.Running:
 		return "wait for the reconciliation attempt that is running"
 	case o.Automatic && o.Node != "" && o.At != 0:
-		return restart + "; the next automatic query is due at " + at
+		return "wait for the next automatic query, which is due at " + at + "; if that is early too, " + restart
 	case o.Automatic && o.Node != "":
 		return restart + "; the last automatic query waits for that"
 	case o.Automatic:
 		return "wait for the next automatic query, which is due at " + at
 	case o.Node != "":
-		return restart
+		return "if a query after the settling window is still early, " + restart
 	case o.At != 0:
 		return "wait until " + at + ", because the action can appear at the service until then"
 	}

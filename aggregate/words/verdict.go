@@ -60,6 +60,7 @@ var risks = map[wire.Risk]string{
 		"under another name; check the service's records first",
 	wire.RiskTokenRemoved: "the node stopped retrying, because the token with which the step was requested has been removed; " +
 		"check that the request is genuine; the node will not retry an operator's attempt either",
+	wire.RiskAcknowledged: "an operator acknowledged it while it was unknown, and may have done the work in another way; effectd get shows the reason",
 	wire.RiskOverwrite:    "the request is an unconditional write, which may overwrite a newer one",
 	wire.RiskNewApproval:  "the new attempt needs new approvals",
 	wire.RiskOlderVersion: "the new attempt keeps its version of the operation, although a newer one exists",

@@ -118,6 +118,8 @@ const (
 	RiskGap Risk = "gap"
 	// RiskTokenRemoved means that the token with which the step was requested has been removed.
 	RiskTokenRemoved Risk = "token_removed"
+	// RiskAcknowledged means that an operator accepted the unknown outcome, and may have done the work in another way.
+	RiskAcknowledged Risk = "acknowledged"
 	// RiskOverwrite means that the request is an unconditional write, which may overwrite a newer one.
 	RiskOverwrite Risk = "overwrite"
 	// RiskNewApproval means that the next attempt waits for new approvals.

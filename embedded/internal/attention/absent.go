@@ -47,8 +47,8 @@ func (b *builder) explainAbsent(a groupAdvice) string {
 		return x.effect != nil && b.state.Operation(a.group.Operation, x.effect.Prepared.Binding.OperationVersion).Contract.KeepTrying
 	})
 	if keepsTrying && a.group.Cause == wire.AttentionNotRetried {
-		return "the node sends a step again at most five times after an absence, and only before its expiry and without a new approval; " +
-			"if absences repeat, check that the query can find an action before you send more"
+		return "the node sends a step again at most five times after an absence, and only if no expiry, approval, budget or end of " +
+			"the task or the key prevents that; if absences repeat, check that the query can find an action before you send more"
 	}
 	return `the node sends such work again only with "keep_trying: true", and a query rule with "outcome: no_effect" and "retry: true"`
 }

@@ -126,7 +126,7 @@ func retryBacklog(name events.OperationName) hint.Command {
 // isRunnable reports whether an operator can run the remedy for a whole group without further arguments, once
 // the group's own cause is fixed. After a gap, each step first needs a check at the service.
 func (a groupAdvice) isRunnable(r *wire.Remedy) bool {
-	if r == nil || slices.Contains(r.Risks, wire.RiskGap) {
+	if r == nil || slices.Contains(r.Risks, wire.RiskGap) || a.recommends(isAcknowledged) {
 		return false
 	}
 	for _, p := range r.After {
@@ -137,6 +137,8 @@ func (a groupAdvice) isRunnable(r *wire.Remedy) bool {
 	}
 	return r.Verb == wire.EffectRetry || r.Verb == wire.LedgerResume
 }
+
+func isAcknowledged(r wire.Remedy) bool { return slices.Contains(r.Risks, wire.RiskAcknowledged) }
 
 // runnableCommand returns the first recommended remedy that is runnable, or "".
 func (a groupAdvice) runnableCommand() string {

@@ -88,6 +88,9 @@ func (b *builder) describeDetails(a groupAdvice) []string {
 	if g.Absent {
 		return []string{b.explainAbsent(a)}
 	}
+	if a.recommends(isAcknowledged) {
+		return []string{"this includes work that an operator acknowledged while it was unknown, and may have done in another way"}
+	}
 	switch g.Cause {
 	case causeSuperseded:
 		return b.describeOldRequests(g, a.samples)

@@ -72,7 +72,9 @@ type reconcileResult struct {
 	EffectID events.EffectID `json:"effect_id"`
 	State    wire.State      `json:"state"`
 	Outcome  events.Outcome  `json:"outcome,omitzero"`
-	Attempt  *wire.Attempt   `json:"attempt,omitzero"` // set if the attempt was inconclusive
+	// LatestAttempt is set if the step has a later attempt, which the node makes with keep_trying.
+	LatestAttempt events.EffectID `json:"latest_attempt,omitzero"`
+	Attempt       *wire.Attempt   `json:"attempt,omitzero"` // set if the attempt was inconclusive
 	// Error is set if the ledger refused to attempt reconciliation.
 	Error  *wire.Error `json:"error,omitzero"`
 	effect wire.Effect // as the attempt has left it
@@ -192,6 +194,10 @@ func (c *ReconcileCmd) reconcileOne(ctx context.Context, l *client.Client, a *re
 		return err
 	}
 	a.tried, a.State, a.Outcome, a.result, a.effect = true, x.State, x.Outcome, words.State(&x), x
+	a.LatestAttempt = x.LatestAttempt
+	if x.LatestAttempt != "" {
+		a.result += "; retried as " + string(x.LatestAttempt) + ", so do not do it by hand"
+	}
 	if n := len(x.Attempts); x.State == wire.StateUnknown && n > 0 {
 		a.Attempt = &x.Attempts[n-1]
 		a.result += "; attempt: " + words.Attempt(a.Attempt, string(a.Attempt.Result))
