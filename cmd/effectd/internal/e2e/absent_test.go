@@ -86,3 +86,15 @@ func TestEarlyQueryTellsWhenAnotherCanSettle(t *testing.T) {
 		t.Errorf("item = %+v, want the reason, and the wait as the first choice", item)
 	}
 }
+
+func TestBulkQueryNamesTheNodesRetry(t *testing.T) {
+	t.Parallel()
+	contract := strings.NewReplacer("WINDOW", "1ms", "404, outcome: no_effect", "404, outcome: no_effect, retry: true").Replace(queriedChargeContract) +
+		"keep_trying: true\nexpires: 1h\n"
+	file := writeTempFile(t, "charge.yaml", strings.ReplaceAll(contract, "URL", "https://pay.example"))
+	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, `add "auto: true"`)
+	do, _ := startLedgerWithScriptedService(t, contract, http.StatusBadGateway, 404, 200)
+	do(stepArgs("submit", "lost")...).want(t, 3)
+	do("reconcile", "--all").want(t, 0).wantStdout(t, "no_effect; retried as")
+	do(stepArgs("get", "lost", "--wait", "terminal")...).wantStdout(t, "succeeded")
+}

@@ -156,6 +156,7 @@ func newTestOptions(t *testing.T, text, precondition, other string) Options {
 func TestVerdictsMatchServiceBehavior(t *testing.T) {
 	t.Parallel()
 	const current = `{"etag":"\"7\""}`
+	const notFound, retried = "not_found: true", "outcome: no_effect, retry: true"
 	// want has one letter for each guarantee, in the order of the checks: "h" if it holds, "N" if
 	// it is violated, and "?" if the test is inconclusive.
 	for _, c := range []struct {
@@ -189,6 +190,9 @@ func TestVerdictsMatchServiceBehavior(t *testing.T) {
 		{name: "ignores the filter", service: &fakeService{ignoresFilter: true}, want: "hhNhhh?"},
 		{name: "lags within the window", service: &fakeService{lag: 3 * time.Second}, want: "hhhhhh?"},
 		{name: "lags beyond the window", service: &fakeService{lag: 9 * time.Second}, want: "hN?hhh?"},
+		{name: "an absence within the window", service: &fakeService{lag: 3 * time.Second}, edit: []string{notFound, retried}, want: "hhhhhh?"},
+		{name: "an absence beyond the window", service: &fakeService{lag: 9 * time.Second}, edit: []string{notFound, retried}, want: "hN?hhh?"},
+		{name: "an absence that never counts", service: &fakeService{lag: time.Hour}, edit: []string{notFound, retried, "5s", "0s"}, want: "h??hhh?"},
 		{name: "lags as allowed", service: &fakeService{lag: time.Hour}, edit: []string{"conclusive: true", "conclusive: false"}, want: "h??hhh?"},
 		{name: "window is longer than the wait", service: &fakeService{lag: time.Minute}, edit: []string{"5s", "1h"}, want: "h??hhh?"},
 		{name: "refuses everything", service: &fakeService{everything: 400}, want: "???????"},
