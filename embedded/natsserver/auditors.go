@@ -82,11 +82,8 @@ func newAuditorAccounts(s *server.Server) (*auditorAccounts, error) {
 		err = errors.Join(err, ledger.AddServiceExport(relayPrefix+subject, nil))
 	}
 	for _, subject := range pullSubjects("*") {
-		replies := server.Streamed
-		if strings.HasPrefix(subject, jetStreamAck) {
-			replies = server.Singleton
-		}
-		err = errors.Join(err, routes.AddServiceExportWithResponse(relayPrefix+subject, replies, nil),
+		err = errors.Join(err, routes.AddServiceExportWithResponse(relayPrefix+subject, server.Streamed, nil),
+			routes.SetServiceExportResponseThreshold(relayPrefix+subject, pullThreshold),
 			routes.AddServiceImport(ledger, subject, subject))
 	}
 	return &auditorAccounts{server: s, ledger: ledger, routes: routes, byUser: map[events.Actor]*server.Account{}}, err

@@ -72,6 +72,11 @@ func Config(l Layout) (string, error) {
 // effect. It must not be much longer, because its timer keeps a stopped server in memory.
 const replyThreshold = wire.MaxWait + time.Minute
 
+// pullThreshold is how long the server forwards messages to a silent pull of ten minutes at most.
+// After it, the server counts them as delivered and drops them. It must not be much longer, because
+// each pull of a reader that keeps its inbox stays in memory for up to twice this time.
+const pullThreshold = 11 * time.Minute
+
 // A serviceExport is a service that the ledger's account exports.
 type serviceExport struct {
 	subject   string
@@ -110,12 +115,13 @@ func exports() []serviceExport {
 // ledger's account.
 var streamExports = []string{eventSubjects}
 
-// consumerExports returns the exports needed to read a stream through its consumers.
+// consumerExports returns the exports needed to read a stream through its consumers. The
+// acknowledgement "+NXT" is a pull too.
 func consumerExports(stream string) []serviceExport {
 	return []serviceExport{
 		{subject: jetStreamAPI + "CONSUMER.INFO." + stream + ".*"},
-		{subject: jetStreamAPI + "CONSUMER.MSG.NEXT." + stream + ".*", stream: true},
-		{subject: jetStreamAck + stream + ".*.>"},
+		{subject: jetStreamAPI + "CONSUMER.MSG.NEXT." + stream + ".*", stream: true, threshold: pullThreshold.String()},
+		{subject: jetStreamAck + stream + ".*.>", stream: true, threshold: pullThreshold.String()},
 	}
 }
 

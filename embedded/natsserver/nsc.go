@@ -113,7 +113,7 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 		}
 	}
 	line("write_creds", node...)
-	b.WriteString("\necho \"Next, update the servers: nsc push --account $ledger && nsc push --account $users\" >&2\n")
+	b.WriteString("\necho \"Next, update the servers: nsc push --account $ledger && nsc push --account $users\" >&2\nnote_restart\n")
 	return b.String(), nil
 }
 

@@ -29,11 +29,24 @@ add_account() {
   fi
 }
 
+# lacks_threshold NAME FLAG... succeeds if the flags set a response threshold, and the export has none.
+lacks_threshold() {
+  case "$*" in
+  *--response-threshold*) ! tr -d '\n' <"$work/$ledger.json" | tr '{' '\n' | grep -F "\"$1\"" | grep -q response_threshold ;;
+  *) false ;;
+  esac
+}
+
 # share NAME SUBJECT [FLAG...] exports a subject from the ledger's account to only the users' account.
+# It replaces an export only if necessary, because that needs a restart of the servers.
 share() {
   name=$1 subject=$2
   shift 2
   if ! grep -qF "\"$name\"" "$work/$ledger.json"; then
+    nsc add export --account "$ledger" --name "$name" --subject "$subject" --private "$@"
+  elif lacks_threshold "$name" "$@"; then
+    # nsc edit export would drop the response type, so that a pull would get only one message.
+    nsc delete export --account "$ledger" --subject "$subject"
     nsc add export --account "$ledger" --name "$name" --subject "$subject" --private "$@"
   fi
   if ! grep -qF "\"$name\"" "$work/$users.json"; then
@@ -78,6 +91,15 @@ forget_user() {
 mark_issued() {
   if ! grep -qF "\"$tag-issued\"" "$work/$1.json"; then
     nsc edit account --name "$1" --tag "$tag-issued"
+  fi
+}
+
+# note_restart reports a change of the ledger's account. nats-server 2.15 applies response thresholds
+# only when it first loads an account, and uses two minutes after an update.
+note_restart() {
+  if [ -s "$work/$ledger.json" ] && [ "$(nsc describe account --name "$ledger" --json)" != "$(cat "$work/$ledger.json")" ]; then
+    echo "Then restart the servers, one at a time, because the account $ledger has changed. Until then, a pull or a" \
+      "request that waits for over two minutes can lose its reply." >&2
   fi
 }
 

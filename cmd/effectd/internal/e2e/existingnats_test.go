@@ -182,6 +182,24 @@ func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 	if out, err := shell(script("--account", "SHOP")); err == nil || !strings.Contains(out, "does not belong to this ledger") {
 		t.Fatalf("the script used another account: %v\n%s", err, out)
 	}
+	// An upgrade gives the exports of an earlier release their thresholds, and changes them only once.
+	current := script("--account", "PAY")
+	sh("sed 's/ --response-type Stream --response-threshold .*//' " + strings.TrimPrefix(current, "sh ") + " | sh")
+	for _, isChanged := range []bool{true, false} {
+		if out, err := shell(current); err != nil || strings.Contains(out, "restart the servers") != isChanged {
+			t.Fatalf("script = %v, want success, and a request for a restart = %t\n%s", err, isChanged, out[max(0, len(out)-3000):])
+		}
+	}
+	sh(`nsc describe account --name PAY --json | tr -d ' \n' > account.json`)
+	pulls := regexp.MustCompile(`\{[^{}]*\.(NEXT|ACK)\.[^{}]*\}`).FindAllString(readFile(t, filepath.Join(store, "account.json")), -1)
+	for _, e := range pulls {
+		if !strings.Contains(e, `"response_threshold":660000000000,"response_type":"Stream"`) || !strings.Contains(e, `"token_req":true`) {
+			t.Errorf("export = %s, want a private one for a stream of replies, with a threshold of 11m", e)
+		}
+	}
+	if len(pulls) != 8 {
+		t.Errorf("exports for pulls = %d, want 8", len(pulls))
+	}
 	apply()
 	if out, err := shell(script()); err == nil || !strings.Contains(out, "as in the first run") {
 		t.Fatalf("the script moved the ledger to other accounts: %v\n%s", err, out)
