@@ -27,7 +27,8 @@ const gateService Service = "consumers"
 // (invariant N6).
 func gatePermissions() Permissions {
 	p := Permissions{
-		Publish:   []string{"_R_.>", jetStreamAPI + "STREAM.INFO." + wire.FeedStream, consumerAPI + "NAMES." + wire.FeedStream},
+		Publish: []string{"_R_.>", jetStreamAPI + "STREAM.INFO." + wire.FeedStream, consumerAPI + "NAMES." + wire.FeedStream,
+			consumerAPI + "LIST." + wire.FeedStream},
 		Subscribe: []string{relayPrefix + ">", serviceInbox(gateService) + ".>"},
 	}
 	for verb := range consumerVerbs {
@@ -55,8 +56,11 @@ type consumerGate struct {
 	cancel   context.CancelFunc
 	serving  sync.WaitGroup
 
-	js     jetstream.JetStream
-	routed []string // names of consumers
+	js  jetstream.JetStream
+	now func() time.Time
+	// routed has the consumers with a route, and when each got it or was last changed. The server
+	// forgets a consumer's activity at a reset or a restart.
+	routed map[string]time.Time
 }
 
 func newConsumerGate(s *server.Server, log *slog.Logger) (*consumerGate, error) {
@@ -64,7 +68,7 @@ func newConsumerGate(s *server.Server, log *slog.Logger) (*consumerGate, error) 
 	if err != nil {
 		return nil, err
 	}
-	g := &consumerGate{accounts: accounts, log: log, opened: make(chan struct{})}
+	g := &consumerGate{accounts: accounts, log: log, opened: make(chan struct{}), now: time.Now, routed: map[string]time.Time{}}
 	g.running, g.cancel = context.WithCancel(context.Background())
 	return g, nil
 }
@@ -150,20 +154,53 @@ func (g *consumerGate) forward(r consumerRequest) ([]byte, *server.ApiError) {
 	case r.verb != "CREATE":
 		return nil, server.NewJSConsumerNotFoundError()
 	case len(shared) >= maxSharedConsumers:
-		return nil, &server.ApiError{Code: http.StatusBadRequest, ErrCode: uint16(server.JSMaximumConsumersLimitErr),
-			Description: fmt.Sprintf("consumer %s: the auditors already have %d consumers, which is the limit; to delete one, run: nats consumer rm %s",
-				r.consumer, maxSharedConsumers, wire.FeedStream)}
+		idle, err := g.deleteIdle(ctx)
+		if err != nil {
+			return nil, unavailable(r.consumer, err)
+		}
+		if idle == "" {
+			return nil, &server.ApiError{Code: http.StatusBadRequest, ErrCode: uint16(server.JSMaximumConsumersLimitErr),
+				Description: fmt.Sprintf("consumer %s: the auditors already have %d consumers, which is the limit; to delete one, run: nats consumer rm %s",
+					r.consumer, maxSharedConsumers, wire.FeedStream)}
+		}
+		shared = append(slices.DeleteFunc(shared, func(name string) bool { return name == idle }), r.consumer)
 	default:
 		shared = append(shared, r.consumer)
 	}
 	if err := g.setRoutes(shared); err != nil {
 		return nil, unavailable(r.consumer, err)
 	}
+	g.routed[r.consumer] = g.now()
 	reply, err := g.js.Conn().RequestWithContext(ctx, consumerAPI+r.verb+"."+wire.FeedStream+"."+r.consumer, r.body)
 	if err != nil {
 		return nil, unavailable(r.consumer, err)
 	}
 	return reply.Data, nil
+}
+
+// deleteIdle deletes the disposable shared consumer that has been idle longest, and returns its
+// name. It returns "" if none has been idle for [minSharedIdle]. A reader that returns, even during
+// the deletion, gets an error for its pull.
+func (g *consumerGate) deleteIdle(ctx context.Context) (idle string, _ error) {
+	feed, err := g.js.Stream(ctx, wire.FeedStream)
+	if err != nil {
+		return "", err
+	}
+	oldest, consumers := g.now().Add(-minSharedIdle), feed.ListConsumers(ctx)
+	for c := range consumers.Info() {
+		changed, isShared := g.routed[c.Name]
+		if last := lastActivity(c, changed); isShared && isDisposable(c) && last.Before(oldest) {
+			idle, oldest = c.Name, last
+		}
+	}
+	if err := consumers.Err(); err != nil || idle == "" {
+		return "", err
+	}
+	if err := feed.DeleteConsumer(ctx, idle); err != nil && !errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return "", err
+	}
+	g.log.Debug("deleted an idle shared consumer to make room for another", "consumer", idle)
+	return idle, nil
 }
 
 func unavailable(consumer string, err error) *server.ApiError {
@@ -199,20 +236,21 @@ func (g *consumerGate) routeExisting(ctx context.Context) error {
 
 // setRoutes gives routes to the named consumers, and to no others.
 func (g *consumerGate) setRoutes(shared []string) (err error) {
-	for _, name := range g.routed {
+	for name := range g.routed {
 		if !slices.Contains(shared, name) {
+			delete(g.routed, name)
 			for _, subject := range pullSubjects(name) {
 				g.accounts.routes.RemoveMapping(relayPrefix + subject)
 			}
 		}
 	}
 	for _, name := range shared {
-		if !slices.Contains(g.routed, name) {
+		if _, ok := g.routed[name]; !ok {
+			g.routed[name] = g.now()
 			for _, subject := range pullSubjects(name) {
 				err = errors.Join(err, g.accounts.routes.AddMapping(relayPrefix+subject, subject))
 			}
 		}
 	}
-	g.routed = shared
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/events/wire"
 )
@@ -20,6 +21,8 @@ import (
 // These limits bound the resources of the shared consumers, which are those that auditors create.
 const (
 	maxSharedConsumers = 100
+	// minSharedIdle is how long an ephemeral consumer must be idle before another can replace it.
+	minSharedIdle = 30 * time.Second
 	// maxSharedConfigBytes keeps the list of the feed's consumers small, which the node reads
 	// often.
 	maxSharedConfigBytes = 8 << 10
@@ -48,6 +51,27 @@ func checkSharedName(name string) *server.ApiError {
 		}
 	}
 	return nil
+}
+
+// isDisposable reports whether a consumer is ephemeral and has no work in progress. It excludes one
+// that starts at the feed's end and has delivered nothing: an ordered consumer would replace it
+// with one that starts at the new end, and skip the events between them without an error.
+func isDisposable(c *jetstream.ConsumerInfo) bool {
+	startsAtEnd := slices.Contains([]jetstream.DeliverPolicy{jetstream.DeliverNewPolicy, jetstream.DeliverLastPolicy,
+		jetstream.DeliverLastPerSubjectPolicy}, c.Config.DeliverPolicy)
+	return c.Config.Durable == "" && c.NumWaiting == 0 && c.NumAckPending == 0 && (!startsAtEnd || c.Delivered.Consumer > 0)
+}
+
+// lastActivity returns when a consumer last delivered a message, got an acknowledgement or was
+// changed.
+func lastActivity(c *jetstream.ConsumerInfo, changed time.Time) time.Time {
+	last := changed
+	for _, at := range []*time.Time{c.Delivered.Last, c.AckFloor.Last} {
+		if at != nil && at.After(last) {
+			last = *at
+		}
+	}
+	return last
 }
 
 // A consumerRequest is an auditor's checked request, in the form in which JetStream receives it.
