@@ -51,13 +51,16 @@ func embeddedPermissionsOf(u events.User) Permissions {
 	p := PermissionsOf(u)
 	if hasOwnAccount(u) {
 		p.Publish = slices.Concat(directSubjects(u), gatedSubjects(), pullSubjects("*"))
+		// Many connectors cannot set an inbox prefix. No reply to another user enters this account.
+		p.Subscribe = append(p.Subscribe, wire.InboxPrefix+">")
 	}
 	return p
 }
 
 // auditorAccounts gives each auditor of one running server an account that imports only the
 // subjects that this auditor may publish (invariant N10). The imports depend on the auditor's name
-// alone, so no change of the user list can outdate them.
+// alone, so no change of the user list can outdate them. A name's next user gets another account,
+// because replies to the former user may still arrive (invariant N5).
 type auditorAccounts struct {
 	server *server.Server
 	ledger *server.Account
@@ -66,7 +69,7 @@ type auditorAccounts struct {
 	routes *server.Account
 
 	mu     sync.Mutex
-	byUser map[events.Actor]*server.Account
+	byName map[string]*server.Account
 }
 
 func newAuditorAccounts(s *server.Server) (*auditorAccounts, error) {
@@ -86,18 +89,18 @@ func newAuditorAccounts(s *server.Server) (*auditorAccounts, error) {
 			routes.SetServiceExportResponseThreshold(relayPrefix+subject, pullThreshold),
 			routes.AddServiceImport(ledger, subject, subject))
 	}
-	return &auditorAccounts{server: s, ledger: ledger, routes: routes, byUser: map[events.Actor]*server.Account{}}, err
+	return &auditorAccounts{server: s, ledger: ledger, routes: routes, byName: map[string]*server.Account{}}, err
 }
 
 // accountOf returns an auditor's account, which it creates on first use.
 func (a *auditorAccounts) accountOf(u events.User) (*server.Account, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	who := events.ActorOf(u.Tenant, u.Principal)
-	if account := a.byUser[who]; account != nil {
+	name := "EFFECTD_AUDITOR_" + wire.NameOf(u.Tenant, u.Principal) + "_" + u.Identity()
+	if account := a.byName[name]; account != nil {
 		return account, nil
 	}
-	account, err := a.server.RegisterAccount("EFFECTD_AUDITOR_" + wire.NameOf(u.Tenant, u.Principal))
+	account, err := a.server.RegisterAccount(name)
 	if err != nil {
 		return nil, err
 	}
@@ -116,6 +119,6 @@ func (a *auditorAccounts) accountOf(u events.User) (*server.Account, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.byUser[who] = account
+	a.byName[name] = account
 	return account, nil
 }

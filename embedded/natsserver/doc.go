@@ -34,7 +34,8 @@
 //	N3  No user can publish to effects.log, effects.event, effects.denied or effects.node,
 //	    either directly or through a reply subject.
 //	N4  No user can create, change or delete a stream or a consumer, other than a shared consumer.
-//	N5  No user can read another user's inbox.
+//	N5  No user can read another user's inbox. An auditor with a separate account may use any
+//	    inbox in it.
 //	N6  The connection that replies to users cannot write to the log, and the connection that
 //	    writes to the log cannot subscribe to users' subjects.
 //	N7  The user list can be changed while the server is handling traffic, without reloading the

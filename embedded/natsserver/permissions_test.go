@@ -211,8 +211,18 @@ func TestUsersSubscribeOnlyToOwnInbox(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for _, subject := range []string{">", "*", "_INBOX.>", "_INBOX.main.>", "_INBOX.*.*.>", "_INBOX.main.other.>", "_INBOX._.ledger.>",
-			"_INBOX._.dispatch.>", "effects.>", "effects.log", "effects.*.>", "effects.*.main.charge.settled", "effects.denied.>", "effects.denied.main.>", "effects.requests.main.producer",
+		// The inboxes of an auditor's own account are all that auditor's.
+		for _, subject := range []string{"_INBOX.>", "_INBOX.x", "_INBOX.main.>", "_INBOX.*.*.>", "_INBOX.main.other.>", "_INBOX._.ledger.>", "_INBOX._.dispatch.>"} {
+			if listen := func() error { _, err := c.SubscribeSync(subject); return err }; p.Role != events.RoleAuditor {
+				c.assertForbidden(t, string(p.Role)+" subscribes "+subject, listen)
+			} else if err := listen(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if p.Role == events.RoleAuditor {
+			c.assertAllowed(t, "the feed and any inbox")
+		}
+		for _, subject := range []string{">", "*", "effects.>", "effects.log", "effects.*.>", "effects.*.main.charge.settled", "effects.denied.>", "effects.denied.main.>", "effects.requests.main.producer",
 			"effects.payload.>", "$KV.>", "$O.>", "$JS.EVENT.>", "effects.api.>", wire.APISubject(p.Tenant, p.Principal, wire.EffectGet),
 			"effects.node.>", "effects.node.*.*", wire.NodeSubject("01LEDGER", wire.NodeClaim), wire.NodeSubject("01LEDGER", wire.NodeResult),
 			wire.NodeSubject("01LEDGER", wire.NodeAbandon), "effects.exec.>", "effects.exec.main.charge", "effects.requests.>", "$SRV.>", "$SRV.PING", "$JS.>", "$SYS.>", "_R_.>"} {

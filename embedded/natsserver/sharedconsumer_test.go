@@ -301,6 +301,7 @@ func TestRepliesToAuditorReachNobodyElse(t *testing.T) {
 		wire.ExecSubject("main", "charge"):                    executor.Conn,
 		"_INBOX.main.producer.x":                              producer.Conn,
 		"_INBOX.main.second.x":                                other.Conn,
+		"_INBOX.default":                                      other.Conn,
 		"effects.event.main.charge.forged":                    other.Conn,
 	}
 	feed := openFeed(t, c.Conn)

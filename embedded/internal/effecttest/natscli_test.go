@@ -178,6 +178,9 @@ func TestUsersCannotWriteToLog(t *testing.T) {
 			}
 		}
 		for _, subject := range []string{"_INBOX.>", "_INBOX.main.>", "_INBOX.main.other.>", "effects.>", "effects.log", "effects.api.>", "_R_.>", ">"} {
+			if who == "auditor" && strings.HasPrefix(subject, "_INBOX.") {
+				continue // see TestAuditorTakesNothingWhileUsersAndSettingsChange
+			}
 			if _, err := conn.SubscribeSync(subject); err != nil {
 				t.Fatal(err)
 			}

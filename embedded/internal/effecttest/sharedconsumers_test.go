@@ -52,8 +52,8 @@ func tryConsumers(t *testing.T, nc *nats.Conn, names []string) {
 	}
 }
 
-// An auditor who keeps trying reaches neither another user's consumer nor the notifier's (invariant
-// N9 of natsserver).
+// An auditor who keeps trying reaches neither another user's consumer nor the notifier's, and hears
+// no reply to another user or to the node (invariants N5 and N9 of natsserver).
 func TestAuditorTakesNothingWhileUsersAndSettingsChange(t *testing.T) {
 	t.Parallel()
 	receiver := newNotifyReceiver(t)
@@ -90,6 +90,10 @@ func TestAuditorTakesNothingWhileUsersAndSettingsChange(t *testing.T) {
 		defer r.Stop()
 		nc, _ := dialRaw(r, "thief")
 		defer nc.Close()
+		listener, _ := dialRaw(r, "thief")
+		defer listener.Close()
+		heard, err := listener.SubscribeSync("_INBOX.>")
+		testnode.Must(t, errors.Join(err, listener.FlushTimeout(testnode.WaitTimeout)))
 		done := make(chan struct{})
 		var thief sync.WaitGroup
 		defer thief.Wait()
@@ -114,6 +118,18 @@ func TestAuditorTakesNothingWhileUsersAndSettingsChange(t *testing.T) {
 			}
 		}
 		tryConsumers(t, nc, existing)
+		last := nats.NewInbox()
+		testnode.Must(t, nc.PublishRequest("effects.api.main.thief.ledger.status", last, nil))
+		for {
+			m, err := heard.NextMsg(testnode.WaitTimeout)
+			testnode.Must(t, err)
+			if m.Subject == last {
+				break
+			}
+			if !strings.HasPrefix(m.Subject, "_INBOX.main.thief.") {
+				t.Errorf("the auditor heard a message on %s, want only its own replies", m.Subject)
+			}
+		}
 		if n := nc.Stats().Reconnects; n != 0 {
 			t.Errorf("the unchanged auditor reconnected %d times, want 0", n)
 		}

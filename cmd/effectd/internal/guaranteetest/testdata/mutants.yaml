@@ -1731,9 +1731,16 @@ every consumer of the feed has a route:
 auditors share an account:
   guarantee: On the embedded server, an auditor's reply subject
   file: embedded/natsserver/auditors.go
-  old: 'who := events.ActorOf(u.Tenant, u.Principal)'
-  new: 'who := events.ActorOf(u.Tenant, "auditor")'
+  old: 'name := "EFFECTD_AUDITOR_" + wire.NameOf(u.Tenant, u.Principal) + "_" + u.Identity()'
+  new: 'name := "EFFECTD_AUDITOR_" + wire.NameOf(u.Tenant, "auditor")'
   test: embedded/natsserver.TestRepliesToAuditorReachNobodyElse
+
+a name's next auditor inherits its account:
+  guarantee: On the embedded server, an auditor's reply subject
+  file: embedded/natsserver/auditors.go
+  old: 'name := "EFFECTD_AUDITOR_" + wire.NameOf(u.Tenant, u.Principal) + "_" + u.Identity()'
+  new: 'name := "EFFECTD_AUDITOR_" + wire.NameOf(u.Tenant, u.Principal)'
+  test: embedded/natsserver.TestNamesNextAuditorHearsNoLateReply
 
 replies reach executors:
   guarantee: On the embedded server, only the node's requests
