@@ -352,7 +352,7 @@ func TestLedgerRunsWithAccountsMergedIntoExistingServer(t *testing.T) {
 	secure := []string{"--nats", "nats://127.0.0.1:1," + x.url, "--tls-ca", ca.File, "--tls-cert", cert, "--tls-key", key}
 	flags := slices.Concat(secure, []string{"--js-domain", "hub", "--nkey", x.keyPath("ledger.nk")})
 	x.runCommand(append([]string{"init"}, flags...)...).want(t, 0).wantStdout(t, "--tls-cert", "--js-domain hub").
-		wantStderr(t, "_INBOX.main.producer --tlsca "+ca.File+" --tlscert "+cert+" --tlskey "+key+" --js-domain hub\n")
+		wantStderr(t, "_INBOX.main.producer --tlsca "+ca.File+" --tlscert "+cert+" --tlskey "+key+" --js-domain hub --context=\n")
 	setUpChargeService(t, x.dir)
 	serve(t, x.dir, flags...)
 	x.runCommand("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)

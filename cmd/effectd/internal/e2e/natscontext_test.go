@@ -146,6 +146,29 @@ func TestPrintedContextsGetFirstReply(t *testing.T) {
 	}
 }
 
+// A printed command adds the same context, whichever context is in use.
+func TestPrintedContextsCopyNoOtherContext(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "data")
+	lines := contextCommands(effectd(t, "init", "--data", dir).want(t, 0).err)
+	add := func(before string, other map[string]any) string {
+		u := newNATSUser(t)
+		u.writeContext("other", other)
+		u.sh(before + "\n" + lines)
+		return readFile(t, filepath.Join(u.config, "nats", "context", "effectd-producer.json"))
+	}
+	want := add("", nil)
+	for _, before := range []string{"export NATS_CONTEXT=other", "nats context select other", "export NATS_CONTEXT=missing"} {
+		// Credentials make a copy fail, and other settings make it wrong.
+		for _, other := range []map[string]any{{"user": "shop", "password": "secret"}, {"jetstream_domain": "hub"}} {
+			if got := add(before, other); got != want {
+				t.Errorf("context after %q = %s, want %s", before, got, want)
+			}
+		}
+	}
+}
+
 func TestPrintedContextsFollowTheDirectory(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -155,7 +178,7 @@ func TestPrintedContextsFollowTheDirectory(t *testing.T) {
 	}
 	list := func(listen string) cmdResult { return run(listen, "user", "list", "--nats-contexts") }
 	key := filepath.Join(dir, "keys", "producer.nk")
-	line := "nats context add effectd-producer --server nats://127.0.0.1:4222 --nkey " + hint.Quote(key) + " --inbox-prefix _INBOX.main.producer\n"
+	line := "nats context add effectd-producer --server nats://127.0.0.1:4222 --nkey " + hint.Quote(key) + " --inbox-prefix _INBOX.main.producer --context=\n"
 	created := run("", "init").want(t, 0).wantStderr(t, line, "no reply")
 	if seed := strings.TrimSpace(readFile(t, key)); strings.Contains(created.out+created.err, seed) {
 		t.Errorf("init printed the seed, want only its path")

@@ -49,7 +49,8 @@ func (c Context) AddCommand() string {
 			command += " --" + flag[0] + " " + hint.Quote(flag[1])
 		}
 	}
-	return command
+	// The tool would otherwise copy the context that NATS_CONTEXT names, even with --no-context.
+	return command + " --context="
 }
 
 // files returns the settings that are paths, by their names in a context's file.
