@@ -15,13 +15,16 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json"
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
 
 	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -319,6 +322,42 @@ func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 	if out, err := shell(script("--account", "PAY")); err == nil || !strings.Contains(out, "would not be revoked") {
 		t.Errorf("the script accepted a store without users: %v\n%s", err, out)
 	}
+}
+
+// A server with an auth callout accepts the ledger's keys after the change that init suggests.
+func TestInitNamesCureForAuthCallout(t *testing.T) {
+	t.Parallel()
+	x := &sharedNATSFixture{T: t, dir: t.TempDir()}
+	accounts := x.runCommand("nats-config", "--accounts-only").want(t, 0).out
+	writeFileInDir(t, x.dir, "effectd.yaml", singleReplicaConfig)
+	key, err := nkeys.CreateAccount()
+	if err != nil {
+		t.Fatal(err)
+	}
+	issuer, err := key.PublicKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	// start returns the URL of a server whose callout service refuses everyone.
+	start := func(setting string) string {
+		o := &server.Options{}
+		if err := o.ProcessConfigString(fmt.Sprintf(`max_payload: 2MB
+			jetstream { store_dir: %q, sync_interval: always }
+			authorization { timeout: 60, auth_callout { issuer: %q, account: AUTH, auth_users: [auth], %s } }
+			accounts { AUTH { users: [{user: auth, password: auth}] }, SHOP {}
+			%s}`, t.TempDir(), issuer, setting, accounts)); err != nil {
+			t.Fatal(err)
+		}
+		s := testkit.StartNATS(t, o)
+		callout := s.Connect(nats.UserInfo("auth", "auth"))
+		_, err := callout.Subscribe(server.AuthCalloutSubject, func(m *nats.Msg) { _ = m.Respond(nil) })
+		if err := errors.Join(err, callout.FlushTimeout(waitTimeout)); err != nil {
+			t.Fatal(err)
+		}
+		return s.ClientURL()
+	}
+	x.runCommand("init", "--nats", start("")).want(t, 1).wantStderr(t, "Authorization Violation", "auth_callout", "allowed_accounts")
+	x.runCommand("init", "--nats", start("allowed_accounts: [SHOP]")).want(t, 0)
 }
 
 // A ledger works when its accounts are merged into the configuration of an existing NATS server

@@ -147,6 +147,10 @@ func (c *InitCmd) noteNATSContexts(e *cli.Env) error {
 	return nil
 }
 
+// calloutHint is shown for a timeout as well as for a rejected key, because a callout service need
+// not answer.
+const calloutHint = "if the server has auth_callout, set its allowed_accounts to your own accounts, without effectd's two, and restart the server"
+
 // withSetupHint wraps err with instructions for setting up an external NATS server to host the
 // ledger.
 func (c *InitCmd) withSetupHint(err error) error {
@@ -170,7 +174,8 @@ func (c *InitCmd) withSetupHint(err error) error {
       %s
     if a cluster is still starting, wait for it and retry
     if you run a single server, it can store only one copy of the log, so first set %s
-    if the server already has a configuration or runs in operator mode, see --accounts-only and --nsc in effectd nats-config --help`, hint.Quote(c.Data), key, retry, replicas)
+    if the server already has a configuration or runs in operator mode, see --accounts-only and --nsc in effectd nats-config --help
+    %s`, hint.Quote(c.Data), key, retry, replicas, calloutHint)
 	case errors.Is(err, embedded.ErrReplicas):
 		return clierr.Hint(err, `use a cluster with at least one server per replica, or set %s if one copy of the log is enough; then retry:
       %s`, replicas, retry)

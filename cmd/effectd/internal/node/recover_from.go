@@ -86,7 +86,8 @@ func (c *RecoverCmd) restore(e *cli.Env, bars *cli.Progress) error {
 	bars.Close()
 	switch {
 	case errors.Is(err, embedded.ErrServer):
-		return clierr.Hint(err, "start the servers with the output of effectd nats-config --data %s, then run the same command again", hint.Quote(c.Data))
+		return clierr.Hint(err, "start the servers with the output of effectd nats-config --data %s, then run the same command again\n    %s",
+			hint.Quote(c.Data), calloutHint)
 	case errors.Is(err, embedded.ErrReplicas):
 		return clierr.Hint(err, "use a cluster, or set \"replicas: 1\" in the restored effectd.yaml if one replica is enough; then run the same command again")
 	case errors.Is(err, embedded.ErrNoRoom):
