@@ -16,6 +16,8 @@ type Moment struct {
 
 	uncompared *recordList
 	origin     *origin // nil if the fold started at the first entry
+	kept       keptEffects
+	pages      *pageCache
 }
 
 // Position returns the position of the last event folded.
@@ -31,6 +33,7 @@ type Fold struct {
 	// uncompared has the folded events for which [isUncompared] is true.
 	uncompared *recordList
 	origin     *origin
+	kept       keptEffects
 	// Relieve, if not nil, is called after every entry to evict finished records from the state and
 	// clear the state's set of touched records. If Relieve is nil, all records stay in memory.
 	Relieve func(*aggregate.State) error
@@ -78,6 +81,7 @@ func (f *Fold) Entry(e *events.Stored) error {
 			return f.finishEntry()
 		}
 		f.time = e.Time
+		f.kept.add(f.state, &e.Events[n])
 		f.state.ApplyEvent(e, n)
 		f.origin.addStep(f.state, &e.Events[n])
 		if isUncompared(&e.Events[n]) {
@@ -117,7 +121,7 @@ func (b *BeyondError) Error() string { return b.text }
 
 func (f *Fold) captureMoment(i int) {
 	f.origin.addChanges(f.state)
-	m := Moment{State: f.state.Branch(), Time: f.time, uncompared: f.uncompared, origin: f.origin}
+	m := Moment{State: f.state.Branch(), Time: f.time, uncompared: f.uncompared, origin: f.origin, kept: f.kept, pages: &pageCache{}}
 	if p := f.points[i]; p.kind == pointAtTime {
 		m.Time = p.at
 	}

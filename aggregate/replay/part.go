@@ -21,6 +21,8 @@ type Part struct {
 	ShowFields *[]string
 	// SearchValue also passes Search for an effect that has this value in an exposed field.
 	SearchValue string
+	// NoSubtasks limits the effects to those of Task itself.
+	NoSubtasks bool
 	wire.EffectFilter
 }
 
@@ -68,8 +70,16 @@ func hasValue(s *aggregate.State, e *aggregate.Effect, wantedName, wanted string
 }
 
 // missesCollected reports whether the filter cannot find a collected effect that it matched before. A
-// past state has no exposed fields of such an effect.
-func (p Part) missesCollected() bool {
+// past state has the exposed fields of such an effect only if it has been kept.
+func (p Part) missesCollected(kept *keptEffects) bool {
+	if kept.covers(p) { // see [collectedEffect.view] for the members that remain
+		return p.mayMatchCollected() && (p.Reason != "" || p.ApprovedBy != "" || p.Search.String() != "")
+	}
+	return p.mayMatchCollected()
+}
+
+// mayMatchCollected reports whether the filter asks for anything that a state loses by collection.
+func (p Part) mayMatchCollected() bool {
 	r := wire.ListRequest{State: string(p.State), EffectFilter: p.EffectFilter}
 	usesFields := p.Fields != nil || p.ShowFields != nil || p.SearchValue != ""
 	if p.SelectsNotDone() {
@@ -88,6 +98,8 @@ func (p Part) includes(s *aggregate.State, e *wire.Effect) bool {
 		return false
 	case p.Task == "" || e.TaskID == p.Task:
 		return true
+	case p.NoSubtasks:
+		return false
 	}
 	t := s.Task(e.Tenant, e.TaskID)
 	return t != nil && s.Under(t, p.Task)

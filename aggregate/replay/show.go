@@ -121,6 +121,9 @@ func (m Moment) filterLiveEffects(part Part, before events.EffectID, enough int)
 		}
 		out = nil
 	}
+	if enough > 0 || m.kept.covers(part) {
+		return m.readPage(part, before, enough)
+	}
 	m.State.EachEffect(func(e *aggregate.Effect) bool {
 		out = m.appendIfMatching(out, part, e)
 		return true
@@ -218,10 +221,10 @@ func (m Moment) Find(tenant events.Tenant, r wire.GetRequest) (*wire.Effect, *wi
 
 // Omissions returns the reasons why [Moment.List] may lack effects that once matched the filter.
 func (m Moment) Omissions(part Part) (all []wire.Omission) {
-	if part.missesCollected() && m.State.HasCollected(part.Tenant, part.RunID) {
+	if part.missesCollected(&m.kept) && m.hasCollected(part.Tenant, part.RunID) {
 		all = append(all, wire.OmitsCollected)
 	}
-	if part.missesCollected() && m.State.HasGapDuring(0, 0) {
+	if part.mayMatchCollected() && m.State.HasGapDuring(0, 0) {
 		all = append(all, wire.OmitsGap)
 	}
 	return all
