@@ -1,6 +1,7 @@
 package projector
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -20,6 +21,27 @@ import (
 
 // report handles `ledger.report` requests, which return spending totals (invariant P11).
 func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportRequest) (any, *wire.Error) {
+	report, refusal := q.buildReport(ctx, c, r, false)
+	if refusal != nil {
+		return nil, refusal
+	}
+	return report, nil
+}
+
+// Report returns a page of a tenant's spending to a caller that has the log, and from which the policy
+// therefore hides nothing. It ignores the request's minimum position, and sets no currencies.
+func (p *Projection) Report(ctx context.Context, tenant events.Tenant, r wire.ReportRequest) (wire.Report, error) {
+	report, refusal := (&Queries{projection: p}).buildReport(ctx, aggregate.Caller{Tenant: tenant}, r, true)
+	if err := cmp.Or(ctx.Err(), p.Fault(), p.State().Unread()); err != nil {
+		return wire.Report{}, err
+	}
+	if refusal != nil {
+		return wire.Report{}, refusal
+	}
+	return *report, nil
+}
+
+func (q *Queries) buildReport(ctx context.Context, c aggregate.Caller, r wire.ReportRequest, hasLog bool) (*wire.Report, *wire.Error) {
 	zone, err := timezone.Load(r.Timezone)
 	if err != nil {
 		return nil, wire.FieldError(wire.InvalidRequest, "timezone", err.Error())
@@ -38,16 +60,18 @@ func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportR
 	if refusal != nil {
 		return nil, refusal
 	}
-	if refusal := q.awaitMinPosition(ctx, r.MinPosition, 0); refusal != nil {
-		return nil, refusal
+	if !hasLog {
+		if refusal := q.awaitMinPosition(ctx, r.MinPosition, 0); refusal != nil {
+			return nil, refusal
+		}
 	}
 	var out *wire.Report
 	err = q.projection.withSnapshot(func(s snapshot) error {
 		user, known := s.state.User(c.Actor())
 		switch {
-		case !known:
+		case !hasLog && !known:
 			refusal = wire.NotInTable()
-		case user.Role != events.RoleOperator && user.Role != events.RoleAuditor:
+		case !hasLog && user.Role != events.RoleOperator && user.Role != events.RoleAuditor:
 			refusal = wire.NewError(wire.Forbidden, "only operators and auditors can read reports")
 		case r.TaskID != "" && s.state.Task(c.Tenant, r.TaskID) == nil:
 			refusal = wire.NoSuchTask("task_id")
@@ -56,7 +80,7 @@ func (q *Queries) report(ctx context.Context, c aggregate.Caller, r wire.ReportR
 			return nil //nolint:nilerr // a refusal is not a failure of the store
 		}
 		table.clock = s.state.Head().Clock
-		x := &reportScan{snapshot: s, caller: c, user: user, root: r.TaskID, table: table,
+		x := &reportScan{snapshot: s, caller: c, user: user, hasLog: hasLog, root: r.TaskID, table: table,
 			chains: map[events.TaskID][]events.TaskID{}, coverages: map[spendingGroup]policy.Coverage{}}
 		err := x.addPeriod(ctx, period.since, period.until)
 		out = table.buildPage()
@@ -77,6 +101,7 @@ type reportScan struct {
 	snapshot
 	caller aggregate.Caller
 	user   events.User
+	hasLog bool          // the policy does not apply
 	root   events.TaskID // if set, only this task and its descendants are counted
 	table  *reportTable
 
@@ -211,6 +236,9 @@ func (rs *reportScan) taskAncestry(id events.TaskID) []events.TaskID {
 // Most policies do not depend on the task, so it first tries to get a single decision that applies
 // to all tasks.
 func (rs *reportScan) coverage(g spendingGroup) (c policy.Coverage) {
+	if rs.hasLog {
+		return policy.CoversAll
+	}
 	for _, task := range [...]events.TaskID{"", g.task} {
 		key := spendingGroup{operation: g.operation, version: g.version, task: task}
 		var known bool
