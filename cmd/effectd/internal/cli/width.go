@@ -64,6 +64,15 @@ func wrapTable(rows [][]string, width int) (out [][][]string) {
 	return wrapCells(rows, columns, breakPatterns[len(breakPatterns)-1])
 }
 
+// Fits reports whether the page's current table can be wrapped to its width.
+func (p *Page) Fits() bool {
+	if p.Width == 0 {
+		return true
+	}
+	_, fits := fitColumns(p.Rows, p.Width, breakPatterns[len(breakPatterns)-1])
+	return fits
+}
+
 // fitColumns computes the column widths, and reports whether the table then fits in width.
 func fitColumns(rows [][]string, width int, parts *regexp.Regexp) (columns []int, fits bool) {
 	var minWidths []int

@@ -40,6 +40,7 @@ func TestTableFitsTerminal(t *testing.T) {
 			}
 		}
 	}
+	noColor.runOnTerminal(t, 80, "", "list", "--data", dir).wantStdout(t, "EFFECT (STEP)", "(1)")
 }
 
 var noColor = invocation{env: map[string]string{"NO_COLOR": "1"}}

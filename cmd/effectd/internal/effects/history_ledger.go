@@ -45,7 +45,7 @@ func (c *HistoryCmd) printEvents(e *cli.Env, q *cli.EventQuery) error {
 
 func (c *HistoryCmd) newListing(e *cli.Env, q *cli.EventQuery, read replay.ReadFunc) *listing {
 	reader := &replay.Reader{Filter: q.Filter, Read: read, Units: e.Units(), Diffs: (c.Changes || !e.JSON) && !q.Choice.IsRun()}
-	return &listing{query: q, reader: reader, out: eventPrinter{env: e, isCSV: c.CSV, isRun: q.Choice.IsRun()}}
+	return &listing{query: q, reader: reader, out: eventPrinter{env: e, isCSV: c.CSV, isRun: q.Choice.IsRun(), hasStep: len(q.Types) > 0}}
 }
 
 func (c *HistoryCmd) printEventsOfCopy(e *cli.Env, q *cli.EventQuery) error {
@@ -185,10 +185,11 @@ func (c *HistoryCmd) noteWhatTheNodeKnows(e *cli.Env) {
 
 // An eventPrinter prints events as a table, as JSON lines or as CSV.
 type eventPrinter struct {
-	env   *cli.Env
-	isCSV bool
-	isRun bool
-	count int
+	env     *cli.Env
+	isCSV   bool
+	isRun   bool
+	hasStep bool // the table has a column for the step, which a run's always has
+	count   int
 
 	rows      strings.Builder // CSV that has not been written yet
 	isStarted bool
@@ -208,6 +209,8 @@ func (p *eventPrinter) print(item replay.Item) {
 	heading, printLine := view.EventHeading, view.PrintEvent
 	if p.isRun {
 		heading, printLine = view.RunHeading, view.PrintRunEvent
+	} else if p.hasStep {
+		heading, printLine = view.StepHeading, view.PrintEventWithStep
 	}
 	if p.count == 1 && !p.env.JSON {
 		p.env.Printf("%s", heading)

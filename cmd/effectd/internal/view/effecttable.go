@@ -18,7 +18,7 @@ func PrintEffectTable(p *cli.Page, items []wire.Effect, now time.Time, fields ..
 		p.Line("no effects")
 		return
 	}
-	columns := []string{"EFFECT", "STATE", "OPERATION", "RESOURCE", "TASK", "COST", "AGE"}
+	columns := []string{"EFFECT", "STATE", "OPERATION", "RESOURCE", "TASK", "STEP", "COST", "AGE"}
 	if slices.ContainsFunc(items, func(x wire.Effect) bool { return x.TokenID != "" }) {
 		columns = append(columns, "TOKEN")
 	}
@@ -54,12 +54,23 @@ func PrintEffectTable(p *cli.Page, items []wire.Effect, now time.Time, fields ..
 		if x.Collected {
 			state += ", collected"
 		}
-		cells := []string{string(x.EffectID), state, operation, x.Resource, string(x.TaskID), p.Amounts(cost), FormatAge(x.CreatedAt, now), x.TokenID}
+		cells := []string{string(x.EffectID), state, operation, x.Resource, string(x.TaskID), string(x.CausalID), p.Amounts(cost), FormatAge(x.CreatedAt, now), x.TokenID}
 		cells = append(cells[:beforeKey], x.BusinessKey)
 		cells = append(cells[:beforeCall], x.Directory, cli.TruncateTo(x.ShortArguments, 120))
 		p.Row(cells[:len(columns)]...)
 	}
 	AddFieldColumns(p, items, fields)
+	if !p.Fits() {
+		moveStepsBelowIDs(p.Rows[len(p.Rows)-len(items)-1:], slices.Index(columns, "STEP"))
+	}
+}
+
+// moveStepsBelowIDs saves a narrow terminal a column. The first cell wraps between the ID and the step.
+func moveStepsBelowIDs(rows [][]string, step int) {
+	for i, cells := range rows {
+		cells[0] += " (" + cells[step] + ")"
+		rows[i] = slices.Delete(cells, step, step+1)
+	}
 }
 
 // AddFieldColumns extends the page's table, which must end with a heading and a row for each item.

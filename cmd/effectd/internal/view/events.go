@@ -35,6 +35,17 @@ func PrintRunEvent(e *cli.Env, item replay.Item) {
 	e.Printf("%s", strings.TrimRight(cli.Sanitize(text), " "))
 }
 
+const stepColumns = "%-24s  %-8s  %-16s  %-20s  %-26s  %-16s  %s"
+
+// StepHeading is the heading above the lines of [PrintEventWithStep].
+var StepHeading = fmt.Sprintf(stepColumns, "TIME", "POSITION", "STEP", "EVENT", "ABOUT", "ACTOR", "WHAT")
+
+// PrintEventWithStep is like [PrintEvent], with a column for the step.
+func PrintEventWithStep(e *cli.Env, item replay.Item) {
+	ev := item.Event
+	printEvent(e, item, stepColumns, display.Time(ev.Time), item.Position, ev.CausalID, ev.Type, EventSubject(ev), DescribeActor(ev.Actor), item.Summary)
+}
+
 // An eventLine is the JSON form of an event of the log.
 type eventLine struct {
 	Position events.Position `json:"position"`
@@ -45,12 +56,15 @@ type eventLine struct {
 // PrintEvent prints an event of the log, and its diff, in one write.
 func PrintEvent(e *cli.Env, item replay.Item) {
 	ev := item.Event
+	printEvent(e, item, eventColumns, display.Time(ev.Time), item.Position, ev.Type, EventSubject(ev), DescribeActor(ev.Actor), item.Summary)
+}
+
+func printEvent(e *cli.Env, item replay.Item, columns string, cells ...any) {
 	if e.JSON {
-		e.PrintJSON(eventLine{item.Position, events.CanonicalOf(ev), DiffLines(item.Diff)})
+		e.PrintJSON(eventLine{item.Position, events.CanonicalOf(item.Event), DiffLines(item.Diff)})
 		return
 	}
-	text := fmt.Sprintf(eventColumns, display.Time(ev.Time), item.Position, ev.Type, EventSubject(ev), DescribeActor(ev.Actor), item.Summary)
-	text = strings.TrimRight(cli.Sanitize(text), " ")
+	text := strings.TrimRight(cli.Sanitize(fmt.Sprintf(columns, cells...)), " ")
 	for _, line := range DiffLines(item.Diff) {
 		text += "\n" + cli.Sanitize(indentDiffLine(line))
 	}
