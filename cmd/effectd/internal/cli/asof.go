@@ -39,6 +39,19 @@ func (s *LogSourceFlags) FoldLogWith(e *Env, fold *replay.Fold, visit func(*even
 }
 
 func (s *LogSourceFlags) foldWholeLog(e *Env, log *logsource.Entries, fold *replay.Fold, visit func(*events.Stored)) ([]replay.Moment, *eventlog.Distrust, error) {
+	applyEntry := s.prepareFold(e, fold)
+	apply := func(stored *events.Stored) (bool, error) {
+		visit(stored)
+		return applyEntry(stored)
+	}
+	if s.IsCopy() {
+		return finishFold(fold, readSoundEntries(e, log, apply))
+	}
+	return finishFold(fold, readEntries(e, log, "replay", 1, apply))
+}
+
+// prepareFold gives the fold a scratch store, and returns the function that applies an entry to it.
+func (s *LogSourceFlags) prepareFold(e *Env, fold *replay.Fold) (apply func(*events.Stored) (more bool, err error)) {
 	if !s.IsOwner { // a restore must fit on a machine that is sized for the node
 		RaiseMemoryLimitForReplay()
 	}
@@ -52,8 +65,7 @@ func (s *LogSourceFlags) foldWholeLog(e *Env, log *logsource.Entries, fold *repl
 		err := firstReadError(fold.Cut())
 		return errors.Join(err, scratch.Close())
 	})
-	apply := func(stored *events.Stored) (bool, error) {
-		visit(stored)
+	return func(stored *events.Stored) (bool, error) {
 		err := fold.Entry(stored)
 		var beyond *replay.BeyondError
 		if err != nil && scratchErr == nil && !errors.As(err, &beyond) {
@@ -61,10 +73,6 @@ func (s *LogSourceFlags) foldWholeLog(e *Env, log *logsource.Entries, fold *repl
 		}
 		return !fold.Done(), err
 	}
-	if s.IsCopy() {
-		return finishFold(fold, readSoundEntries(e, log, apply))
-	}
-	return finishFold(fold, readEntries(e, log, "replay", 1, apply))
 }
 
 // finishFold returns the states of a fold whose reading of the log has ended with err.

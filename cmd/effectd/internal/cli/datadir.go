@@ -56,7 +56,7 @@ var stateLedgerCommands = []string{"pending", "approve", "deny", "list", "consol
 
 // preferStateLedger selects the ledger of `guard` and `wrap`, if no other is named or present.
 func (f *DataDirFlag) preferStateLedger(e *Env) {
-	if !slices.Contains(stateLedgerCommands, e.Command.Path()) || e.HasDataFlag() || e.isRemote() {
+	if !slices.Contains(stateLedgerCommands, e.Command.Path()) || e.HasDataFlag() || e.isRemote() || e.logSource().IsCopy() {
 		return
 	}
 	if _, err := os.Lstat(f.Data); !errors.Is(err, os.ErrNotExist) {

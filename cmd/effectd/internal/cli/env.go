@@ -68,6 +68,7 @@ type UserAdmin interface {
 // SetCommand records the parsed command and its connection flags, which hints refer to.
 func (e *Env) SetCommand(chosen *kong.Context) {
 	e.Command, e.ConnectionFlags = chosen.Selected(), inheritedFlags(chosen.Path)
+	e.inheritCopyFlags()
 	e.completeHints = new(sync.Map)
 }
 

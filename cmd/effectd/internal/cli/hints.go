@@ -35,6 +35,8 @@ func (e *Env) PrintErrorWithHint(err error, refusal *wire.Error) {
 	switch remote := remoteAdviceByCode[refusal.Code]; {
 	case e.logSource().IsCopy() && isAbsence(refusal.Code):
 		next = e.adviceForAbsenceInCopy(err, refusal)
+	case errors.Is(err, connect.ErrNotRunning) && slices.Contains(stateCommands, s.command):
+		next += "; to read its log instead, add --as-of 0s"
 	case remote != "" && isDefault && e.isRemote():
 		next = remote
 	case refusal.Code == wire.LedgerUnavailable && isDefault && e.isNodeRunning():

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"regexp"
+	"slices"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
@@ -24,6 +25,36 @@ func (e *Env) logSource() *LogSourceFlags {
 }
 
 func (s *LogSourceFlags) sourceFlags() *LogSourceFlags { return s }
+
+// stateCommands have [PastFlags].
+var stateCommands = []string{"list", "get", "task get", "task tree", "report"}
+
+// inheritCopyFlags makes the hints of a command that shows a copy's state read the same copy.
+func (e *Env) inheritCopyFlags() {
+	if !e.logSource().IsCopy() {
+		return
+	}
+	names := []string{"export", "backup", "archive-dir"}
+	switch path := e.Command.Path(); {
+	case slices.Contains(stateCommands, path):
+		names = append(names, "tenant")
+	case path != "replay":
+		return
+	}
+	for _, f := range e.Command.Flags {
+		if slices.Contains(names, f.Name) && !f.Target.IsZero() {
+			e.ConnectionFlags = append(e.ConnectionFlags, f)
+		}
+	}
+}
+
+// replaceForCopy returns a command that shows the same in a copy, if c can only ask a ledger.
+func (e *Env) replaceForCopy(c hint.Command) hint.Command {
+	if (c.Name == "operation list" || c.Name == "user list") && e.logSource().IsCopy() {
+		return e.addCopy(hint.New("replay", "--json"))
+	}
+	return c
+}
 
 // addCopy adds the flag that names the command's copy, if it reads one.
 func (e *Env) addCopy(c hint.Command) hint.Command {

@@ -10,27 +10,9 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// AsOfFlag holds the --as-of flag, which makes a read command show a past state by replaying the
-// log up to a given point. The flag requires an auditor's key, and it exposes the data of all
-// tenants.
-type AsOfFlag struct {
-	AsOf string `name:"as-of" placeholder:"SEQ.N|TIME|1h" help:"Replay the log to show a past state. Specify a log position, a time, or a duration such as 1h for one hour ago."`
-	FromLogFlag
-}
-
 // FromLogFlag holds the --from-log flag, which keeps a question about the past from using checkpoints.
 type FromLogFlag struct {
 	FromLog bool `name:"from-log" help:"Read a past state from the log alone, instead of starting from one of the node's checkpoints."`
-}
-
-// LoadState returns the ledger state at the log position or time given by --as-of.
-func (a *AsOfFlag) LoadState(e *Env, t Target) (*Past, error) {
-	point, err := ParseReplayPoint("--as-of", a.AsOf, e.Now())
-	if err != nil {
-		return nil, err
-	}
-	e.enterTenant(&t, t.Tenant(), events.RoleAuditor)
-	return a.LoadPast(e, &LogSourceFlags{Target: t}, point)
 }
 
 // Past has the ledger's states at some points. Read them in [Past.Ask].

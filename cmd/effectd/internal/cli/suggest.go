@@ -55,6 +55,7 @@ var RoleByCommand = map[string]events.Role{
 // Suggest returns the command line of c with the caller's connection flags. [Env.AddInheritedFlags]
 // leaves the result as it is.
 func (e *Env) Suggest(c hint.Command) string {
+	c = e.replaceForCopy(c)
 	line := c.String()
 	if len(e.ConnectionFlags) == 0 || line == "" {
 		return line
@@ -104,6 +105,7 @@ func (e *Env) formatInheritedFlags(command *kong.Node, role events.Role, hasFlag
 	if e.lacksRoleFor(command.Path()) {
 		role, needsOtherRole = events.RoleOperator, true
 	}
+	needsOtherRole = needsOtherRole && !e.logSource().IsCopy() // anyone can read a copy
 	for _, f := range e.ConnectionFlags {
 		isSameFlag := func(g *kong.Flag) bool { return g.Name == f.Name && isConnectionFlag(g) == isConnectionFlag(f) }
 		isCredential := f.Name == "nkey" || f.Name == "creds" || f.Name == "api-token-file"

@@ -40,7 +40,7 @@ type Target struct {
 func (t *Target) readEnvironment(e *Env) {
 	e.target = t
 	hasData := slices.ContainsFunc(e.ConnectionFlags, func(f *kong.Flag) bool { return f.Name == "data" })
-	if t.APIURL == "" && t.NATS == "" && (!hasData || t.APITokenFile != "") {
+	if t.APIURL == "" && t.NATS == "" && !e.logSource().IsCopy() && (!hasData || t.APITokenFile != "") {
 		t.APIURL = e.Getenv("EFFECTD_URL")
 		t.isAPIFromEnv = t.APIURL != "" && t.APITokenFile == ""
 	}

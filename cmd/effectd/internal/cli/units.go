@@ -56,18 +56,22 @@ func (e *Env) lookUpOperations() (all []wire.Operation) {
 }
 
 // askLedger runs a lookup on the command's connection, or on a new one. It does nothing for a command
-// without connection flags.
+// without connection flags, or for one that reads a copy of the log.
 func (e *Env) askLedger(ask func(context.Context, *client.Client) error) error {
 	switch {
 	case e.Ledger != nil:
 		return ask(e.Ctx, e.Ledger)
-	case e.target != nil:
+	case e.target != nil && !e.logSource().IsCopy():
 		return e.target.Call(e, cmp.Or(RoleByCommand[e.Command.Path()], events.RoleOperator), ask)
 	}
 	return nil
 }
 
 func (e *Env) fetchUnits() (units words.Units, err error) {
+	if source := e.logSource(); source.IsCopy() {
+		units, _ = readDeclaredUnits(source.Data) // a copy needs no data directory
+		return units, nil
+	}
 	err = e.askLedger(func(ctx context.Context, l *client.Client) error {
 		status, err := l.Status(ctx)
 		units = words.NewUnits(status.Units)
@@ -76,7 +80,11 @@ func (e *Env) fetchUnits() (units words.Units, err error) {
 	if e.target == nil || !errors.Is(err, connect.ErrNotRunning) {
 		return units, err
 	}
-	h, err := home.Open(e.target.Data, "")
+	return readDeclaredUnits(e.target.Data)
+}
+
+func readDeclaredUnits(dir string) (words.Units, error) {
+	h, err := home.Open(dir, "")
 	if err != nil {
 		return nil, err
 	}

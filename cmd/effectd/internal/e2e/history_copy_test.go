@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -29,7 +30,7 @@ func newPastRun(t *testing.T) *pastRun {
 	p.do("user", "add", "eve", "--tenant", "eu", "--role", "operator").want(t, 0)
 	p.do("user", "add", "till", "--tenant", "eu", "--role", "producer").want(t, 0)
 	p.do("user", "add", "rival", "--role", "producer").want(t, 0)
-	serve(t, p.dir)
+	p.api = decodeJSON[embedded.Ready](t, cmdResult{out: serve(t, p.dir).first + "\n"}).APIURL
 	p.do("task", "open", "shop", "-b", "usd_cents=100000", "--holder", "producer").want(t, 0)
 	p.do("task", "open", "shop", "-b", "usd_cents=100000", "--holder", "till", "--as", "eve").want(t, 0)
 	submit := func(run, step string, more ...string) string {

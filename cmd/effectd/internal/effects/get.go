@@ -19,18 +19,24 @@ import (
 
 // GetCmd shows one effect. With --wait, the exit code reflects the effect's outcome.
 type GetCmd struct {
-	cli.Target
 	cli.EffectRef
 	Wait        string        `enum:"none,admitted,terminal" default:"none" placeholder:"none|admitted|terminal" help:"Wait until the effect is admitted, or until it has a result (terminal)."`
 	Timeout     time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal)."`
 	MinPosition string        `name:"min-position" placeholder:"SEQ.N" help:"Require the result to reflect the log up to at least this position."`
-	cli.AsOfFlag
+	cli.PastFlags
+	cli.FromLogFlag
 }
 
 // Run implements the command.
 func (c *GetCmd) Run(e *cli.Env) error {
-	if c.AsOf != "" {
-		return c.runAsOf(e)
+	if err := c.CheckSource(e); err != nil {
+		return err
+	}
+	if c.IsCopy() && c.Wait != wire.WaitNone {
+		return cli.NeedsNode("--wait")
+	}
+	if c.ReadsLog() {
+		return c.runFromLog(e)
 	}
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		r := c.BuildGetRequest()
@@ -115,9 +121,9 @@ func describeNewestRequest(x *wire.Effect) string {
 	return ""
 }
 
-// runAsOf shows the effect as of an earlier log position or time.
-func (c *GetCmd) runAsOf(e *cli.Env) error {
-	past, err := c.LoadState(e, c.Target)
+// runFromLog shows the effect as of a log position or time, or at the end of a copy.
+func (c *GetCmd) runFromLog(e *cli.Env) error {
+	past, err := c.LoadState(e, c.FromLogFlag, nil)
 	if err != nil {
 		return err
 	}
@@ -144,14 +150,22 @@ func (c *GetCmd) findInPast(e *cli.Env, then replay.Moment) (*wire.Effect, error
 		x, refusal = then.Find(c.Tenant(), wire.GetRequest{EffectID: x.LatestAttempt})
 	}
 	if refusal != nil {
-		return nil, explainMissingInPast(refusal, c.BuildGetRequest(), then.Position())
+		return nil, c.explainMissingInPast(refusal, then.Position())
 	}
 	return x, nil
 }
 
 // explainMissingInPast keeps a past state's refusal from reading as if the effect had never existed.
-func explainMissingInPast(refusal *wire.Error, r wire.GetRequest, at events.Position) error {
-	if r.IntentSHA256 != "" || r.IdempotencyKey != "" {
+func (c *GetCmd) explainMissingInPast(refusal *wire.Error, at events.Position) error {
+	r := c.BuildGetRequest()
+	isIndirect := r.IntentSHA256 != "" || r.IdempotencyKey != ""
+	switch {
+	case c.IsCopy() && isIndirect:
+		return clierr.Hint(refusal, "the state as of position %s lacks later effects, and the keys and digests of collected ones; "+
+			"to search the whole copy, run: %s", at, hint.New("history", "%s", c.Effect))
+	case c.IsCopy():
+		return clierr.Hint(refusal, "the state as of position %s lacks later effects", at)
+	case isIndirect:
 		return clierr.Hint(refusal, "the state as of position %s lacks later effects, and the keys and digests of collected ones; "+
 			"omit --as-of, or use the effect's ID", at)
 	}

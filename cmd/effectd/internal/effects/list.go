@@ -5,8 +5,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/aggregate/sheet"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -19,7 +17,6 @@ import (
 
 // ListCmd lists effects, newest first, with pagination.
 type ListCmd struct {
-	cli.Target
 	State     string `enum:",prepared,permitted,refused,admitted,dispatched,unknown,settled" default:"" placeholder:"STATE" help:"Filter by state: prepared, permitted, refused, admitted, dispatched, unknown or settled."`
 	Operation string `short:"o" placeholder:"NAME" help:"Filter by operation."`
 	Task      string `short:"t" placeholder:"ID" help:"Filter by task."`
@@ -50,12 +47,16 @@ type ListCmd struct {
 	Dropped      bool                `help:"Like --not-done, but show only the steps that expired or were not retried in the last seven days."`
 	CSV          bool                `name:"csv" help:"Print all matching effects as CSV, for use in a spreadsheet."`
 	pagingFlags
-	cli.AsOfFlag
+	cli.PastFlags
+	cli.FromLogFlag
 	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Require the result to reflect the log up to at least this position."`
 }
 
 // Run implements the command.
 func (c *ListCmd) Run(e *cli.Env) error {
+	if err := c.CheckSource(e); err != nil {
+		return err
+	}
 	hasLimit := c.Limit != view.DefaultPageRows
 	if c.CSV && !hasLimit {
 		c.Limit = view.MaxPageRows
@@ -69,8 +70,8 @@ func (c *ListCmd) Run(e *cli.Env) error {
 		e.Note("warning: --csv exports all pages, and --limit only sets the page size; to export fewer effects, use a filter " +
 			"such as --since")
 	}
-	if c.AsOf != "" {
-		return c.runAsOf(e, r)
+	if c.ReadsLog() {
+		return c.runFromLog(e, r)
 	}
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		if err := checkAttentionFilter(e, l, r); err != nil {
@@ -137,7 +138,7 @@ func (c *ListCmd) print(e *cli.Env, now func() time.Time, exceptions *exceptionR
 	if c.selectsNotDone() || c.selectsAttention() {
 		printTable = printNotDoneTable
 		defer func() {
-			if notes.printWarnings(e); !c.CSV && !e.JSON && c.AsOf == "" {
+			if notes.printWarnings(e); !c.CSV && !e.JSON && !c.ReadsLog() {
 				notes.printHints(e)
 			}
 		}()
@@ -183,7 +184,7 @@ func (c *ListCmd) export(e *cli.Env, each func(use func(*wire.List[wire.Effect])
 	// An export with missing currencies would look complete, so a failed lookup fails it. A past
 	// state must stay readable while the node or its settings are broken.
 	units, err := e.LoadUnits()
-	if err != nil && c.AsOf == "" {
+	if err != nil && !c.ReadsLog() {
 		return err
 	}
 	export := sheet.Effects{Units: units, NotDone: c.selectsNotDone(), Fields: c.ShowField}
@@ -266,37 +267,4 @@ func (c *ListCmd) checkException() error {
 		return clierr.Usage("--exception selects only unknown calls", "omit --state")
 	}
 	return nil
-}
-
-// runAsOf lists the effects as of an earlier log position or time.
-func (c *ListCmd) runAsOf(e *cli.Env, r wire.ListRequest) error {
-	past, err := c.LoadState(e, c.Target)
-	if err != nil {
-		return err
-	}
-	read := func(r wire.ListRequest) (wire.List[wire.Effect], error) {
-		part := replay.Part{Tenant: c.Tenant(), Task: r.TaskID, State: wire.State(r.State), Operation: r.Operation, EffectFilter: r.EffectFilter}
-		part.Search, part.Fields, part.ShowFields = aggregate.SearchFor(r.Search), r.Fields, r.ShowFields
-		part.Since, _ = events.ParseInstant(r.Since) // already validated; empty means unbounded
-		part.Until, _ = events.ParseInstant(r.Until)
-		var list *wire.List[*wire.Effect]
-		err := past.Ask(func() { list = past.Then().List(part, events.EffectID(r.Cursor), int(r.Limit)) })
-		return wire.List[wire.Effect]{Items: cli.DerefAll(list.Items), Cursor: list.Cursor, Position: list.Position, MayOmit: list.MayOmit}, err
-	}
-	outcome, err := c.print(e, past.Then().Time.Time, nil, func(cursor string) (wire.List[wire.Effect], error) {
-		r.Cursor = cursor
-		return read(r)
-	})
-	if err != nil {
-		return err
-	}
-	c.noteOmissions(e, r, outcome)
-	if outcome.isEmpty {
-		explainEmptyList(e, r, c.Tenant(), factsAt(past.Then(), c.Tenant(), r))
-	}
-	if c.wantsAllNotDone() {
-		e.Note("note: this list omits requests that were in the queue or were denied there, because the log does not record them")
-		c.noteOmittedSteps(e, r, read)
-	}
-	return e.ReportDamage(past.Damage)
 }

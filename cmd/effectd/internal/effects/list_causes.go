@@ -136,6 +136,10 @@ func noteOmittedSubtasks(e *cli.Env, l *client.Client, r wire.ListRequest) {
 		hasSubtasks = slices.ContainsFunc(list.Items, func(x wire.Effect) bool { return x.TaskID != r.TaskID })
 	}
 	if hasSubtasks {
-		e.Note("note: the task %s has subtasks, whose effects are not listed; to include them, add --subtasks", cli.Sanitize(string(r.TaskID)))
+		noteSubtasks(e, r.TaskID)
 	}
+}
+
+func noteSubtasks(e *cli.Env, task events.TaskID) {
+	e.Note("note: the task %s has subtasks, whose effects are not listed; to include them, add --subtasks", cli.Sanitize(string(task)))
 }

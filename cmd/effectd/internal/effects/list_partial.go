@@ -31,7 +31,7 @@ func (c *ListCmd) describeEmptyPage(page *wire.List[wire.Effect]) string {
 		return "no match so far, but the search was incomplete"
 	case c.Cursor != "":
 		return "no further effects"
-	case c.AsOf != "":
+	case c.ReadsLog():
 		return "no effects as of position " + page.Position.String()
 	}
 	return "no effects"
@@ -60,12 +60,14 @@ func (c *ListCmd) remedyFor(e *cli.Env, o wire.Omission, r wire.ListRequest) str
 		return "; to check the archive, run: " + e.Suggest(hint.New("doctor", ""))
 	case o != wire.OmitsCollected:
 		return ""
-	case c.AsOf != "":
+	case c.IsCopy() && c.selectsNotDone():
+		return "; use an earlier --as-of"
+	case c.AsOf != "" && !c.IsCopy():
 		return "; use an earlier --as-of, or --field NAME=VALUE without --as-of"
 	case r.HasFieldFilter():
 		return "; --field finds them without --search, --reason and --approved-by"
 	}
-	return "; to find them by an exposed field, run: " + e.Suggest(hint.New("list", "--field NAME=VALUE"))
+	return "; to find them by an exposed field, run: " + e.Suggest(addFlag(hint.New("list", "--field NAME=VALUE"), "as-of", c.AsOf))
 }
 
 // fieldSupport tells whether --field would work for the caller.

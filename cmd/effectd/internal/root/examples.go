@@ -88,6 +88,8 @@ var WalkthroughExamples = []HelpExample{
 	{"Switch to the newest log format after you have upgraded every node.", `effectd ledger upgrade`},
 	{"Export the log to a compressed file. Repeating the command appends the new entries.", `effectd export --out log.jsonl.zst`},
 	{"Get a step's timeline from an export, without a node.", `effectd history --export log.jsonl.zst --run-id r1 --step hello`},
+	{"Find what was unknown an hour ago, from an export.", `effectd list --export log.jsonl.zst --state unknown --as-of 1h`},
+	{"Show what each operation cost per month, from an export.", `effectd report --export log.jsonl.zst --by month,operation`},
 	{"Print the events of the first 10 entries.", `effectd watch --until 10`},
 	{"Print the events of a run as JSON, from an export.", `effectd watch --export log.jsonl.zst --run-id r1 --json`},
 	{"Show the ledger's state after entry 10.", `effectd replay --until 10`},

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -11,12 +12,12 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // ReportCmd shows the total cost of effects, optionally grouped by one or more dimensions.
 type ReportCmd struct {
-	cli.Target
 	Since string           `placeholder:"TIME|1h" help:"Count only effects admitted at or after this time. Specify a time, a date, or a duration such as 1h for one hour ago."`
 	Until string           `placeholder:"TIME|1h" help:"Count only effects admitted before this time. Specify a time, a date, or a duration such as 1h for one hour ago."`
 	By    []wire.Dimension `enum:"day,month,task,operation,principal" placeholder:"GROUP" help:"Group the report by day, month, task, operation or principal. Separate multiple values with commas."`
@@ -25,6 +26,7 @@ type ReportCmd struct {
 	Task     *string `short:"t" placeholder:"ID" help:"Count only this task and its descendants."`
 	Timezone string  `placeholder:"ZONE" help:"Time zone in which days and months begin, such as Europe/Berlin. It also applies to a date in --since and --until (default: UTC)."`
 	CSV      bool    `name:"csv" help:"Print the report in CSV format."`
+	cli.PastFlags
 }
 
 // Run implements the command.
@@ -33,45 +35,56 @@ func (c *ReportCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
+	if c.ReadsLog() {
+		return c.runFromLog(e, r)
+	}
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		report, err := wire.ReadWholeReport(r, func(r wire.ReportRequest) (wire.Report, error) { return l.Report(ctx, r) })
 		if err != nil {
 			return err
 		}
-		switch {
-		case c.CSV:
-			_, _ = e.Out.Write(sheet.Report(&report, c.By)) // e.out records any write error
-		case e.JSON || !isEmptyRange(r):
-			e.Show(report, func(p *cli.Page) {
-				printReportRows(p, &report, c.By)
-				if e.Tenant() != "" { // a saved report lacks the note
-					p.Line("(only" + e.InTenant() + ")")
-				}
-			})
-		}
-		if isEmptyRange(r) {
-			e.Note("the time range is empty, because --until is not later than --since. The --until time is exclusive, so to report on a single " +
-				"day, set it to the following day")
-		}
-		if !e.JSON && slices.ContainsFunc(report.Items, func(r wire.ReportRow) bool { return r.Parent != "" }) {
-			e.Note("each task's amounts include those of its subtasks; to get the total, add up only the rows that have no parent")
-		}
-		if len(report.Restricted) > 0 {
-			e.Note("warning: %s", words.Restriction(report.Restricted))
-		}
-		if !e.JSON {
+		c.print(e, r, &report, func() bool {
 			// if the lookup fails, only the warning is missing
 			open, _ := l.List(ctx, wire.ListRequest{Limit: 1, EffectFilter: wire.EffectFilter{Contradicted: true}})
-			if len(open.Items) > 0 {
-				e.Note("warning: some effects have an open contradiction, so their cost may be wrong; to see them, run: effectd list --contradicted")
-			}
-		}
+			return len(open.Items) > 0
+		})
 		return nil
 	})
 }
 
+func (c *ReportCmd) print(e *cli.Env, r wire.ReportRequest, report *wire.Report, hasContradiction func() bool) {
+	switch {
+	case c.CSV:
+		_, _ = e.Out.Write(sheet.Report(report, c.By)) // e.out records any write error
+	case e.JSON || !isEmptyRange(r):
+		e.Show(report, func(p *cli.Page) {
+			printReportRows(p, report, c.By)
+			if e.Tenant() != "" { // a saved report lacks the note
+				p.Line("(only" + e.InTenant() + ")")
+			}
+		})
+	}
+	if isEmptyRange(r) {
+		e.Note("the time range is empty, because --until is not later than --since. The --until time is exclusive, so to report on a single " +
+			"day, set it to the following day")
+	}
+	if !e.JSON && slices.ContainsFunc(report.Items, func(r wire.ReportRow) bool { return r.Parent != "" }) {
+		e.Note("each task's amounts include those of its subtasks; to get the total, add up only the rows that have no parent")
+	}
+	if len(report.Restricted) > 0 {
+		e.Note("warning: %s", words.Restriction(report.Restricted))
+	}
+	if !e.JSON && hasContradiction() {
+		list := hint.New("list", "--contradicted")
+		if c.AsOf != "" {
+			list = list.With("--as-of %s", c.AsOf)
+		}
+		e.Note("warning: some effects have an open contradiction, so their cost may be wrong; to see them, run: %s", list)
+	}
+}
+
 func (c *ReportCmd) buildRequest(e *cli.Env) (r wire.ReportRequest, err error) {
-	if err := cli.CheckCSV(e, c.CSV); err != nil {
+	if err := cmp.Or(cli.CheckCSV(e, c.CSV), c.CheckSource(e)); err != nil {
 		return r, err
 	}
 	if c.Task != nil {

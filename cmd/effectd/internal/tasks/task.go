@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -145,18 +146,21 @@ func joinUnits(units []events.Unit) string {
 
 // taskGetCmd shows a task.
 type taskGetCmd struct {
-	cli.Target
 	Task        string `arg:"" help:"Task ID."`
 	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
 	Resource    string `placeholder:"NAME" help:"Show how much of each per-resource limit has been used for this resource."`
 	Principal   string `placeholder:"NAME" help:"Show how much of each per-principal limit this user has used."`
-	cli.AsOfFlag
+	cli.PastFlags
+	cli.FromLogFlag
 }
 
 // Run implements the command.
 func (c *taskGetCmd) Run(e *cli.Env) error {
-	if c.AsOf != "" {
-		return c.runAsOf(e)
+	if err := c.CheckSource(e); err != nil {
+		return err
+	}
+	if c.ReadsLog() {
+		return c.runFromLog(e)
 	}
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
 		t, err := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: events.TaskID(c.Task), MinPosition: c.MinPosition,
@@ -182,9 +186,9 @@ func (c *taskGetCmd) scope() aggregate.LimitScope {
 	return aggregate.LimitScope{Resource: c.Resource, Principal: c.PrincipalOf(c.Principal)}
 }
 
-// runAsOf shows the task as of an earlier log position or time.
-func (c *taskGetCmd) runAsOf(e *cli.Env) error {
-	past, err := c.LoadState(e, c.Target)
+// runFromLog shows the task as of a log position or time, or at the end of a copy.
+func (c *taskGetCmd) runFromLog(e *cli.Env) error {
+	past, err := c.LoadState(e, c.FromLogFlag, nil)
 	if err != nil {
 		return err
 	}
@@ -193,7 +197,7 @@ func (c *taskGetCmd) runAsOf(e *cli.Env) error {
 		return err
 	}
 	if v == nil {
-		return wire.NoSuchTask("task_id")
+		return cmp.Or(e.ReportDamage(past.Damage), error(wire.NoSuchTask("task_id")))
 	}
 	e.Show(v, func(p *cli.Page) { Print(p, v, past.Then().Time.Time()) })
 	return e.ReportDamage(past.Damage)

@@ -13,16 +13,19 @@ import (
 // taskTreeCmd prints a tree of all the tasks that the caller is allowed to read. If a task is
 // specified, it prints only that task and its descendants.
 type taskTreeCmd struct {
-	cli.Target
 	Task        string `arg:"" optional:"" help:"Show only this task and its subtasks (default: all tasks that you are allowed to read)."`
 	MinPosition string `name:"min-position" placeholder:"SEQ.N" help:"Read the state at this log position or later."`
-	cli.AsOfFlag
+	cli.PastFlags
+	cli.FromLogFlag
 }
 
 // Run implements the command.
 func (c *taskTreeCmd) Run(e *cli.Env) error {
-	if c.AsOf != "" {
-		return c.runAsOf(e)
+	if err := c.CheckSource(e); err != nil {
+		return err
+	}
+	if c.ReadsLog() {
+		return c.runFromLog(e)
 	}
 	r := wire.TaskListRequest{Under: events.TaskID(c.Task), Limit: 500, MinPosition: c.MinPosition}
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
@@ -51,9 +54,9 @@ func (c *taskTreeCmd) Run(e *cli.Env) error {
 	})
 }
 
-// runAsOf draws the task tree as of an earlier log position or time.
-func (c *taskTreeCmd) runAsOf(e *cli.Env) error {
-	past, err := c.LoadState(e, c.Target)
+// runFromLog draws the task tree as of a log position or time, or at the end of a copy.
+func (c *taskTreeCmd) runFromLog(e *cli.Env) error {
+	past, err := c.LoadState(e, c.FromLogFlag, nil)
 	if err != nil {
 		return err
 	}
