@@ -108,3 +108,28 @@ func TestOlderNodeRefusalOfNotDoneNamesUpgrade(t *testing.T) {
 		t.Errorf("error = %#v, want the refusal with a hint", err)
 	}
 }
+
+func TestEmptyListNamesHistoryOfEarlierStates(t *testing.T) {
+	t.Parallel()
+	b := openBooks(t, "", "")
+	lost := b.pay("invoice-7", "A", http.StatusInternalServerError)
+	b.do("list", "--reason", "unclassified_response").want(t, 0).wantStdout(t, lost)
+	b.do(withEvidence("found", "settle", lost, "--outcome", "succeeded", "--yes")...).want(t, 0)
+	for _, filter := range []string{"--reason unclassified_response", "--reason unclassified_response --as operator -o pay -t shop --run-id r",
+		"--state unknown --since 1h", "--state dispatched --until 0s", "--state unknown --since 1h --as-of 0s"} {
+		r := b.do(strings.Fields("list "+filter)...).want(t, 0).wantStdout(t, "no effects").wantStderr(t, "looks only at the")
+		hints := suggestedCommands(r)
+		if len(hints) != 1 {
+			t.Fatalf("list %s suggests %v, want one command", filter, hints)
+		}
+		effectd(t, hints[0]...).want(t, 0).wantStdout(t, lost, "STEP", "invoice-7")
+	}
+	for _, filter := range []string{"--state unknown", "--contradicted", "--reason not_sent", "--state refused --since 1h"} {
+		if r := b.do(strings.Fields("list "+filter)...).want(t, 0); strings.Contains(r.err, "history") {
+			t.Errorf("list %s printed %q, want no note about earlier states", filter, r.err)
+		}
+	}
+	for _, command := range []string{"list", "replay"} {
+		b.do(command).want(t, 0).wantStdout(t, "STEP", "invoice-7")
+	}
+}

@@ -26,7 +26,7 @@ type ListCmd struct {
 	Search    string `placeholder:"TEXT" help:"Show only effects whose resource, step, run, business key or reference contains this text, ignoring case. A reference is the provider's, or one that an operator cited as evidence. A guarded call is also found by its directory and short arguments. To search exposed fields, use --field."`
 	fieldFlags
 	Outcome string `enum:",succeeded,failed,partial,no_effect" default:"" placeholder:"OUTCOME" help:"Filter by outcome: succeeded, failed, partial or no_effect. A job that has completed has its final outcome."`
-	Reason  string `placeholder:"WORD" help:"Filter by reason code, such as \"timeout\". Applies to refused, settled and unknown effects."`
+	Reason  string `placeholder:"WORD" help:"Filter by reason code, such as \"timeout\". Applies to refused, settled and unknown effects. An unknown effect loses its reason when it settles."`
 	User    string `placeholder:"NAME" help:"Filter by the user who requested the effect."`
 	// ApprovedBy is a pointer so that an empty value is rejected instead of selecting every effect.
 	ApprovedBy *string         `placeholder:"USER" help:"Show only effects that this user has approved."`
@@ -106,6 +106,7 @@ func (c *ListCmd) Run(e *cli.Env) error {
 		c.noteOmissions(e, r, outcome)
 		if outcome.isEmpty {
 			explainEmptyList(e, r, c.Tenant(), c.lookUpFacts(ctx, l, r))
+			c.noteEarlierStates(e, r)
 			if c.Exception != nil {
 				e.Note("note: --exception matches only a whole type, with or without its /STATUS; to see the types, run: %s", hint.New("list", "--state unknown"))
 			}

@@ -143,3 +143,39 @@ func noteOmittedSubtasks(e *cli.Env, l *client.Client, r wire.ListRequest) {
 func noteSubtasks(e *cli.Env, task events.TaskID) {
 	e.Note("note: the task %s has subtasks, whose effects are not listed; to include them, add --subtasks", cli.Sanitize(string(task)))
 }
+
+// noteEarlierStates explains an empty list whose filter an effect passes only for a while. That no effect
+// is in a state is an ordinary answer, unless a period or a reason shows that the question is about the past.
+func (c *ListCmd) noteEarlierStates(e *cli.Env, r wire.ListRequest) {
+	hasPeriod := r.Since+r.Until != ""
+	var flag, event string
+	switch {
+	case r.Reason != "" && canBeUnknownReason(r.Reason):
+		flag, event = "--reason", string(events.TypeUnknown)
+	case hasPeriod && c.Exception != nil:
+		flag, event = "--exception", string(events.TypeUnknown)
+	case hasPeriod && r.State != "" && !wire.State(r.State).Terminal():
+		flag, event = "--state", r.State // each state is named after its event
+	case hasPeriod && r.Contradicted:
+		flag, event = "--contradicted", string(events.TypeContradicted)
+	default:
+		return
+	}
+	history := addFlag(hint.New("history", "--type %s", event), "operation", c.Operation)
+	history = addFlag(addFlag(history, "run-id", c.RunID), "since", r.Since) // an effect's events can follow --until
+	if !c.Subtasks {
+		history = addFlag(history, "task", c.Task)
+	}
+	history.Role = events.RoleAuditor
+	state := "the present state"
+	if c.ReadsLog() {
+		state = "the state at that position"
+	}
+	e.Note("note: %s looks only at %s; to find the effects that were %s earlier, run: %s", flag, state, event, history)
+}
+
+// canBeUnknownReason reports whether an effect can become unknown for this reason.
+func canBeUnknownReason(r events.Reason) bool {
+	return slices.Contains([]events.Reason{events.ReasonResponseLost, events.ReasonTimeout, events.ReasonAdapterError, events.ReasonDispatcherLost,
+		events.ReasonUnclassified, events.ReasonShutdown, events.ReasonHistoryMissing, events.ReasonReported}, r)
+}

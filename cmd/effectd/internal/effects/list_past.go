@@ -39,6 +39,7 @@ func (c *ListCmd) runFromLog(e *cli.Env, r wire.ListRequest) error {
 	c.noteOmissions(e, r, outcome)
 	if outcome.isEmpty {
 		explainEmptyList(e, r, c.Tenant(), factsAt(past.Then(), c.Tenant(), r))
+		c.noteEarlierStates(e, r)
 	}
 	if r.TaskID != "" && !r.Subtasks {
 		if tasks, _ := past.Then().Tasks(c.Tenant(), r.TaskID); tasks != nil && len(tasks.Items) > 1 {
