@@ -40,7 +40,8 @@ func BenchmarkHistoryOfExport(b *testing.B) {
 	for name, args := range map[string][]string{"step": {"--run-id", "shared", "--step", "0"}, "run": {"--run-id", "shared"}} {
 		var peaks []float64
 		for i, size := range sizes {
-			peak, cpu, settled := measureHistory(b, program, append([]string{"history", "--export", files[i]}, args...))
+			peak, cpu, out := measureCommand(b, program, append([]string{"history", "--export", files[i]}, args...))
+			settled := bytes.Count(out, []byte(" settled "))
 			if want := map[string]int{"step": 1, "run": size / sharedRunEvery}[name]; settled != want {
 				b.Errorf("the %s of %d effects has %d settlements, want %d", name, size, settled, want)
 			}
@@ -117,7 +118,7 @@ func settleCharges(b *testing.B, w *rehearsal.World, first, count int) {
 	w.Batch(reports...)
 }
 
-func measureHistory(b *testing.B, program string, args []string) (peakMiB float64, cpu time.Duration, settled int) {
+func measureCommand(b *testing.B, program string, args []string) (peakMiB float64, cpu time.Duration, out []byte) {
 	var stdout bytes.Buffer
 	var stderr strings.Builder
 	cmd := exec.CommandContext(b.Context(), program, args...)
@@ -130,5 +131,5 @@ func measureHistory(b *testing.B, program string, args []string) (peakMiB float6
 	if err != nil {
 		b.Fatalf("effectd %v: %v, want success\n%s", args, err, &stderr)
 	}
-	return peakMiB, cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), bytes.Count(stdout.Bytes(), []byte(" settled "))
+	return peakMiB, cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), stdout.Bytes()
 }
