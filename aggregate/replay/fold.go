@@ -16,7 +16,6 @@ type Moment struct {
 
 	uncompared *recordList
 	origin     *origin // nil if the fold started at the first entry
-	kept       keptEffects
 	pages      *pageCache
 }
 
@@ -121,7 +120,7 @@ func (b *BeyondError) Error() string { return b.text }
 
 func (f *Fold) captureMoment(i int) {
 	f.origin.addChanges(f.state)
-	m := Moment{State: f.state.Branch(), Time: f.time, uncompared: f.uncompared, origin: f.origin, kept: f.kept, pages: &pageCache{}}
+	m := Moment{State: f.state.Branch(), Time: f.time, uncompared: f.uncompared, origin: f.origin, pages: &pageCache{kept: f.kept}}
 	if p := f.points[i]; p.kind == pointAtTime {
 		m.Time = p.at
 	}

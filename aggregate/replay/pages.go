@@ -14,6 +14,8 @@ import (
 // A pageCache has the results of the scans that every page of a list needs. Without it, the time
 // for all pages would grow with the square of their number.
 type pageCache struct {
+	kept keptEffects // as of the moment; it never changes
+
 	mu           sync.Mutex
 	newestFirst  []listedEffect
 	hasCollected map[string]bool // by the record ID of a run
@@ -40,8 +42,8 @@ func (m Moment) listNewestFirst() []listedEffect {
 		all = append(all, listedEffect{id: events.EffectID([]byte(e.ID))}) // a copy, which does not keep the record in memory
 		return true
 	})
-	for i := range m.kept.all {
-		all = append(all, listedEffect{m.kept.all[i].request.ID, &m.kept.all[i]})
+	for i := range c.kept.all {
+		all = append(all, listedEffect{c.kept.all[i].request.ID, &c.kept.all[i]})
 	}
 	slices.SortFunc(all, func(a, b listedEffect) int { return cmp.Compare(b.id, a.id) })
 	if m.State.Unread() == nil {
@@ -61,7 +63,7 @@ func (m Moment) readPage(part Part, before events.EffectID, enough int) (out []*
 			return out
 		case x.collected == nil:
 			out = m.appendIfMatching(out, part, m.State.Effect(x.id))
-		case m.kept.covers(part):
+		case m.cache().kept.covers(part):
 			out = m.appendIfKept(out, part, x.collected)
 		}
 	}

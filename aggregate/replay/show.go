@@ -121,7 +121,7 @@ func (m Moment) filterLiveEffects(part Part, before events.EffectID, enough int)
 		}
 		out = nil
 	}
-	if enough > 0 || m.kept.covers(part) {
+	if enough > 0 || m.cache().kept.covers(part) {
 		return m.readPage(part, before, enough)
 	}
 	m.State.EachEffect(func(e *aggregate.Effect) bool {
@@ -221,7 +221,7 @@ func (m Moment) Find(tenant events.Tenant, r wire.GetRequest) (*wire.Effect, *wi
 
 // Omissions returns the reasons why [Moment.List] may lack effects that once matched the filter.
 func (m Moment) Omissions(part Part) (all []wire.Omission) {
-	if part.missesCollected(&m.kept) && m.hasCollected(part.Tenant, part.RunID) {
+	if part.missesCollected(&m.cache().kept) && m.hasCollected(part.Tenant, part.RunID) {
 		all = append(all, wire.OmitsCollected)
 	}
 	if part.mayMatchCollected() && m.State.HasGapDuring(0, 0) {
