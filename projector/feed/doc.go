@@ -21,6 +21,8 @@
 //	    publish reports the reason and its lag, and retries.
 //	F5  Cached entries are not read again, because reading costs as much as publishing. This
 //	    keeps the feed close to the end of the log under any load.
+//	F6  Within an epoch, a number names one event. The epoch changes before the first event
+//	    after a gap in the history is published.
 //
 // Publishing is pipelined, and the server accepts each message only if it directly follows its
 // predecessor. Pipelining would be unsafe for the log. It is safe for the feed because all nodes

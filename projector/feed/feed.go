@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -94,6 +95,7 @@ type Feed struct {
 	log         logReader
 	stallReason atomic.Pointer[string] // why the feed has stalled, or nil
 	backoff     time.Duration          // Run's current retry delay
+	created     string                 // the epoch of the last stream that Run has created
 }
 
 // New returns a new Feed. The connection nc must not be used for anything else, so that the feed's
@@ -243,6 +245,11 @@ type cursor struct {
 // points to the next entry. If `last` is true, it waits until the server has stored all of the
 // messages.
 func (f *Feed) publishEntry(ctx context.Context, p *publisher, e *events.Stored, at cursor, last bool) (cursor, error) {
+	if at.index == 0 && slices.ContainsFunc(e.Events, recordsGap) {
+		if err := f.renewEpoch(ctx); err != nil {
+			return at, err
+		}
+	}
 	for ; at.index < len(e.Events); at.index++ {
 		if err := p.publishEvent(ctx, e, at.index, at.number, last && at.index == len(e.Events)-1); err != nil {
 			return at, err

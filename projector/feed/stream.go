@@ -17,7 +17,7 @@ import (
 // Stream metadata keys.
 const (
 	MadeFor = "effectd_ledger_id" // the ledger ID, under the same key as in the log's stream
-	Epoch   = "effectd_epoch"     // changes when the feed is rebuilt from the first event
+	Epoch   = "effectd_epoch"     // changes when the feed is rebuilt, and at a gap in the history
 )
 
 // StreamConfig returns the stream configuration for an epoch. When the stream reaches a retention
@@ -106,6 +106,7 @@ func isIncompatible(have, want jetstream.StreamConfig) bool {
 // create creates the stream with a new epoch, or opens it if another node created it first.
 func (f *Feed) create(ctx context.Context) (jetstream.Stream, error) {
 	cfg := f.cfg.StreamConfig(f.cfg.NewEpoch())
+	f.created = cfg.Metadata[Epoch]
 	s, err := f.js.CreateStream(ctx, cfg)
 	if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
 		s, err = f.js.Stream(ctx, wire.FeedStream)
@@ -115,6 +116,35 @@ func (f *Feed) create(ctx context.Context) (jetstream.Stream, error) {
 	}
 	f.cfg.Logger.Info("created the feed stream; publishing events from the beginning of the log", "epoch", s.CachedInfo().Config.Metadata[Epoch])
 	return s, nil
+}
+
+func recordsGap(ev events.Event) bool {
+	d, _ := ev.Data.(events.LedgerRecovered)
+	return d.HistoryMissing
+}
+
+// renewEpoch gives the stream a new epoch before the events that follow a gap (invariant F6). A stream
+// that was copied with the data directory matches the log, but the original may have used its next
+// numbers. A stream that this feed has created keeps its epoch, so a rebuild changes it only once.
+func (f *Feed) renewEpoch(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, f.cfg.Wait)
+	defer cancel()
+	s, err := f.js.Stream(ctx, wire.FeedStream)
+	if err != nil {
+		return fmt.Errorf("the stream %s is not responding: %w", wire.FeedStream, err)
+	}
+	cfg := s.CachedInfo().Config
+	switch cfg.Metadata[Epoch] {
+	case "": // not created by effectd
+		return errResync
+	case f.created:
+		return nil
+	}
+	cfg.Metadata[Epoch] = f.cfg.NewEpoch()
+	if _, err := f.js.UpdateStream(ctx, cfg); err != nil {
+		return fmt.Errorf("cannot change the epoch of the stream %s: %w", wire.FeedStream, err)
+	}
+	return nil
 }
 
 // deleteStream deletes the feed's stream. It is called when the stream does not match the log
