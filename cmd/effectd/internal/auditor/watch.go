@@ -8,6 +8,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
@@ -187,10 +188,12 @@ func (c *WatchCmd) follow(ctx context.Context, e *cli.Env, log eventlog.Log, q *
 	if stored != nil { // the log may have been replaced since the cursor was checked
 		from = stored.Position.Seq
 	}
-	return log.Tail(ctx, from, "", func(s events.Stored) error {
+	hasRead := false
+	err := log.Tail(ctx, from, "", func(s events.Stored) error {
 		if stored != nil && s.Seq == from && s.SHA256 != stored.SHA256 {
 			return newRewrittenError(stored, c.CursorFile)
 		}
+		hasRead = true
 		if until := reader.Filter.Until; until != 0 && s.Time >= until {
 			return logsource.ErrStop
 		}
@@ -217,6 +220,11 @@ func (c *WatchCmd) follow(ctx context.Context, e *cli.Env, log eventlog.Log, q *
 		}
 		return nil
 	})
+	if hasRead && errors.Is(err, eventlog.ErrUntrusted) && !errors.Is(err, events.ErrNewer) {
+		return clierr.Hint(err, "if the ledger was restored, printed events may no longer be in it; find the last good position with: "+
+			"effectd history --type ledger-recovered; otherwise, to find the cause, run: effectd doctor")
+	}
+	return err
 }
 
 func recordsGap(ev events.Event) bool {
