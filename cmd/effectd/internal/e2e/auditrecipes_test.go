@@ -204,6 +204,11 @@ func checkPostgreSQLRecipe(t *testing.T, serverPort, recipePort string) {
 		t.Errorf("the memo begins with %q, want %q", got, want)
 	}
 
+	query("insert into events select 'of a longer history', max(seq) + 1, 0, '{}' from events")
+	if err := load("").Run(); err == nil {
+		t.Error("the script succeeded with a table that is one entry ahead of the log, want it to fail")
+	}
+	query("delete from events where id = 'of a longer history'")
 	query("update events set id = 'of another history' where seq = (select max(seq) from events) and n = 0")
 	if err := load("").Run(); err == nil {
 		t.Error("the script succeeded with a table of another history, want it to fail")

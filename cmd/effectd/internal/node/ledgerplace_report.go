@@ -119,6 +119,7 @@ func printGap(p *cli.Page, r *confirmPlaceResult) {
 		p.Line(words.Count(r.RestoredRequests, "request", "requests") + " from the backup will be decided again.")
 	}
 	p.Line("Reapply later pauses, revocations and changes to users, budgets and policy (see --show).")
+	p.Line(readersNote)
 }
 
 // printBlocked shows and returns the operations that refuse new effects after the confirmation, or will.

@@ -102,6 +102,10 @@ func (c *RecoverCmd) restore(e *cli.Env, bars *cli.Progress) error {
 	return nil
 }
 
+// readersNote is the step for the readers of the log after a loss.
+const readersNote = "Tell the log's readers: they may hold events that the log has lost, and those numbers are reused. " +
+	"Recreate any mirror of the feed, and move watch's cursor file away. A rebuilt feed's timestamps are new."
+
 const takeBackupWarning = "Warning: " + home.TakeBackupWarning + ". Leave that flag out in a drill."
 
 func (c *RecoverCmd) printRestored(p *cli.Page, r *embedded.Restored) {
@@ -165,5 +169,6 @@ func (c *RecoverCmd) printRestored(p *cli.Page, r *embedded.Restored) {
 	step("confirm-place lists the operations that refuse new effects. For each one, repeat confirm-place with --allow NAME --already-sent FILE. " + aggregate.SentKeysFile + ".")
 	step("Start the node, with the root key in its environment: effectd serve" + c.formatNodeFlags(r.Data))
 	step("Resolve the unknown effects before the producers resume: effectd reconcile" + data + " --all")
+	step(readersNote)
 	p.Line(takeBackupWarning)
 }
