@@ -87,7 +87,8 @@ func TestOnlyIdleEphemeralConsumersMakeRoom(t *testing.T) {
 	f.add(jetstream.ConsumerConfig{Name: "reset"})
 
 	f.add(jetstream.ConsumerConfig{Name: "unused"})
-	pullFirst(t, f.add(jetstream.ConsumerConfig{Name: "finished", DeliverPolicy: jetstream.DeliverLastPolicy}))
+	pullFirst(t, f.add(jetstream.ConsumerConfig{Name: "added-for-each-poll", DeliverPolicy: jetstream.DeliverLastPolicy}))
+	next(f.add(jetstream.ConsumerConfig{Name: "finished", DeliverPolicy: jetstream.DeliverLastPolicy, AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true}))
 	if err := pull("abandoned").Unsubscribe(); err != nil {
 		t.Fatal(err)
 	}

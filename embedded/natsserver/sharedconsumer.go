@@ -54,12 +54,15 @@ func checkSharedName(name string) *server.ApiError {
 }
 
 // isDisposable reports whether a consumer is ephemeral and has no work in progress. It excludes one
-// that starts at the feed's end and has delivered nothing: an ordered consumer would replace it
-// with one that starts at the new end, and skip the events between them without an error.
+// that starts at the feed's end, because its reader would create it again at the new end, and skip
+// the events between them without an error. Only an ordered consumer that has delivered a message
+// continues from that one.
 func isDisposable(c *jetstream.ConsumerInfo) bool {
 	startsAtEnd := slices.Contains([]jetstream.DeliverPolicy{jetstream.DeliverNewPolicy, jetstream.DeliverLastPolicy,
 		jetstream.DeliverLastPerSubjectPolicy}, c.Config.DeliverPolicy)
-	return c.Config.Durable == "" && c.NumWaiting == 0 && c.NumAckPending == 0 && (!startsAtEnd || c.Delivered.Consumer > 0)
+	isOrdered := c.Config.AckPolicy == jetstream.AckNonePolicy && c.Config.MemoryStorage
+	canContinue := !startsAtEnd || isOrdered && c.Delivered.Consumer > 0
+	return c.Config.Durable == "" && c.NumWaiting == 0 && c.NumAckPending == 0 && canContinue
 }
 
 // lastActivity returns when a consumer last delivered a message, got an acknowledgement or was
