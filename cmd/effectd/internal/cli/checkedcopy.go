@@ -129,7 +129,7 @@ func (s *CheckedSourceFlags) explainRefusedCopy(err error) error {
 	if !isDamage || damage.Newer {
 		return err
 	}
-	return clierr.Hint(err, "nothing is shown, because the copy cannot be verified; use an unmodified copy of this ledger's log that begins at entry 1")
+	return clierr.Hint(err, "nothing is shown, because the copy cannot be verified; use an unmodified copy of this ledger's log that begins at entry 1, exported without --from or --tenant")
 }
 
 // noteExtentOfCopy tells what the check cannot prove: a copy that was cut between two entries is

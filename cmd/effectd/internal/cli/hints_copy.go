@@ -37,7 +37,7 @@ func (e *Env) inheritCopyFlags() {
 	names := []string{"export", "backup", "archive-dir"}
 	switch path := e.Command.Path(); {
 	case slices.Contains(stateCommands, path):
-		names = append(names, "tenant")
+		names = append(names, "tenant", "as-of")
 	case path != "replay":
 		return
 	}

@@ -118,7 +118,21 @@ func (f *PastFlags) ReadSoundLog(e *Env, use func(*events.Stored) (more bool, er
 	}
 	e.Note("note: the copy ends at position %s, of %s, and breaks no rule; to check that it is authentic and not cut short, run: %s",
 		end.Position(), display.Time(end.Time), hint.New("verify", "--key KEY --head FILE"))
-	return f.enterTenantOfCopy(e, end.State)
+	f.warnOfMissingHistory(e, end)
+	return cmp.Or(e.dropForeignUnits(f.Data, end.State.Head().LedgerID), f.enterTenantOfCopy(e, end.State))
+}
+
+// warnOfMissingHistory names the periods that a copy does not cover. The state at a time in one of them looks complete.
+func (f *PastFlags) warnOfMissingHistory(e *Env, end replay.Moment) {
+	for gap := end.State.Head().Gap; gap != nil; gap = gap.Before {
+		e.Note("warning: a restore lost the history that followed %s, so an answer about a later time may lack effects, and its amounts may be too low",
+			display.Time(gap.From))
+	}
+	point, _ := ParseReplayPoint("--as-of", f.AsOf, e.Now()) // the command has checked it
+	isTime := f.AsOf != "" && point.Entry() == 0
+	if isTime && point.Compare(&events.Stored{Entry: events.Entry{Seq: end.Position().Seq, Time: end.Time}}) < 0 {
+		e.Note("warning: --as-of %s is after the copy's last entry, so the answer lacks anything that happened between them", point)
+	}
 }
 
 // enterTenantOfCopy is like [Env.enterTenant]. It fails if the copy lacks the tenant, because every

@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -81,6 +82,20 @@ func (e *Env) fetchUnits() (units words.Units, err error) {
 		return units, err
 	}
 	return readDeclaredUnits(e.target.Data)
+}
+
+// dropForeignUnits keeps a copy from getting the currencies of another ledger's data directory, unless the user
+// has named that directory. It fails if a flag has already been read with them.
+func (e *Env) dropForeignUnits(dir string, copied events.LedgerID) error {
+	h, err := home.Open(dir, "")
+	if isForeign := err == nil && h.LedgerID() != copied; !isForeign || e.HasDataFlag() {
+		return nil
+	}
+	if e.declared != nil && len(e.Units()) > 0 {
+		return clierr.Usage("the currencies in "+Sanitize(dir)+" are those of another ledger than the copy's", "pass --data with that ledger's directory, or run the command elsewhere")
+	}
+	e.declared = func() (words.Units, error) { return nil, nil }
+	return nil
 }
 
 func readDeclaredUnits(dir string) (words.Units, error) {

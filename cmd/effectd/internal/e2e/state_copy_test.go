@@ -216,3 +216,42 @@ func TestReportRemovesItsProjection(t *testing.T) {
 	t.Setenv("TMPDIR", filepath.Join(scratch, "missing"))
 	effectd(t, "report", "--export", export).wantStderr(t, "TMPDIR")
 }
+
+// The state at a time that a copy does not cover looks complete.
+func TestStateOfCopyWarnsOfMissingHistory(t *testing.T) {
+	t.Parallel()
+	dir := unpackFixture(t, "release9.tgz")
+	whole, restored := filepath.Join(dir, "log.jsonl.zst"), filepath.Join(dir, "restored.jsonl")
+	effectd(t, "export", "--data", filepath.Join(dir, "restored"), "--out", restored).want(t, 0)
+	for _, question := range [][]string{{"list"}, {"task", "get", "office"}, {"report"}} {
+		ask := func(more ...string) cmdResult { return effectd(t, slices.Concat(question, more)...).want(t, 0) }
+		ask("--export", restored, "--as-of", "40").wantStderr(t, "a restore lost the history")
+		ask("--export", whole, "--as-of", "0s").wantStderr(t, "after the copy's last entry")
+		if r := ask("--export", whole, "--as-of", "40"); strings.Contains(r.err, "warning") {
+			t.Errorf("%v printed %s, want no warning about a position that the copy has", question, r.err)
+		}
+	}
+}
+
+func TestHintsOfCopyKeepItsPoint(t *testing.T) {
+	t.Parallel()
+	r := effectd(t, "list", "--search", "nowhere", "--as-of", "40", "--export", filepath.Join(unpackFixture(t, "release9.tgz"), "log.jsonl.zst")).want(t, 0)
+	suggested := suggestedCommands(r)
+	list := slices.IndexFunc(suggested, func(args []string) bool { return args[0] == "list" })
+	if list < 0 {
+		t.Fatalf("printed %s, want a hint with a list", r.err)
+	}
+	effectd(t, suggested[list]...).want(t, 0).wantStdout(t, "as of position 40.")
+}
+
+func TestCopyIgnoresTheCurrenciesOfAnotherLedger(t *testing.T) {
+	t.Parallel()
+	export, here := filepath.Join(unpackFixture(t, "release9.tgz"), "log.jsonl.zst"), invocation{dir: t.TempDir()}
+	here.run(t, "init").want(t, 0)
+	editFile(t, filepath.Join(here.dir, "effectd-data", "effectd.yaml"), func(s string) string {
+		return s + "\nunits: {usd_cents: {currency: KWD, exponent: 3}}\n"
+	})
+	here.run(t, "report", "--export", export).want(t, 0).wantStdout(t, "USD")
+	here.run(t, "report", "--export", export, "--data", "effectd-data").want(t, 0).wantStdout(t, "KWD")
+	here.run(t, "list", "--export", export, "--min-cost", "KWD=1").want(t, 2).wantStderr(t, "another ledger")
+}
