@@ -1,7 +1,6 @@
 package aggregate
 
 import (
-	"net/http"
 	"slices"
 	"time"
 
@@ -34,8 +33,10 @@ func (r Result) isAbsence() bool {
 
 // showsNoRecord is like [Result.isAbsence], but includes any other outcome that a rule draws from "not found".
 func (r Result) showsNoRecord() bool {
-	return r.isAbsence() || r.Evidence.Status == http.StatusNotFound || r.Evidence.Status == http.StatusGone
+	return r.isAbsence() || isNotFoundStatus(r.Evidence.Status)
 }
+
+func isNotFoundStatus(status int64) bool { return status == 404 || status == 410 }
 
 // CompletesJob reports whether r, the result of a query, is the final result of an accepted job. An absence
 // with `retry` describes a lost request, but the service has received the request of a job.

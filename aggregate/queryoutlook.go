@@ -2,7 +2,6 @@ package aggregate
 
 import (
 	"fmt"
-	"net/http"
 	"slices"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -29,13 +28,13 @@ func (a *Attempt) hasAnswer() bool {
 	if a.Evidence == nil {
 		return !a.Unanswered
 	}
-	return !a.Unanswered || a.Evidence.Rule != "" || a.Evidence.Status == http.StatusNotFound || a.Evidence.Status == http.StatusGone
+	return !a.Unanswered || a.Evidence.Rule != "" || isNotFoundStatus(a.Evidence.Status)
 }
 
 // expectedAbsence returns the kind of absence that the last answer about the unknown effect e was. If no rule
 // has matched yet, it returns the kind of the contract's first rule for an absence.
 func (s *State) expectedAbsence(e *Effect) absenceKind {
-	evidence := events.Evidence{Status: http.StatusOK}
+	evidence := events.Evidence{Status: 200}
 	if last := e.lastQuery((*Attempt).hasAnswer); last != nil && last.Evidence != nil && last.Evidence.Rule != "" {
 		evidence = *last.Evidence
 	}
