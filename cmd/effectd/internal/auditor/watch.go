@@ -221,8 +221,8 @@ func (c *WatchCmd) follow(ctx context.Context, e *cli.Env, log eventlog.Log, q *
 		return nil
 	})
 	if hasRead && errors.Is(err, eventlog.ErrUntrusted) && !errors.Is(err, events.ErrNewer) {
-		return clierr.Hint(err, "if the ledger was restored, printed events may no longer be in it; find the last good position with: "+
-			"effectd history --type ledger-recovered; otherwise, to find the cause, run: effectd doctor")
+		return clierr.Hint(err, "if the ledger was restored, printed events may no longer be in it, so read again with --from 1 "+
+			"and a new cursor file, if you use one; otherwise, to find the cause, run: effectd doctor")
 	}
 	return err
 }

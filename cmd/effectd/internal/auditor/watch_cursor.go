@@ -30,7 +30,8 @@ func cursorAt(s *events.Stored, index int) *cursor {
 	return &cursor{LedgerID: s.LedgerID, Position: events.Position{Seq: s.Seq, Index: index}, SHA256: s.SHA256}
 }
 
-const howToRestart = "move the file away, and choose with --from where to start again"
+// howToRestart names no later position, because a restore records several, and a wrong choice skips events.
+const howToRestart = "move the file away, read again with --from 1, and deduplicate by event.id"
 
 // lockCursor refuses a second reader of one cursor, because each would skip the lines that the other has
 // written. The lock has a file of its own, because the cursor is replaced at each write.
@@ -100,7 +101,7 @@ func (c *cursor) check(ctx context.Context, log eventlog.Log, last uint64, file 
 func newRewrittenError(c *cursor, file string) error {
 	return clierr.Hint(&eventlog.Distrust{Seq: c.Position.Seq, Reason: "the log has no entry with the hash in the cursor file " + file +
 		", so events that were read earlier are no longer in it"},
-		"if the ledger was restored, find the last good position with: effectd history --type ledger-recovered; then %s", howToRestart)
+		"if the ledger was restored, %s; otherwise, to find the cause, run: effectd doctor", howToRestart)
 }
 
 // A cursorSaver stores the newest cursor in the background, so that many lines share one write to the

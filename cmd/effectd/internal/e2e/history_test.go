@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -205,6 +206,14 @@ func TestWatchContinuesAfterItsCursor(t *testing.T) {
 		if after, _ := os.ReadFile(file); r.code == 0 || string(after) != text {
 			t.Errorf("with the cursor %q: exit code %d and the cursor %q, want a failure that leaves it alone", text, r.code, after)
 		}
+	}
+	editFile(t, file, func(string) string { return change("sha256", events.ZeroDigest) })
+	watch("-n", "1").want(t, 4).wantStderr(t, "move the file away, read again with --from 1")
+	if err := os.Rename(file, file+".old"); err != nil {
+		t.Fatal(err)
+	}
+	if got := positionsIn(t, watch("--from", "1", "-n", strconv.Itoa(len(all))).want(t, 0)); !slices.Equal(got, all) {
+		t.Errorf("following the hint printed %v, want %v", got, all)
 	}
 	b.do("watch", "--cursor-file", filepath.Join(file+".missing", "cursor")).want(t, 1).wantStderr(t, "--cursor-file")
 }
