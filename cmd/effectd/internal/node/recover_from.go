@@ -169,6 +169,6 @@ func (c *RecoverCmd) printRestored(p *cli.Page, r *embedded.Restored) {
 	step("confirm-place lists the operations that refuse new effects. For each one, repeat confirm-place with --allow NAME --already-sent FILE. " + aggregate.SentKeysFile + ".")
 	step("Start the node, with the root key in its environment: effectd serve" + c.formatNodeFlags(r.Data))
 	step("Resolve the unknown effects before the producers resume: effectd reconcile" + data + " --all")
-	step(readersNote)
+	step(readersNote + " On this machine, run watch with" + data)
 	p.Line(takeBackupWarning)
 }
