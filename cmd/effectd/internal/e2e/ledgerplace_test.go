@@ -119,8 +119,8 @@ func TestCopiedLedgerRequiresConfirmation(t *testing.T) {
 		t.Fatalf("ready line = %+v, want an untrusted ledger, confirm-place and the original's directory", r)
 	}
 	effectd(t, "submit", "--data", copied, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, 4)
-	effectd(t, "ledger", "confirm-place", "--data", copied, "--show").want(t, 0).wantStdout(t, "main/producer", "usd_cents", "permit", "unknown")
-	out := effectd(t, "ledger", "confirm-place", "--data", copied).want(t, 0).wantStdout(t, "unknown", "Next: effectd ledger confirm-place", "--allow charge").out
+	effectd(t, "ledger", "confirm-place", "--data", copied, "--show").want(t, 0).wantStdout(t, "main/producer", "usd_cents", "permit", "unknown", "mirror of the feed")
+	out := effectd(t, "ledger", "confirm-place", "--data", copied).want(t, 0).wantStdout(t, "unknown", "log's readers", "Next: effectd ledger confirm-place", "--allow charge").out
 	if words := len(strings.Fields(out)); words > 120 {
 		t.Errorf("confirm-place printed %d words, want at most 120:\n%s", words, out)
 	}

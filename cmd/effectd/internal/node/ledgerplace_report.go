@@ -21,7 +21,7 @@ import (
 func printConfirmPlaceResult(p *cli.Page, r *confirmPlaceResult, now time.Time) {
 	blocked := printBlocked(p, r)
 	if r.Confirmed {
-		p.Line("Confirmed: the ledger will run from this location.")
+		p.Line("Confirmed: this is the ledger's location.")
 	} else {
 		printPlaceReview(p, r, now)
 	}
@@ -45,7 +45,7 @@ func printConfirmPlaceResult(p *cli.Page, r *confirmPlaceResult, now time.Time) 
 	case r.SharedBackup != "":
 		p.Line("If this is a copy, writing to the backup in " + r.SharedBackup + " stops the original. A separate ledger needs its own backup.")
 	case r.HistoryMissing:
-		p.Line("Do not run any other copy of this ledger.")
+		p.Line("Run no other copy of this ledger.")
 	}
 	printSentKeys(p, r)
 	if len(r.allowed) > 0 {
@@ -102,6 +102,7 @@ func printPlaceReview(p *cli.Page, r *confirmPlaceResult, now time.Time) {
 	p.Line("All other data in the missing entries is also lost, including business keys, limit usage, pauses, task amendments and " +
 		"token revocations. As a result, the ledger may accept effects that a limit or a business key would otherwise have blocked. " +
 		"Reapply any pauses, amendments and revocations that you still need.")
+	p.Line(readersNote)
 }
 
 func printGap(p *cli.Page, r *confirmPlaceResult) {
@@ -119,7 +120,7 @@ func printGap(p *cli.Page, r *confirmPlaceResult) {
 		p.Line(words.Count(r.RestoredRequests, "request", "requests") + " from the backup will be decided again.")
 	}
 	p.Line("Reapply later pauses, revocations and changes to users, budgets and policy (see --show).")
-	p.Line(readersNote)
+	p.Line("Reset the log's readers.")
 }
 
 // printBlocked shows and returns the operations that refuse new effects after the confirmation, or will.
