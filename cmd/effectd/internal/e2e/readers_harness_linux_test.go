@@ -172,7 +172,11 @@ func (l *readLedger) restoreBackup() {
 	server, _, _ := strings.Cut(l.flags, " --nkey")
 	steps := l.mustRun(l.dir, "effectd recover --from backup --accept-loss"+server+`
 		cp keys/{operator,producer,auditor,tool}.nk effectd-data/keys; mkdir -p effectd-data/notes`)
-	for command, out := range map[string]string{"recover": steps, "confirm-place": l.confirmLoss()} {
+	review := l.mustRun(l.dir, "effectd ledger confirm-place --show"+l.flags)
+	if out := l.confirmLoss(); !strings.Contains(out, "log's readers") {
+		l.t.Errorf("confirm-place printed %q, want a step for the readers", out)
+	}
+	for command, out := range map[string]string{"recover": steps, "confirm-place --show": review} {
 		if text := strings.Join(strings.Fields(out), " "); !regexp.MustCompile(`readers.*mirror.*cursor.*timestamps are new`).MatchString(text) {
 			l.t.Errorf("%s printed %q, want a step for the readers", command, text)
 		}
