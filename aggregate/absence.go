@@ -23,6 +23,7 @@ const (
 	plainAbsence                       // it waits for the end of the send and the settling window
 	notFoundAbsence                    // it also needs `not_found_is_conclusive`
 	strictAbsence                      // it also needs a positive window, and a key that the service retains
+	recordBeforeGap                    // it waits only for the settling window after the gap's confirmation
 )
 
 // isAbsence reports whether r, the result of a query, is `no_effect` without the service's record of the action.
@@ -60,15 +61,31 @@ func (s *State) absenceKindOf(e *Effect, r Result) absenceKind {
 		return strictAbsence
 	case r.showsNoRecord(), r.Retry:
 		return plainAbsence
+	case s.mayHaveLostAttempt(e) && s.settlingWindow(e) > 0:
+		return recordBeforeGap
 	}
 	return noAbsence
 }
 
-// SharesKeyWithEarlierSend reports whether a query about e, whose contract is c, can find the record of an
-// earlier attempt. A service that enforces the key has one record for all attempts.
-func (e *Effect) SharesKeyWithEarlierSend(c *operation.Contract) bool {
+// QueryFindsOtherAttempts reports whether a query about e can find the records of several attempts.
+func (s *State) QueryFindsOtherAttempts(e *Effect) bool {
+	return s.sharesKeyWithEarlierSend(e) || s.mayHaveLostAttempt(e)
+}
+
+func (s *State) sharesKeyWithEarlierSend(e *Effect) bool {
 	link := e.Prepared.Binding.Retry
-	return link != nil && link.FirstClaimAt != 0 && !c.Supports()["key_enforced"]
+	return link != nil && link.FirstClaimAt != 0 && s.hasRecordPerAttempt(e)
+}
+
+// mayHaveLostAttempt reports whether a gap may hide a later attempt with e's key and a record of its own.
+func (s *State) mayHaveLostAttempt(e *Effect) bool {
+	return s.precedesGap(e) && s.head.Gap.Confirmed && s.hasRecordPerAttempt(e)
+}
+
+// hasRecordPerAttempt is false if e's service enforces the key, and so has one record for all attempts.
+func (s *State) hasRecordPerAttempt(e *Effect) bool {
+	op := s.contract(&e.Prepared.Binding)
+	return op != nil && !op.Contract.Supports()["key_enforced"]
 }
 
 // mayBeEarlierRecord reports whether the record that r shows may be that of an earlier attempt with e's key.
@@ -76,7 +93,7 @@ func (s *State) mayBeEarlierRecord(e *Effect, r Result) bool {
 	if e.Prepared.Binding.Retry == nil {
 		return false
 	}
-	own, isShared := e.causalRecord(), e.SharesKeyWithEarlierSend(s.contract(&e.Prepared.Binding).Contract)
+	own, isShared := e.causalRecord(), s.sharesKeyWithEarlierSend(e)
 	for _, c := range s.step(own).withKeyOf(own) {
 		earlier := s.Effect(c.EffectID)
 		switch {
@@ -162,6 +179,8 @@ func (s *State) absenceTermOf(e *Effect, kind absenceKind, at events.Instant) ab
 	}
 	c, window := op.Contract, op.Contract.Reconcile.SettlingWindow
 	switch {
+	case kind == recordBeforeGap:
+		return absenceTerm{from: s.head.Gap.Since.Add(window)}
 	case e.IsCall():
 		return never("the node cannot tell whether the producer's function has ended")
 	case c.MCP != nil && c.MCP.Command != nil:
@@ -174,7 +193,7 @@ func (s *State) absenceTermOf(e *Effect, kind absenceKind, at events.Instant) ab
 		return never("the clock may have been wrong when the effect was sent")
 	}
 	term := s.sendCutoff(e, c)
-	if kind != notFoundAbsence && s.precedesGap(e) {
+	if s.precedesGap(e) {
 		// The missing history may have found the same absence, and sent the step again with the same key.
 		if !s.head.Gap.Confirmed {
 			return never("part of the ledger's history is missing, and its owner has not confirmed that")
@@ -301,7 +320,8 @@ func (s *State) isLateAbsence(e *Effect, r Result, isAboutJob bool) bool {
 	case r.Outcome == events.OutcomeFailed && e.State == wire.StateSettled && !r.showsNoRecord():
 		return false // whichever attempt has failed, the step may have been charged
 	}
-	return s.absenceKindOf(e, r) != noAbsence
+	kind := s.absenceKindOf(e, r)
+	return kind != noAbsence && (kind != recordBeforeGap || e.State == wire.StateUnknown)
 }
 
 func describeAbsence(r Result) string {

@@ -352,10 +352,7 @@ func TestVerdictRecommendsOnlyWhatCanHelp(t *testing.T) {
 func TestAbsenceAfterARestoreIsNotRetried(t *testing.T) {
 	s := newLostRequest(t)
 	s.timeOut()
-	lost := s.world.At
-	s.wait(time.Hour)
-	s.must(aggregate.ConfirmPlace{HistoryMissing: true, Since: lost,
-		Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere", Allowed: []events.OperationName{"pay"}}})
+	s.restoreWithGap()
 	wantInconclusive(t, s.query(absent), "the query was early", true) // a retry in the gap may still be booked
 	s.wait(storyWindow)
 	s.query(absent)

@@ -71,7 +71,6 @@ func (r *Reconciler) loadInput(ctx context.Context, q *runningAttempt) error {
 	}
 	q.input = operation.Input{Shredded: shredded, Payload: payload.WithReferences(b.References), Precondition: b.Precondition, Resource: b.Resource,
 		EffectID: e.SentID(), IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: q.clock.WallTime(e.SentAt()).Time(), Secret: q.secrets.Value}
-	q.input.FindsEarlierAttempts = e.Settled == nil && e.SharesKeyWithEarlierSend(q.contract)
 	// A response that was cut, or that the rules could not read, might have matched one of them.
 	if u := e.Unknown; u != nil && u.Evidence != nil && u.Evidence.Detail == (operation.Verdict{}).NoMatch() {
 		q.input.SentStatus = u.Evidence.Status
@@ -87,6 +86,7 @@ func (r *Reconciler) loadInput(ctx context.Context, q *runningAttempt) error {
 // query runs the contract's query, one page at a time. Before requesting each page, it checks that
 // the attempt is still authorized (invariant R7).
 func (r *Reconciler) query(ctx context.Context, q *runningAttempt) (operation.Finding, error) {
+	q.input.FindsEarlierAttempts = q.effect.Settled == nil && r.ledger.State().QueryFindsOtherAttempts(q.effect)
 	rendered := false
 	found, err := q.contract.RunQuery(q.input, func(call operation.Call) (operation.Response, error) {
 		rendered = true

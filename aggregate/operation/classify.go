@@ -105,7 +105,7 @@ func (c *Contract) ClassifyQuery(r Response, in Input) (Verdict, bool) {
 		return Verdict{}, false
 	}
 	v := c.newResponseScope(r, in)
-	verdict, ok := c.match(c.Reconcile.rules, v)
+	verdict, ok := c.matchQuery(v)
 	if ok && verdict.claimsAbsence() {
 		next, err := c.nextPage(c.Reconcile.query.origin(), v)
 		if next != "" {
@@ -150,6 +150,7 @@ func (c *Contract) applyRules(rules []rule, v *scope) (Verdict, bool) {
 				rules[i].name + " does not read the body"}, false
 		}
 		if ok {
+			v.hasSkippedRule = unevaluated != ""
 			return verdict, true
 		}
 		if v.hasFailed {
@@ -165,7 +166,7 @@ func (c *Contract) applyRules(rules []rule, v *scope) (Verdict, bool) {
 // needsReadableResponse reports whether the rule's verdict holds only if no earlier rule has missed the record
 // of the action. A job's query is about a record that the service is known to have.
 func (r *rule) needsReadableResponse(verdict Verdict, v *scope) bool {
-	if verdict.NotFound {
+	if verdict.NotFound || r.kind == ruleQuery && v.mayShowEarlierAttempt(verdict) {
 		return true
 	}
 	if r.kind != ruleQuery || verdict.Outcome != events.OutcomeNoEffect || v.ProviderRef != "" {

@@ -27,7 +27,7 @@ type Finding struct {
 // RunQuery calls `send` to send the reconciliation query. It then follows `reconcile.query.next`
 // from page to page, until either a rule finds the effect or there are no more pages. It concludes
 // that the effect is absent only if every page proves this (invariant O13). A failure that may be an
-// earlier attempt's is the result only if every other page proves the absence too.
+// earlier attempt's is the result only if no other page shows more of the action.
 //
 // Errors from [Contract.HTTPQuery] and from `send` are returned unchanged.
 func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Finding, error) {
@@ -37,7 +37,7 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 	}
 	var f Finding
 	var inconclusivePages []Finding // pages that do not rule out the effect
-	var failure *Finding            // the first that may be an earlier attempt's
+	var failure *Finding            // the weightiest that may be an earlier attempt's
 	var final *Finding              // the first `no_effect` without `retry`, which may be a decline
 	for {
 		response, err := send(call)
@@ -47,16 +47,17 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 		f.Response = response
 		f.Pages++
 		v := c.newResponseScope(response, in)
-		f.Verdict, f.Matched = c.match(c.Reconcile.rules, v)
-		isFailure := f.Verdict.Outcome == events.OutcomeNoEffect || f.Verdict.Outcome == events.OutcomeFailed
+		f.Verdict, f.Matched = c.matchQuery(v)
 		// A 404 for a later page means that the cursor is invalid, not that the effect is absent.
 		isBadPage := f.Pages > 1 && !response.isSuccess()
 		isFound := f.Matched && !f.Verdict.claimsAbsence()
-		if isFailure && isBadPage {
+		if f.Verdict.isFailure() && isBadPage {
 			isFound = false
 		}
-		if isFound && isFailure && in.FindsEarlierAttempts && response.isSuccess() {
-			failure = cmp.Or(failure, new(f))
+		if isFound && v.mayShowEarlierAttempt(f.Verdict) {
+			if failure == nil || f.Verdict.weight() > failure.Verdict.weight() {
+				failure = new(f)
+			}
 		} else if isFound || f.Verdict.Aborted {
 			return f, nil
 		}
@@ -78,7 +79,8 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 			pages := f.Pages
 			if failure != nil {
 				f = *failure
-			} else if f.Verdict.Retry && final != nil {
+			}
+			if f.Verdict.Retry && final != nil {
 				f = *final
 			}
 			f.Pages = pages
@@ -132,7 +134,7 @@ func (c *Contract) wouldProveAbsenceIfLastPage(page Response, last *scope) bool 
 			copyScalar(to, from, path[2:])
 		}
 	}
-	verdict, ok := c.match(c.Reconcile.rules, v)
+	verdict, ok := c.matchQuery(v)
 	return ok && verdict.claimsAbsence()
 }
 

@@ -48,6 +48,7 @@ type scope struct {
 	// read a variable that is unavailable for that reason, or because the payload was shredded.
 	collected, missed bool
 	hasFailed         bool // the condition of the current rule could not be evaluated
+	hasSkippedRule    bool // that holds for a rule before the one that has matched
 	// defect is set once the current expression has read a part of the response that has no value.
 	defect string
 	abort  abort

@@ -664,6 +664,20 @@ an earlier attempt ends the next one:
   new: 'false'
   test: reconciler.TestRecordOfAnEarlierAttemptIsAnAbsence
 
+an item of a list hides another:
+  guarantee: An absence frees a step only
+  file: aggregate/operation/items.go
+  old: 'case ok && own.weight() > verdict.weight():'
+  new: 'case false:'
+  test: reconciler.TestEarlierAttemptsRecordHidesNoOther
+
+a gap hides no attempt:
+  guarantee: An absence frees a step only
+  file: aggregate/absence.go
+  old: 'return s.precedesGap(e) && s.head.Gap.Confirmed &&'
+  new: 'return false &&'
+  test: reconciler.TestRecordFromBeforeAGapHidesNoLostAttempt
+
 key is resent without a margin:
   guarantee: An unknown effect is resubmitted only
   file: aggregate/resubmit.go
