@@ -56,8 +56,9 @@ func (s *State) IsAutoDue(e *Effect, at events.Instant) bool {
 
 // IsAutoPostponed reports whether the node holds back a due automatic query, because the absence of the effect
 // would not count at the given time. The schedule in the state, and so [State.IsAutoDue], ignores that.
-func (s *State) IsAutoPostponed(e *Effect, at events.Instant) bool {
-	return e != nil && e.State == wire.StateUnknown && s.autoQueryTime(e, at) > at
+// `sendEndedAt` is as in [EndAttempt].
+func (s *State) IsAutoPostponed(e *Effect, sendEndedAt, at events.Instant) bool {
+	return e != nil && e.State == wire.StateUnknown && s.autoQueryTime(e.withSendEndedAt(sendEndedAt), at) > at
 }
 
 // autoQueryTime returns when the node makes its next automatic query about the unknown effect e. That is zero

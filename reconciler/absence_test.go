@@ -78,6 +78,34 @@ func TestEarlyQueriesLeaveTheAutomaticOnesToFinishTheStep(t *testing.T) {
 	})
 }
 
+// lateStory is a story whose writer remembers a report that came after the sweep.
+type lateStory struct {
+	*story
+	reportedAt events.Instant
+}
+
+func (s lateStory) LateReportTime(events.EffectID) events.Instant { return s.reportedAt }
+
+func TestLastQueryAwaitsNoRestartAfterALateReport(t *testing.T) {
+	s := newLostRequest(t)
+	s.loseNode()
+	reportedAt := s.world.At
+	for range aggregate.MaxAutoAttempts - 1 {
+		s.wait(time.Hour)
+		started := s.must(aggregate.AutoAttempt{EffectID: s.first, Dispatcher: s.world.Dispatcher()})
+		end := s.world.End(s.first, events.OutcomeUnknown, false)
+		end.AttemptID = started.AttemptID
+		s.must(end)
+	}
+	s.wait(time.Hour)
+	for _, at := range []events.Instant{0, reportedAt} {
+		e, _ := New(Config{}, lateStory{s, at}, s).effectIfDue(s.first)
+		if isDue, want := e != nil, at != 0; isDue != want {
+			t.Errorf("with a late report at %d, the last query is due: %v, want %v", at, isDue, want)
+		}
+	}
+}
+
 func TestAnswerThatCanNeverCountUsesAnAttempt(t *testing.T) {
 	s := newLostRequest(t, "== 0, outcome: no_effect, retry: true", "== 0, not_found: true")
 	wantInconclusive(t, s.loseRequest(), "not_found_is_conclusive", false)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
 )
@@ -64,7 +65,7 @@ func (a *autoRunner) isIdle() bool {
 	now, _ := a.ledger.Now()
 	state, soon := a.ledger.State(), now.Add(wait.IdleInterval)
 	for id := range state.DueAuto(soon) {
-		if a.polls[id].next <= soon && !state.IsAutoPostponed(state.Effect(id), soon) {
+		if a.polls[id].next <= soon && !a.isPostponed(state, state.Effect(id), soon) {
 			return false
 		}
 	}
@@ -88,7 +89,7 @@ func (a *autoRunner) queueDueEffects(ctx context.Context) {
 		if a.active[id] || poll.next > now {
 			continue
 		}
-		if e := state.Effect(id); e != nil && !state.IsAutoPostponed(e, now) {
+		if e := state.Effect(id); e != nil && !a.isPostponed(state, e, now) {
 			a.queue(ctx, e)
 		}
 	}
@@ -176,11 +177,28 @@ func (a *autoRunner) reconcile(ctx context.Context, id events.EffectID) bool {
 	return true
 }
 
+// A lateReporter is a ledger that remembers late reports. The method is not in [ledgerClient], which released
+// programs may implement.
+type lateReporter interface {
+	LateReportTime(events.EffectID) events.Instant
+}
+
+var _ lateReporter = (*ledger.Ledger)(nil)
+
+// isPostponed counts a late report like the writer does, or the last query would await a healthy node's restart.
+func (r *Reconciler) isPostponed(state *aggregate.State, e *aggregate.Effect, at events.Instant) bool {
+	var sendEndedAt events.Instant
+	if l, ok := r.ledger.(lateReporter); ok && e != nil {
+		sendEndedAt = l.LateReportTime(e.ID)
+	}
+	return state.IsAutoPostponed(e, sendEndedAt, at)
+}
+
 // effectIfDue returns the effect and the ledger's time, or nil if no automatic attempt is due.
 func (r *Reconciler) effectIfDue(id events.EffectID) (*aggregate.Effect, events.Instant) {
 	state := r.ledger.State()
 	e := state.Effect(id)
-	if now, trusted := r.ledger.Now(); trusted && state.IsAutoDue(e, now) && !state.IsAutoPostponed(e, now) {
+	if now, trusted := r.ledger.Now(); trusted && state.IsAutoDue(e, now) && !r.isPostponed(state, e, now) {
 		return e, now
 	}
 	return nil, 0

@@ -55,8 +55,16 @@ func (r *lateReports) complete(c aggregate.Command) aggregate.Command {
 	if !isEnd {
 		return c
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	end.SendEndedAt = r.endedAt[end.EffectID]
+	end.SendEndedAt = r.timeOf(end.EffectID)
 	return end
 }
+
+func (r *lateReports) timeOf(id events.EffectID) events.Instant {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.endedAt[id]
+}
+
+// LateReportTime returns when the send of an unknown effect reported its end, if the log does not show that.
+// Otherwise it returns zero.
+func (l *Ledger) LateReportTime(id events.EffectID) events.Instant { return l.lateReports.timeOf(id) }

@@ -137,6 +137,14 @@ func (a *Authority) Adopted() <-chan struct{} {
 	return nil
 }
 
+// LateReportTime is [ledger.Ledger.LateReportTime], which the reconciler looks for. It returns zero on a standby.
+func (a *Authority) LateReportTime(id events.EffectID) events.Instant {
+	if w := a.Writer(); w != nil {
+		return w.LateReportTime(id)
+	}
+	return 0
+}
+
 // Folded returns the state that resulted from applying the entry with the given digest. It returns
 // nil if that state is not available from the local writer.
 func (a *Authority) Folded(entry events.Digest) *aggregate.State {
