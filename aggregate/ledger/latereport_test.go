@@ -61,6 +61,9 @@ func TestLateReportStartsTheSettlingWindow(t *testing.T) {
 				report.Result.Evidence.Cleanup = c.cleanup
 				do(report)
 			}
+			if got, want := l.LateReportTime(id) != 0, c.isReported && c.cleanup == nil; got != want {
+				t.Errorf("the ledger remembers a late report: %v, want %v", got, want)
+			}
 			elapsed.Add(int64(c.delay))
 			end := w.End(id, events.OutcomeUnknown, true)
 			end.AttemptID = do(w.Start(rehearsal.Operator, id, events.MethodQuery)).AttemptID

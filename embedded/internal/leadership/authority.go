@@ -137,7 +137,12 @@ func (a *Authority) Adopted() <-chan struct{} {
 	return nil
 }
 
-// LateReportTime is [ledger.Ledger.LateReportTime], which the reconciler looks for. It returns zero on a standby.
+// The reconciler finds LateReportTime by a type assertion, which would fail silently.
+var _ interface {
+	LateReportTime(events.EffectID) events.Instant
+} = (*Authority)(nil)
+
+// LateReportTime is like [ledger.Ledger.LateReportTime], but returns zero on a standby.
 func (a *Authority) LateReportTime(id events.EffectID) events.Instant {
 	if w := a.Writer(); w != nil {
 		return w.LateReportTime(id)
