@@ -50,8 +50,8 @@ func (r Result) CompletesJob() bool {
 
 // absenceKindOf classifies the result that a rule has drawn from a query about e.
 func (s *State) absenceKindOf(e *Effect, r Result) absenceKind {
-	isFailure := r.Outcome == events.OutcomeFailed
-	if r.Evidence.Rule == "" || r.Outcome != events.OutcomeNoEffect && !isFailure {
+	isFailure := r.Outcome == events.OutcomeNoEffect || r.Outcome == events.OutcomeFailed
+	if r.Evidence.Rule == "" || !isFailure {
 		return noAbsence
 	}
 	switch {
@@ -321,7 +321,10 @@ func (s *State) isLateAbsence(e *Effect, r Result, isAboutJob bool) bool {
 		return false // whichever attempt has failed, the step may have been charged
 	}
 	kind := s.absenceKindOf(e, r)
-	return kind != noAbsence && (kind != recordBeforeGap || e.State == wire.StateUnknown)
+	if kind == recordBeforeGap {
+		return e.State == wire.StateUnknown // otherwise the record may contradict the settlement
+	}
+	return kind != noAbsence
 }
 
 func describeAbsence(r Result) string {

@@ -59,7 +59,10 @@ func evidenceReference(e *Effect, evidence events.Evidence) string {
 }
 
 func isAbsenceRule(r operation.RuleTerms) bool {
-	return r.NotFound || r.Outcome == events.OutcomeNoEffect && !r.HasProviderRef
+	if r.NotFound {
+		return true
+	}
+	return r.Outcome == events.OutcomeNoEffect && !r.HasProviderRef
 }
 
 // expectedTerm is [State.absenceTermOf] for [State.expectedAbsence].

@@ -64,8 +64,8 @@ func (s *State) isResubmittable(e *Effect, at events.Instant) bool {
 // deadline, or zero if it is too late or e cannot be resubmitted. It also reports whether the idempotency key
 // sets that time, rather than the expiry of a task or a user.
 //
-// It is cheap enough to call for every unknown effect, because it leaves the policy and the business key to
-// [State.ResubmissionPrerequisites]. Neither considers a running attempt or the operation's secrets.
+// It skips the expensive checks of the policy and the business key, which
+// [State.ResubmissionPrerequisites] performs. Neither considers a running attempt or the operation's secrets.
 func (s *State) ResubmissionDeadline(e *Effect, at events.Instant) (deadline events.Instant, isKeyExpiry bool) {
 	if e.State != wire.StateUnknown || e.Claim == nil || e.Unknown.Reason == events.ReasonHistoryMissing {
 		return 0, false

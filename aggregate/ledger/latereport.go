@@ -25,7 +25,8 @@ func (r *lateReports) note(c aggregate.Command, o *Outcome) {
 		return
 	}
 	cleanup := report.Result.Evidence.Cleanup
-	if cleanup != nil && !cleanup.Over || !awaitsEndOfSend(o.State, report.EffectID) {
+	hasOpenWork := cleanup != nil && !cleanup.Over
+	if hasOpenWork || !awaitsEndOfSend(o.State, report.EffectID) {
 		return
 	}
 	r.mu.Lock()

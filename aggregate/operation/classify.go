@@ -166,7 +166,10 @@ func (c *Contract) applyRules(rules []rule, v *scope) (Verdict, bool) {
 // needsReadableResponse reports whether the rule's verdict holds only if no earlier rule has missed the record
 // of the action. A job's query is about a record that the service is known to have.
 func (r *rule) needsReadableResponse(verdict Verdict, v *scope) bool {
-	if verdict.NotFound || r.kind == ruleQuery && v.mayShowEarlierAttempt(verdict) {
+	if verdict.NotFound {
+		return true
+	}
+	if r.kind == ruleQuery && v.mayShowEarlierAttempt(verdict) {
 		return true
 	}
 	if r.kind != ruleQuery || verdict.Outcome != events.OutcomeNoEffect || v.ProviderRef != "" {

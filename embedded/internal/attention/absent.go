@@ -41,7 +41,7 @@ func describeCause(g projector.ConcernGroup) string {
 	return words.Cause(g.Cause)
 }
 
-// explainAbsent tells when the node would have finished the absent steps by itself.
+// explainAbsent describes the conditions under which the node retries absent steps automatically.
 func (b *builder) explainAbsent(a groupAdvice) string {
 	keepsTrying := slices.ContainsFunc(a.samples, func(x sample) bool {
 		return x.effect != nil && b.state.Operation(a.group.Operation, x.effect.Prepared.Binding.OperationVersion).Contract.KeepTrying

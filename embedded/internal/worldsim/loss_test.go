@@ -34,7 +34,7 @@ const (
 	autoQueriesTake = 37 * time.Minute
 )
 
-// A lossRecord is what became of an attempt whose request may have been lost.
+// A lossRecord tracks the sends and queries of an attempt whose request may have been lost.
 type lossRecord struct {
 	sends               []*connection
 	backlogged          int       // the number of its requests that the service has yet to book
@@ -223,7 +223,7 @@ func isAbsence(outcome events.Outcome, evidence events.Evidence, providerRef str
 	return isQuery && outcome == events.OutcomeNoEffect && (providerRef == "" || evidence.Status == http.StatusNotFound)
 }
 
-// needsProof reports whether a settlement is true only if no request can be booked any more.
+// needsProof reports whether the settlement is valid only after the settling window.
 func needsProof(d events.Settled) bool {
 	return isAbsence(d.Outcome, d.Evidence, d.ProviderRef) || d.Retry && d.Evidence.Source == string(events.MethodQuery)
 }

@@ -89,7 +89,7 @@ type contractTraits struct {
 	isByCaller  bool
 	isProtected bool
 	statesCost  bool          // the rules read the amount that was taken
-	isAutomatic bool          // the node queries and polls by itself
+	isAutomatic bool          // the contract enables automatic queries and polls
 	within      time.Duration // how long a paid invoice stays unique; zero means forever
 
 	expires            time.Duration // zero leaves the product's default
