@@ -85,20 +85,6 @@ func (d directory) End(context.Context) (End, error) {
 	return End{}, damaged(fmt.Errorf("the last line of %s is not an entry", f.Name()))
 }
 
-func (d directory) logAfter(ctx context.Context, seq uint64) (*archive.Reader, error) {
-	log, err := d.Log(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for range seq {
-		if _, err := log.Body(); err != nil {
-			log.Close()
-			return nil, damaged(err)
-		}
-	}
-	return log, nil
-}
-
 // Log stops at the entry that End returns, because a crash or a running node may have left an
 // incomplete line after it.
 func (d directory) Log(ctx context.Context) (*archive.Reader, error) {

@@ -73,6 +73,10 @@ func (s objects) alteredError(name string) error {
 	return damaged(fmt.Errorf("object %s was altered", s.bucket.URL(name)))
 }
 
+func (s objects) missingError(seq uint64) error {
+	return damaged(fmt.Errorf("the object with entry %d is missing from %s", seq, s.bucket.URL("")))
+}
+
 // readLogObject returns the contents of an object after it has verified every entry.
 func (s objects) readLogObject(ctx context.Context, o logObject) ([]byte, error) {
 	body, err := s.get(ctx, o.name())
@@ -96,9 +100,9 @@ func (s objects) readLogObject(ctx context.Context, o logObject) ([]byte, error)
 	}
 }
 
-func (s objects) Log(ctx context.Context) (*archive.Reader, error) { return s.logAfter(ctx, 0) }
+func (s objects) Log(ctx context.Context) (*archive.Reader, error) { return s.LogAfter(ctx, 0) }
 
-func (s objects) logAfter(ctx context.Context, seq uint64) (*archive.Reader, error) {
+func (s objects) LogAfter(ctx context.Context, seq uint64) (*archive.Reader, error) {
 	end, err := s.End(ctx)
 	if err != nil {
 		return nil, err
@@ -107,7 +111,7 @@ func (s objects) logAfter(ctx context.Context, seq uint64) (*archive.Reader, err
 	if err := c.list(ctx); err != nil {
 		return nil, err
 	}
-	return archive.NewReader(end.Seq, func() ([]byte, error) { return c.next(ctx) }, c.closeObject), nil
+	return archive.NewReader(end.Seq-min(seq, end.Seq), func() ([]byte, error) { return c.next(ctx) }, c.closeObject), nil
 }
 
 // A logCursor reads the entries of one generation up to a given end.
@@ -169,7 +173,7 @@ func (c *logCursor) openObject(ctx context.Context) (err error) {
 		i := slices.IndexFunc(c.needed, func(o logObject) bool { return o.Seq > c.last })
 		if i < 0 || c.needed[i].first > c.last+1 {
 			// A listing of several pages can miss an object that is compacted in the meantime.
-			err = damaged(fmt.Errorf("the object with entry %d is missing from %s", c.last+1, c.store.bucket.URL("")))
+			err = c.store.missingError(c.last + 1)
 		} else {
 			var body []byte
 			if body, err = c.store.readLogObject(ctx, c.needed[i]); err == nil {

@@ -34,7 +34,8 @@ type Store interface {
 	Digest(ctx context.Context, seq uint64) (events.Digest, error)
 	// Log opens the log of the newest generation. The caller must close the reader.
 	Log(ctx context.Context) (*archive.Reader, error)
-	logAfter(ctx context.Context, seq uint64) (*archive.Reader, error)
+	// LogAfter is like Log, but does not read the entries up to the given one.
+	LogAfter(ctx context.Context, seq uint64) (*archive.Reader, error)
 	// Payloads calls `use` for each sealed payload. A payload may occur more than once.
 	Payloads(ctx context.Context, use func(archive.Message) error) error
 	// Requests calls `use` for each line of the copy of the queue. See [ReadQueue].
@@ -88,7 +89,7 @@ func Entries(ctx context.Context, s Store, use func(events.Stored) error) error 
 
 // EntriesAfter is like [Entries], but skips the entries up to the given one.
 func EntriesAfter(ctx context.Context, s Store, seq uint64, use func(events.Stored) error) error {
-	log, err := s.logAfter(ctx, seq)
+	log, err := s.LogAfter(ctx, seq)
 	if err != nil {
 		return err
 	}
