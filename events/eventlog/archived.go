@@ -348,6 +348,8 @@ func (s *Stream) checkArchivedSlot(ctx context.Context, e events.Stored) (slotSt
 		return slotPrevMissing, err
 	case p.first == 1: // the log is empty
 		return slotFree, nil
+	case e.Seq == p.first && e.Prev == s.cfg.Omitted.LastSHA256: // a restore appends the stream's first entry
+		return slotFree, nil
 	}
 	stored, err := Seen(ctx, s, e.Seq)
 	if err == nil && bytes.Equal(stored.Body, e.Body) {

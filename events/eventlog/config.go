@@ -40,6 +40,10 @@ type Config struct {
 	// Archive serves the entries that have been purged from the stream. If nil, reading a purged
 	// entry fails.
 	Archive Archive
+	// Omitted is the last segment whose entries a restore leaves out of the stream. Create begins the
+	// stream after it. Attach accepts a stream that begins there, although it may not have the `archived`
+	// event yet.
+	Omitted events.Archived
 }
 
 const (
@@ -117,6 +121,9 @@ func (c Config) StreamConfig() jetstream.StreamConfig {
 		DenyPurge:   true,
 		AllowDirect: true,
 		Metadata:    made,
+	}
+	if c.Omitted.Last > 0 {
+		stream.FirstSeq = c.Omitted.Last + 1
 	}
 	if c.Purgeable {
 		return Purgeable(stream, c.LedgerID)

@@ -94,6 +94,9 @@ func Attach(ctx context.Context, js jetstream.JetStream, cfg Config) (*Stream, e
 		return nil, fmt.Errorf("attach: %w", wrapStreamLookupError(cfg.streamName(), err))
 	}
 	s := newStream(js, stream, cfg)
+	if first := cfg.Omitted.Last + 1; first > 1 && first == s.initial.FirstSeq {
+		s.prefix.known.Store(&purgedPrefix{first, cfg.Omitted})
+	}
 	if err := s.validate(ctx, stream.CachedInfo()); err != nil {
 		return nil, err
 	}
