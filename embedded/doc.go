@@ -85,4 +85,6 @@
 //	    keys, even if the first of them is lost half-way. A ledger claims its backup's location first.
 //	M16 A node that lacks one of the ledger's current keys fetches it or reports that. If a leader
 //	    needs the key, the node is not ready, and hands over to a ready standby.
+//	M17 A spare has only what it has computed from audited entries. A restore continues it only if the
+//	    backup has its last entry, and the result is the same ledger as without it.
 package embedded

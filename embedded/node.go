@@ -113,7 +113,7 @@ func Start(ctx context.Context, opts Options) (*Node, error) {
 		return nil, err
 	}
 	d, err := site.OpenDirectory(o)
-	if errors.Is(err, home.ErrNotLedger) {
+	if errors.Is(err, home.ErrNotLedger) && !site.PathExists(home.SpareDir(o.Data)) {
 		return nil, fmt.Errorf("%w: run effectd init --data %s", err, words.ShellWord(opts.Data))
 	}
 	if err != nil {

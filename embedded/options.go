@@ -56,6 +56,8 @@ type Options struct {
 	Adapters map[string]dispatcher.Adapter
 	// Progress is called during a long-running job with the job's name and its progress.
 	Progress func(what string, done, total uint64)
+	// Notice receives the warnings of a restore while it runs. By default, they are logged.
+	Notice func(text string)
 	// NoFeed disables publishing to the feed, so that benchmarks can measure its cost.
 	NoFeed bool
 	// NoMetrics disables metrics and the detection of failing operations, so that benchmarks can
@@ -84,7 +86,7 @@ func (o Options) toSite() site.Options {
 		Data: o.Data, Config: o.Config, Watch: o.Watch, KeepRules: o.KeepRules, Anchor: o.Anchor, Listen: o.Listen,
 		NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, NATS: o.NATS, Backup: o.Backup, RootKeys: o.RootKeys,
 		Console: o.Console, ConsoleAnyPort: o.ConsoleAnyPort, Metrics: o.Metrics, API: o.API, Logger: o.Logger,
-		Adapters: o.Adapters, Progress: o.Progress, NoFeed: o.NoFeed, NoMetrics: o.NoMetrics,
+		Adapters: o.Adapters, Progress: o.Progress, Notice: o.Notice, NoFeed: o.NoFeed, NoMetrics: o.NoMetrics,
 		ShutdownBudget: o.ShutdownBudget, FailoverTimeout: o.FailoverTimeout, Traces: o.Traces, Dev: o.Dev,
 		OnEntry: o.OnEntry, Private: o.private,
 	}

@@ -48,6 +48,12 @@ func OpenBackup(ctx context.Context, location string) (*archive.Reader, error) {
 	return offline.OpenBackup(ctx, location)
 }
 
+// OpenBackupLog opens a backup's log at the given entry, or at its last entry if that is earlier. Of
+// the earlier entries, it checks only that their objects are listed. The caller must close the reader.
+func OpenBackupLog(ctx context.Context, location string, first uint64) (*archive.Reader, error) {
+	return offline.OpenBackupLog(ctx, location, first)
+}
+
 // CheckBackup compares the other parts of a backup with the state at the end of its log. It returns
 // an error if the keyring is damaged or lacks a key, if the root key does not decrypt it, or if the
 // payload of an unfinished effect is missing.
@@ -306,6 +312,13 @@ var ErrRestoreUnfinished = offline.ErrRestoreUnfinished
 func Restore(ctx context.Context, opts Options, location string) (Restored, error) {
 	r, err := offline.Restore(ctx, opts.toSite(), location)
 	return newRestored(r), err
+}
+
+// UpdateSpare audits a backup's new entries, and applies them to the spare in a data directory that has
+// no ledger. [Restore] continues from there. A call that fails or is interrupted changes nothing.
+func UpdateSpare(ctx context.Context, opts Options, location string) (UpdatedSpare, error) {
+	r, err := offline.UpdateSpare(ctx, opts.toSite(), location)
+	return UpdatedSpare(r), err
 }
 
 // RestoreFiles is the first half of [Restore]. It writes the keys and the configuration files, from

@@ -299,12 +299,25 @@ type Restored struct {
 	Damage string `json:"damage,omitzero"`
 	// Archive is the location of the archive, if entries were archived and it cannot be read.
 	Archive string `json:"archive,omitzero"`
+	// SpareSeq is the last entry that a spare had audited, or 0 if no spare was used.
+	SpareSeq uint64 `json:"spare_seq,omitzero"`
+}
+
+// UpdatedSpare describes a spare after [UpdateSpare].
+type UpdatedSpare struct {
+	LedgerID string `json:"ledger_id"`
+	// Seq, Time and AgeMS describe the last entry.
+	Seq   uint64         `json:"seq"`
+	Time  events.Instant `json:"time"`
+	AgeMS int64          `json:"age_ms"`
+	// NewEntries is the number of entries that the call has audited.
+	NewEntries uint64 `json:"new_entries"`
 }
 
 func newRestored(r offline.Restored) Restored {
 	return Restored{Recovered: Recovered(r.Recovered), NKeyFile: r.NKeyFile, Operators: r.Operators, Producers: r.Producers,
 		Approvers: r.Approvers, Auditors: r.Auditors, Secrets: r.Secrets, Files: r.Files,
-		Directories: r.Directories, Settings: r.Settings, Damage: r.Damage, Archive: r.Archive}
+		Directories: r.Directories, Settings: r.Settings, Damage: r.Damage, Archive: r.Archive, SpareSeq: r.SpareSeq}
 }
 
 // A LogSnapshot is a copy of a running node's log, so it may end before the node's anchor.

@@ -61,6 +61,9 @@ func Open(dir, configDir string) (*Home, error) {
 		if exists(h.unfinishedInitFile()) {
 			return nil, fmt.Errorf("%s: %w: run effectd init --data %s again", dir, ErrUnfinished, words.ShellWord(dir))
 		}
+		if exists(SpareDir(dir)) {
+			return nil, fmt.Errorf("%s has a spare, which is %w until effectd recover --from LOCATION --accept-loss finishes it", dir, ErrNotLedger)
+		}
 		if !exists(dir) {
 			return nil, fmt.Errorf("%s: the directory does not exist: %w", dir, ErrNotLedger)
 		}
@@ -165,6 +168,9 @@ func (h *Home) ProjectionDir() string { return filepath.Join(h.dir, "projection"
 func (h *Home) anchorFile() string    { return filepath.Join(h.defaultAnchorDir(), "anchor") }
 func (h *Home) TreeDir() string       { return filepath.Join(h.dir, "tree") }
 func (h *Home) SpoolDir() string      { return filepath.Join(h.dir, "spool") }
+
+// SpareDir returns the subdirectory in which a data directory keeps a spare, before it has a ledger.
+func SpareDir(data string) string { return filepath.Join(data, "spare-state") }
 
 // Paths in the configuration directory.
 func (h *Home) ConfigDir() string     { return h.config }

@@ -213,6 +213,9 @@ func BeginRestore(o RestoreOptions, fill func(*Home) error) (*Home, error) {
 		return nil, fmt.Errorf("%s: a restore of another ledger %w", h.dir, ErrExists)
 	case before != nil:
 		r.Backups = append(before.Backups, o.Backups...)
+		if err := h.removeEarlierAttempt(before); err != nil {
+			return nil, err
+		}
 	}
 	h.identity = identity{V: events.Format, LedgerID: o.LedgerID, Created: o.Now, NodeID: newNodeID(), External: o.External}
 	if exists(h.identityFile()) {
@@ -236,6 +239,15 @@ func BeginRestore(o RestoreOptions, fill func(*Home) error) (*Home, error) {
 		}
 	}
 	return h, nil
+}
+
+// removeEarlierAttempt removes the projection and the tree of a restore that is being repeated, because
+// they have a gap that the backup lacks. Until an attempt has recorded its entry, they are evidence.
+func (h *Home) removeEarlierAttempt(r *Restoration) error {
+	if r.Entry.Seq == 0 {
+		return nil
+	}
+	return errors.Join(os.RemoveAll(h.ProjectionDir()), os.RemoveAll(h.TreeDir()))
 }
 
 // OpenKeys opens a directory that has only a lost ledger's keys and configuration files, which is

@@ -19,17 +19,17 @@ import (
 
 // Adopt implements embedded.Adopt.
 func Adopt(ctx context.Context, opts site.Options) (r Recovered, err error) {
-	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream"}, 0)
+	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream"}, backupSource{})
 }
 
 // AdoptWithLoss implements embedded.AdoptWithLoss.
 func AdoptWithLoss(ctx context.Context, opts site.Options) (r Recovered, err error) {
-	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream", AcceptLoss: true}, 0)
+	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream", AcceptLoss: true}, backupSource{})
 }
 
 // adopt makes a stopped node trust the log on an external server. If o.Entries is not nil, adopt
 // first writes those entries to the server.
-func adopt(ctx context.Context, o RecoverOptions, backupEnd uint64) (r Recovered, err error) {
+func adopt(ctx context.Context, o RecoverOptions, backup backupSource) (r Recovered, err error) {
 	n, err := requestOffline(ctx, o.Options)
 	if err != nil {
 		return r, err
@@ -39,7 +39,7 @@ func adopt(ctx context.Context, o RecoverOptions, backupEnd uint64) (r Recovered
 	if err != nil {
 		return r, err
 	}
-	f.backupDir, f.backupEnd = o.Beside, backupEnd
+	f.begin(ctx, o.Beside, backup)
 	if err = n.dial(ctx); err != nil {
 		return r, err
 	}
@@ -61,8 +61,9 @@ func adopt(ctx context.Context, o RecoverOptions, backupEnd uint64) (r Recovered
 	if f.anchorErr != nil && !o.AcceptLoss && !isLive {
 		return r, incompleteError{f.anchorErr}
 	}
-	if o.Entries = f.extendSourceWithArchive(o.Entries); o.Entries != nil {
-		err = f.auditCopy(ctx, o.Entries)
+	if o.Entries != nil {
+		entriesFrom := func(seq uint64) entrySource { return f.extendSourceWithArchive(backup.skipTo(seq, o.Entries)) }
+		err = f.auditCopy(ctx, entriesFrom(backup.firstNeeded()))
 		if errors.Is(err, ErrIncomplete) && !errors.Is(err, ErrOutdatedAnchor) && f.anchor.Seq > 0 {
 			if conflicts, store := f.compareServerLog(ctx, js); store != "" && len(conflicts) == 0 {
 				return r, ErrAlreadyRestored
@@ -75,7 +76,7 @@ func adopt(ctx context.Context, o RecoverOptions, backupEnd uint64) (r Recovered
 			err = f.checkCopyFits(ctx, js)
 		}
 		if err == nil {
-			err = f.upload(ctx, js, o, f.last)
+			err = f.upload(ctx, js, entriesFrom, f.Last)
 		}
 		if err != nil {
 			return r, fmt.Errorf("recover from %s: %w", f.from, err)
@@ -97,6 +98,9 @@ func adopt(ctx context.Context, o RecoverOptions, backupEnd uint64) (r Recovered
 	if err != nil {
 		return r, err
 	}
+	if len(awaited) == 0 {
+		f.finishDerived(ctx, end)
+	}
 	if err := f.requireLossConfirmation(end); err != nil {
 		return r, err
 	}
@@ -106,6 +110,7 @@ func adopt(ctx context.Context, o RecoverOptions, backupEnd uint64) (r Recovered
 	if err := n.finishRecovery(ctx, end); err != nil {
 		return r, err
 	}
+	f.installDerived()
 	if o.Entries != nil {
 		if err := n.dir.Home.NoteElsewhere(); err != nil {
 			return r, err
@@ -231,20 +236,20 @@ func (rec *recovery) checkServerLog(ctx context.Context, js jetstream.JetStream,
 	if err == nil {
 		err = rec.compareAudited(ctx, last)
 	}
-	for err == nil && rec.last < last {
+	for err == nil && rec.Last < last {
 		if err = rec.checkNextBatch(ctx); err != nil {
-			return fmt.Errorf("check entry %d of %d on the server: %w", rec.last+1, last, err)
+			return fmt.Errorf("check entry %d of %d on the server: %w", rec.Last+1, last, err)
 		}
-		rec.node.dir.Options.Progress("recover", rec.last, last)
+		rec.node.dir.Options.Progress("recover", rec.Last, last)
 	}
-	last, sha := rec.last, rec.sha256
+	last, sha := rec.Last, rec.SHA256
 	if err == nil && rec.acceptLoss {
 		err = rec.readArchiveAfter(ctx, last, sha, func(s events.Stored) error { return rec.add(ctx, s) })
 	}
 	if err == nil {
 		err = rec.validate(ctx)
 	}
-	if err != nil || rec.last == last {
+	if err != nil || rec.Last == last {
 		return err
 	}
 	if isLive {
@@ -261,11 +266,12 @@ func (rec *recovery) checkServerLog(ctx context.Context, js jetstream.JetStream,
 }
 
 // compareAudited checks that the log on the server begins with the entries of the copy that has been
-// audited, which spares a second audit of them. The reader checks the hash chain.
+// audited, which avoids a second audit of them. The reader checks the hash chain, which also covers
+// the archived entries.
 func (rec *recovery) compareAudited(ctx context.Context, serverEnd uint64) error {
-	err := site.ForEachEntry(ctx, rec.log, 1, rec.last, func(s events.Stored) (bool, error) {
+	err := site.ForEachEntry(ctx, rec.log, max(min(rec.log.First(), rec.Last), 1), rec.Last, func(s events.Stored) (bool, error) {
 		rec.node.dir.Options.Progress("check", s.Seq, max(s.Seq, serverEnd))
-		if s.Seq == rec.last && s.SHA256 != rec.sha256 {
+		if s.Seq == rec.Last && s.SHA256 != rec.SHA256 {
 			return false, trust.NewDistrustError(s.Seq, "the entry differs from the one in the "+rec.from)
 		}
 		return true, ctx.Err()
@@ -278,14 +284,14 @@ func (rec *recovery) compareAudited(ctx context.Context, serverEnd uint64) error
 
 // checkNextBatch audits the next batch of entries in a log that is already on the server.
 func (rec *recovery) checkNextBatch(ctx context.Context) error {
-	entries, err := rec.log.Read(ctx, rec.last+1, 0)
+	entries, err := rec.log.Read(ctx, rec.Last+1, 0)
 	for _, s := range entries {
 		if err := rec.add(ctx, s); err != nil {
 			return err
 		}
 	}
 	if err == nil && len(entries) == 0 { // the stream reports that this entry exists, so try again
-		_, err = eventlog.Seen(ctx, rec.log, rec.last+1)
+		_, err = eventlog.Seen(ctx, rec.log, rec.Last+1)
 	}
 	return err
 }

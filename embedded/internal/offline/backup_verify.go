@@ -36,6 +36,18 @@ func OpenBackup(ctx context.Context, location string) (*archive.Reader, error) {
 	return store.Log(ctx)
 }
 
+// OpenBackupLog implements embedded.OpenBackupLog.
+func OpenBackupLog(ctx context.Context, location string, first uint64) (*archive.Reader, error) {
+	store, end, err := openExistingBackup(ctx, location)
+	if err != nil {
+		return nil, err
+	}
+	if err := backupstore.CheckListing(ctx, store); err != nil {
+		return nil, err
+	}
+	return store.LogAfter(ctx, min(max(first, 1), end.Seq)-1)
+}
+
 // BackupReport is documented as embedded.BackupReport.
 type BackupReport struct {
 	Seq      uint64         `json:"seq"`

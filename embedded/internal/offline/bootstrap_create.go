@@ -120,6 +120,8 @@ func (b *bootstrapAttempt) checkNoEarlierLedger(ctx context.Context) error {
 	switch {
 	case b.isRestoring || h.Joined():
 		return fmt.Errorf("%s has begun to restore or join ledger %s", h.Dir(), h.LedgerID())
+	case site.PathExists(home.SpareDir(h.Dir())):
+		return fmt.Errorf("%s has the spare of an earlier ledger", h.Dir())
 	case s == nil:
 		begun = h.LedgerID()
 	case !s.hasLog && len(s.streams) > 0:

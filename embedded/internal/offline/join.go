@@ -73,6 +73,9 @@ func joinLog(ctx context.Context, conns *site.Connections, o JoinOptions, begin 
 		return r, fmt.Errorf("join: the log stream on the server does not belong to any ledger")
 	}
 	log, err := eventlog.Attach(ctx, js, eventlog.Config{LedgerID: id, Archive: archive.NewSegments(o.Archive)})
+	if errors.Is(err, eventlog.ErrUntrusted) && beginsAfterArchive(ctx, js) {
+		err = errUncheckedLog
+	}
 	if err != nil {
 		return r, fmt.Errorf("join: %w", err)
 	}

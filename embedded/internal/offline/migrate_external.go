@@ -219,16 +219,17 @@ func (m *streamMigration) restore(ctx context.Context) error {
 	if err := m.step.CallAfter("created", err); err != nil {
 		return err
 	}
-	if err := m.step.CallAfter("uploaded", m.upload(ctx, m.js, RecoverOptions{Entries: newExportEntrySource(m.copyFile)}, last)); err != nil {
+	entries := func(uint64) entrySource { return newExportEntrySource(m.copyFile) }
+	if err := m.step.CallAfter("uploaded", m.upload(ctx, m.js, entries, last)); err != nil {
 		return err
 	}
 	if m.log, err = m.attach(ctx); err != nil {
 		return err
 	}
 	// Audit the new stream. This also builds the state that the writer needs.
-	for err == nil && m.last < last {
+	for err == nil && m.Last < last {
 		err = m.checkNextBatch(ctx)
-		m.node.dir.Options.Progress("check", m.last, last)
+		m.node.dir.Options.Progress("check", m.Last, last)
 	}
 	if err == nil {
 		err = m.validate(ctx)

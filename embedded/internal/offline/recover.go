@@ -10,7 +10,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/embedded/home"
@@ -22,7 +21,6 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/effectd/effectd/projector"
 	"github.com/effectd/effectd/projector/anchor"
 )
 
@@ -66,10 +64,12 @@ type Recovered struct {
 }
 
 // Recover implements embedded.Recover.
-func Recover(ctx context.Context, o RecoverOptions) (Recovered, error) { return recoverLog(ctx, o, 0) }
+func Recover(ctx context.Context, o RecoverOptions) (Recovered, error) {
+	return recoverLog(ctx, o, backupSource{})
+}
 
-// recoverLog is [Recover]. If the copy is a continuous backup, backupEnd is its last entry.
-func recoverLog(ctx context.Context, o RecoverOptions, backupEnd uint64) (r Recovered, err error) {
+// recoverLog is [Recover]. The last argument is empty unless the copy is a continuous backup.
+func recoverLog(ctx context.Context, o RecoverOptions, backup backupSource) (r Recovered, err error) {
 	if o.AcceptLoss {
 		if err := restoreHome(ctx, o); err != nil {
 			return r, fmt.Errorf("recover: %w", err)
@@ -81,7 +81,7 @@ func recoverLog(ctx context.Context, o RecoverOptions, backupEnd uint64) (r Reco
 		}
 	}
 	if o.NATSURL != "" {
-		return adopt(ctx, o, backupEnd)
+		return adopt(ctx, o, backup)
 	}
 	n, err := requestOffline(ctx, o.Options)
 	if err != nil {
@@ -92,7 +92,7 @@ func recoverLog(ctx context.Context, o RecoverOptions, backupEnd uint64) (r Reco
 	if err != nil {
 		return r, err
 	}
-	rec.backupDir, rec.backupEnd = o.Beside, backupEnd
+	rec.begin(ctx, o.Beside, backup)
 	rec.dirs, err = prepareStoreDirs(n.dir.Home, mark.Fingerprint, rec.staleStreams()...)
 	if rec.dirs == nil {
 		return r, fmt.Errorf("recover: %w", err)
@@ -114,6 +114,7 @@ func recoverLog(ctx context.Context, o RecoverOptions, backupEnd uint64) (r Reco
 	if err := n.finishRecovery(ctx, end); err != nil {
 		return r, err
 	}
+	rec.installDerived()
 	err = rec.dirs.finish()
 	r = rec.result(end)
 	r.Damaged = rec.dirs.archived
@@ -131,9 +132,8 @@ func (n *offlineNode) newRecovery(ctx context.Context, from string, acceptLoss b
 	if err != nil {
 		return nil, anchor.Mark{}, err
 	}
-	a, scratch := newRecoveryAudit()
-	f := &recovery{node: n, from: from, audit: a, sha256: events.ZeroDigest, acceptLoss: acceptLoss, historyMissing: acceptLoss || mismatch != ""}
-	n.dir.OnRelease(func(context.Context) error { return scratch.Close() })
+	f := &recovery{node: n, from: from, logPass: newLogPass(home.ScratchStore()), acceptLoss: acceptLoss, historyMissing: acceptLoss || mismatch != ""}
+	n.dir.OnRelease(func(context.Context) error { return f.close() })
 	var mark anchor.Mark
 	n.anchor, mark, err = trust.OpenAnchor(n.dir)
 	if n.anchor != nil {
@@ -147,35 +147,21 @@ func (n *offlineNode) newRecovery(ctx context.Context, from string, acceptLoss b
 	return f, mark, f.readOwnMarks(ctx)
 }
 
-// newRecoveryAudit returns an audit that needs no more memory than a node, and its scratch store,
-// which the caller must close.
-func newRecoveryAudit() (*audit.Audit, *projector.Scratch) {
-	const resident = aggregate.Resident / 4
-	a, scratch := audit.New(), home.ScratchStore()
-	scratch.LimitRecords(resident)
-	a.Keep(scratch, resident)
-	return a, scratch
-}
-
 // A recovery holds the state needed to rebuild the log in a new store, or to verify a store that
 // has already been restored.
 type recovery struct {
 	node *offlineNode
 	from string
+	logPass
 	evidence
 	queueEvidence
 	dirs           *storeDirs // nil if the log has already been restored and only needs to be verified
-	audit          *audit.Audit
 	log            *eventlog.Stream
-	last           uint64
-	sha256         events.Digest // digest of the last entry
-	lastGood       events.Position
 	salvaged       uint64
 	recreated      []string
 	backupDir      string         // backup directory, or ""
 	acceptLoss     bool           // allow previously seen entries to be missing
 	historyMissing bool           // the log may be missing part of the ledger's history
-	time           events.Instant // time of the source's last entry
 	gapStart       events.Instant // time at which the missing history began
 	keepsAll       bool           // stop purging archived entries from the new stream
 	// migrated is the status of the source stream when an undamaged log is being migrated. It is
@@ -185,12 +171,10 @@ type recovery struct {
 	otherSends int
 	otherKeys  fork.KeysByOperation
 
-	backupEnd        uint64         // the last entry of the source, if that is a continuous backup
+	backup           backupSource
 	entries          *bulkPublisher // fills the log of a new embedded store
-	logBytes         int64          // what the audited entries take in a stream
 	needsRaisedLimit bool
 
-	payloadHistory  payloadHistory
 	payloads        *payloadChoice // nil until the payloads have been chosen
 	missingPayloads []events.EffectID
 }
@@ -219,10 +203,13 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 		return m, err
 	}
 	server.BoundCaches()
-	if err := rec.addAll(ctx, source); err != nil {
+	if err := rec.addAll(ctx, rec.backup.skipTo(rec.backup.firstNeeded(), source)); err != nil {
 		return m, fmt.Errorf("recover from %s: %w", rec.from, err)
 	}
 	if err := rec.entries.flush(ctx); err != nil {
+		return m, fmt.Errorf("recover: %w", err)
+	}
+	if err := rec.checkOmittedEntries(ctx, js); err != nil {
 		return m, fmt.Errorf("recover: %w", err)
 	}
 	if err := rec.extend(ctx); err != nil {
@@ -252,6 +239,7 @@ func (rec *recovery) run(ctx context.Context, source func(context.Context, func(
 	if m, err = rec.recordRecovery(ctx); err != nil {
 		return m, err
 	}
+	rec.finishDerived(ctx, m)
 	if err := rec.limitStoreLog(ctx, js); err != nil {
 		return m, fmt.Errorf("recover: %w", err)
 	}
@@ -300,27 +288,20 @@ func (rec *recovery) addWith(ctx context.Context, s events.Stored, auditEntry fu
 	switch {
 	case s.LedgerID != rec.node.dir.Home.LedgerID():
 		return trust.NewDistrustError(s.Seq, "the entry belongs to another ledger")
-	case s.Seq != rec.last+1:
-		return trust.NewDistrustError(rec.last+1, "missing")
+	case s.Seq != rec.Last+1:
+		return trust.NewDistrustError(rec.Last+1, "missing")
 	}
 	rec.observe(&s)
 	auditEntry()
-	rec.payloadHistory.observe(&s, rec.audit.State())
-	if err := rec.audit.Unread(); err != nil {
-		return err
-	}
 	if rec.dirs != nil {
+		if s.Prev != rec.SHA256 {
+			return trust.NewDistrustError(s.Seq, "broken hash chain: the entry does not contain the hash of the previous entry")
+		}
 		if err := rec.storeEntry(ctx, s); err != nil {
 			return err
 		}
 	}
-	if _, isRecovery := s.Events[0].Data.(events.LedgerRecovered); !isRecovery {
-		rec.servedSeq, rec.servedAt = s.Seq, s.Time
-	}
-	rec.time = s.Time
-	rec.logBytes += storedEntrySize(s.Seq, s.Body)
-	rec.last, rec.sha256, rec.lastGood = s.Seq, s.SHA256, events.Position{Seq: s.Seq, Index: len(s.Events) - 1}
-	return nil
+	return rec.advance(&s)
 }
 
 // extend appends the entries that come after the end of the recovery source. The damaged store
@@ -331,7 +312,7 @@ func (rec *recovery) extend(ctx context.Context) error {
 		return nil
 	}
 	log, storeEnd, damage := rec.openDamagedStore(ctx)
-	defer func() { rec.isStoreBehind = storeEnd < rec.servedSeq }()
+	defer func() { rec.isStoreBehind = storeEnd < rec.ServedSeq }()
 	if damage != nil {
 		hadStore := storeEnd > 0 || rec.anchorErr == nil // a restore into a new directory has neither
 		if hadStore {
@@ -342,9 +323,9 @@ func (rec *recovery) extend(ctx context.Context) error {
 	} else if err := rec.salvage(ctx, log); err != nil {
 		return err
 	}
-	last := rec.last
-	err := rec.readArchiveAfter(ctx, last, rec.sha256, func(s events.Stored) error { return rec.add(ctx, s) })
-	if err != nil || damage != nil || rec.last == last {
+	last := rec.Last
+	err := rec.readArchiveAfter(ctx, last, rec.SHA256, func(s events.Stored) error { return rec.add(ctx, s) })
+	if err != nil || damage != nil || rec.Last == last {
 		return err
 	}
 	rec.salvaged = 0
@@ -371,9 +352,9 @@ func (rec *recovery) openDamagedStore(ctx context.Context) (log *eventlog.Stream
 func (rec *recovery) salvage(ctx context.Context, log *eventlog.Stream) (err error) {
 	for err == nil {
 		var entries []events.Stored
-		entries, err = log.Read(ctx, rec.last+1, 0)
+		entries, err = log.Read(ctx, rec.Last+1, 0)
 		for _, s := range entries {
-			if s.Prev != rec.sha256 {
+			if s.Prev != rec.SHA256 {
 				return nil // the damaged store's log diverges from the source
 			}
 			if err := rec.add(ctx, s); err != nil {
@@ -402,7 +383,7 @@ func (rec *recovery) salvage(ctx context.Context, log *eventlog.Stream) (err err
 // fails the audit after the anchored entry. Audit findings up to the anchored entry are ignored,
 // because those entries are known to belong to this ledger.
 func (rec *recovery) validate(ctx context.Context) error {
-	if rec.last == 0 {
+	if rec.Last == 0 {
 		return trust.NewDistrustError(1, "no log entries are left to recover")
 	}
 	if err := rec.compareMarks(ctx); err != nil {
@@ -410,8 +391,8 @@ func (rec *recovery) validate(ctx context.Context) error {
 	}
 	// The archive always lags far behind the log, so an anchor that is even older cannot prove that
 	// the log is complete.
-	if rec.last <= rec.archivedAhead() && !rec.acceptLoss {
-		return incompleteError{trust.NewDistrustError(rec.last+1, "the archive is newer than the anchor, and the log always "+
+	if rec.Last <= rec.archivedAhead() && !rec.acceptLoss {
+		return incompleteError{trust.NewDistrustError(rec.Last+1, "the archive is newer than the anchor, and the log always "+
 			"extends beyond the archive, so the latest entries must be missing from every recovery source")}
 	}
 	if first := rec.audit.FirstFinding(); first != nil && (rec.acceptLoss || first.Position.Seq > rec.anchor.Seq) {
@@ -437,7 +418,7 @@ func (rec *recovery) recordRecovery(ctx context.Context) (m anchor.Mark, err err
 		// A gap supersedes only the marks that are older than it, whatever this machine's clock says.
 		newest := rec.newestConflict()
 		if rec.historyMissing {
-			newest = max(newest, rec.time)
+			newest = max(newest, rec.Time)
 		}
 		ahead := max(0, (newest+1).Sub(site.Now().Wall)-state.Head().Clock.Offset())
 		read := func() ledger.Reading { r := site.Now(); r.Wall = r.Wall.Add(ahead); return r }
@@ -482,7 +463,7 @@ func (rec *recovery) listCommands(store events.Digest, writer events.Incarnation
 
 func (rec *recovery) result(m anchor.Mark) Recovered {
 	restored, _ := rec.node.dir.Home.Restoration() // the recovery has just read it
-	return Recovered{LedgerID: string(m.LedgerID), Data: rec.node.dir.Home.Dir(), From: rec.from, LastGood: rec.lastGood, Own: rec.salvaged, Fresh: rec.recreated, DeniedRequests: rec.deniedRequests, Store: m.Fingerprint, Unconfirmed: rec.historyMissing,
+	return Recovered{LedgerID: string(m.LedgerID), Data: rec.node.dir.Home.Dir(), From: rec.from, LastGood: rec.LastGood, Own: rec.salvaged, Fresh: rec.recreated, DeniedRequests: rec.deniedRequests, Store: m.Fingerprint, Unconfirmed: rec.historyMissing,
 		AlreadySent: rec.otherSends, MissingKey: rec.findMissingKey(), BackupWithheld: restored != nil,
 		MissingPayloads: rec.missingPayloads, NeedsRaisedLimit: rec.needsRaisedLimit}
 }

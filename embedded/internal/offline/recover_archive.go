@@ -12,8 +12,7 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// An entrySource calls `use` for each entry in a copy of the log, in order, starting with the first
-// entry.
+// An entrySource calls `use` for each entry in a copy of the log, in order.
 type entrySource = func(ctx context.Context, use func(events.Stored) error) error
 
 // readArchiveMark returns the archive's mark, and determines which archived entries may extend the
@@ -42,9 +41,6 @@ func (rec *recovery) readArchiveMark(head aggregate.Head) marks.Mark {
 // source stops at that point without an error, and [recovery.validate] decides whether the result
 // is complete.
 func (rec *recovery) extendSourceWithArchive(source entrySource) entrySource {
-	if source == nil {
-		return nil
-	}
 	return func(ctx context.Context, use func(events.Stored) error) error {
 		last, sha := uint64(0), events.ZeroDigest
 		if err := source(ctx, func(s events.Stored) error { last, sha = s.Seq, s.SHA256; return use(s) }); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/site"
@@ -84,12 +85,11 @@ func (e incompleteError) Unwrap() []error { return []error{e.error, ErrIncomplet
 // checkCopy audits a copy of the log without writing anything, and returns the sequence number of
 // its last entry.
 func (rec *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint64, err error) {
-	a, scratch := newRecoveryAudit()
-	defer func() { err = errors.Join(err, scratch.Close()) }()
 	trial := *rec
-	trial.audit = a
+	trial.logPass, trial.digests = newLogPass(home.ScratchStore()), nil
+	defer func() { err = errors.Join(err, trial.close()) }()
 	err = trial.auditCopy(ctx, o.Entries)
-	return trial.last, err
+	return trial.Last, err
 }
 
 // auditCopy is like [recovery.checkCopy], but the recovery then continues after the copy's last entry.
@@ -110,7 +110,7 @@ func (rec *recovery) checkCopyFits(ctx context.Context, js jetstream.JetStream) 
 		return nil // the upload reports any other error
 	}
 	if room := rec.logRoom(); !room.mayPurge() {
-		if err := room.check(rec.logBytes + recoveryEntryBytes); err != nil {
+		if err := room.check(rec.LogBytes + recoveryEntryBytes); err != nil {
 			return err
 		}
 	}
@@ -134,17 +134,25 @@ const recoveryEntryBytes = 8 << 10
 // uploadLimit returns the size limit of the log's stream on an external server. If effectd.yaml names
 // none, it is no larger than the copy needs, because the log's own limit may stem from another disk.
 func (rec *recovery) uploadLimit() int64 {
-	return max(int64(rec.node.dir.Config.Limits.LogBytes), min(rec.logRoom().limit(), withHeadroom(rec.logBytes)))
+	return max(int64(rec.node.dir.Config.Limits.LogBytes), min(rec.logRoom().limit(), withHeadroom(rec.LogBytes)))
 }
 
-// explainFullLog returns the error for a log that has refused an entry for lack of space, while the
-// given number of bytes remained to be uploaded.
-func (rec *recovery) explainFullLog(ctx context.Context, log *eventlog.Stream, remaining int64, failure error) error {
+// explainFullLog returns the error for a log that has refused an entry for lack of space.
+func (rec *recovery) explainFullLog(ctx context.Context, log *eventlog.Stream, entriesFrom func(uint64) entrySource, failure error) error {
 	status, err := log.Status(ctx)
-	if err != nil || remaining <= 0 { // a migration has not audited the copy
+	if err != nil || rec.Last == 0 { // a migration has not audited the copy
 		return failure
 	}
-	needed := int64(status.Bytes) + remaining + recoveryEntryBytes
+	needed := int64(status.Bytes) + recoveryEntryBytes
+	err = entriesFrom(status.LastSeq)(ctx, func(s events.Stored) error {
+		if s.Seq > status.LastSeq {
+			needed += storedEntrySize(s.Seq, s.Body)
+		}
+		return nil
+	})
+	if err != nil {
+		return failure
+	}
 	if err := rec.logRoom().check(needed); err != nil {
 		return err
 	}
@@ -154,11 +162,14 @@ func (rec *recovery) explainFullLog(ctx context.Context, log *eventlog.Stream, r
 
 // upload writes a copy of the log, up to the given sequence number, to an external server. It
 // creates the stream if necessary. If the stream already contains a prefix of the same log, upload
-// appends the remaining entries.
-func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o RecoverOptions, last uint64) (err error) {
+// appends the remaining entries. entriesFrom returns a source that begins at an entry, or earlier.
+func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, entriesFrom func(uint64) entrySource, last uint64) (err error) {
 	cfg := rec.node.dir.Config
 	config := newLogConfig(rec.node.dir.Home.LedgerID(), cfg.Replicas, cfg)
 	config.MaxBytes = rec.uploadLimit()
+	if config.Omitted, err = rec.chooseOmitted(ctx, js); err != nil {
+		return err
+	}
 	log, err := createLog(ctx, js, config)
 	if errors.Is(err, eventlog.ErrUntrusted) {
 		return newStreamExistsError(err)
@@ -175,10 +186,8 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 	if err := log.Grow(ctx, config.MaxBytes); err != nil {
 		rec.node.dir.Options.Logger.Warn("cannot raise the log's size limit", "error", err)
 	}
-	remaining := rec.logBytes
-	return readAhead(ctx, o.Entries, func(s events.Stored) events.Stored { return s }, func(s events.Stored) error {
+	return readAhead(ctx, entriesFrom(min(stored, last)), func(s events.Stored) events.Stored { return s }, func(s events.Stored) error {
 		rec.reportProgress("upload", s.Seq)
-		defer func() { remaining -= storedEntrySize(s.Seq, s.Body) }()
 		switch {
 		case s.Seq == min(stored, last):
 			found, err := eventlog.Seen(ctx, log, s.Seq)
@@ -201,7 +210,7 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 			}
 			err := rec.appendRestoredEntry(ctx, log, s)
 			if errors.Is(err, eventlog.ErrFull) {
-				err = rec.explainFullLog(ctx, log, remaining, err)
+				err = rec.explainFullLog(ctx, log, entriesFrom, err)
 			}
 			if err != nil {
 				return fmt.Errorf("%w: %w", ErrPartlyRestored, err)
@@ -209,6 +218,35 @@ func (rec *recovery) upload(ctx context.Context, js jetstream.JetStream, o Recov
 		}
 		return nil
 	})
+}
+
+// chooseOmitted returns the last segment whose entries stay out of the stream on an external server. An
+// interrupted upload has already made that choice.
+func (rec *recovery) chooseOmitted(ctx context.Context, js jetstream.JetStream) (events.Archived, error) {
+	stream, err := js.Stream(ctx, wire.LogStream)
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		return rec.backup.lastVerified(), nil
+	}
+	if err != nil {
+		return events.Archived{}, fmt.Errorf("look for %s: %w: %w", wire.LogStream, eventlog.ErrUnavailable, err)
+	}
+	for _, segment := range rec.backup.verified {
+		if segment.Last+1 == stream.CachedInfo().State.FirstSeq {
+			return segment, nil
+		}
+	}
+	return events.Archived{}, nil
+}
+
+// beginsAfterArchive reports whether a restore has left the archived entries out of the log's stream,
+// and nothing has been purged since. Such a log fails its checks until the upload is complete.
+func beginsAfterArchive(ctx context.Context, js jetstream.JetStream) bool {
+	stream, err := js.Stream(ctx, wire.LogStream)
+	if err != nil {
+		return false
+	}
+	info := stream.CachedInfo()
+	return info.Config.FirstSeq > 1 && info.Config.FirstSeq == info.State.FirstSeq
 }
 
 // markPartlyRestored wraps an error that interrupted a restore in [ErrPartlyRestored]. It does not

@@ -47,7 +47,7 @@ func KeepFork(ctx context.Context, opts site.Options) (Recovered, error) {
 // checkNotReplacing returns [ErrForked] if the entries that have been recovered diverge from the old
 // log, and that log is intact.
 func (rec *recovery) checkNotReplacing(ctx context.Context, old eventlog.Log, oldEnd uint64) error {
-	seq := min(rec.last, oldEnd)
+	seq := min(rec.Last, oldEnd)
 	if seq == 0 {
 		return nil
 	}

@@ -24,29 +24,23 @@ func (rec *recovery) findGapStart(ctx context.Context) events.Instant {
 	return min(rec.findPartingFromMarks(ctx), rec.findPartingFromAnchor())
 }
 
-// A loggedGap is a gap that the recovered log already has.
-type loggedGap struct {
-	recorded, since events.Instant
-	store           events.Digest
-}
-
 // findPartingFromAnchor covers a log that comes from another copy of the ledger. That copy began with
 // a gap, which this directory has never seen, and which can make its anchor look superseded.
 func (rec *recovery) findPartingFromAnchor() events.Instant {
-	parted := rec.time
+	parted := rec.Time
 	if rec.anchor.Seq == 0 || slices.Contains(rec.compared.Contained, rec.anchor) {
 		return parted
 	}
-	for _, g := range rec.gaps {
-		if g.recorded > rec.projected.Generation() || !rec.projected.Pinned(g.store) {
-			parted = min(parted, g.since)
+	for _, g := range rec.Gaps {
+		if g.Recorded > rec.projected.Generation() || !rec.projected.Pinned(g.Store) {
+			parted = min(parted, g.Since)
 		}
 	}
 	return parted
 }
 
 func (rec *recovery) findPartingFromMarks(ctx context.Context) events.Instant {
-	shared := rec.last
+	shared := rec.Last
 	for _, c := range rec.compared.Conflicts {
 		shared = min(shared, c.Seq-1)
 		if c.Time != 0 { // an entry that is later than the mark's does not precede it
@@ -63,13 +57,13 @@ func (rec *recovery) findPartingFromMarks(ctx context.Context) events.Instant {
 	if len(rec.compared.Conflicts) > 0 {
 		shared = rec.findPartingFromTree(ctx, shared)
 	}
-	if shared == rec.last {
-		return rec.time
+	if shared == rec.Last {
+		return rec.Time
 	}
 	if s, err := eventlog.Seen(ctx, rec.log, max(shared, 1)); err == nil {
 		return s.Time
 	}
-	return rec.firstTime
+	return rec.FirstTime
 }
 
 // lastEntrySeenBy returns the last entry that precedes a node's own mark, whatever any clock says. A
@@ -77,25 +71,18 @@ func (rec *recovery) findPartingFromMarks(ctx context.Context) events.Instant {
 // was rolled back.
 func (rec *recovery) lastEntrySeenBy(m marks.Mark) uint64 {
 	if !slices.Contains([]marks.Kind{marks.Anchor, marks.Projection, marks.Directory}, m.Kind) {
-		return rec.last
+		return rec.Last
 	}
-	node, seen := nodeID(cmp.Or(m.Node, rec.node.dir.Name())), rec.last
-	for _, o := range slices.Backward(rec.openings) {
-		if o.node == node {
+	node, seen := nodeID(cmp.Or(m.Node, rec.node.dir.Name())), rec.Last
+	for _, o := range slices.Backward(rec.Openings) {
+		if o.Node == node {
 			return seen
 		}
-		if !o.isStandby {
-			seen = o.seq - 1
+		if !o.IsStandby {
+			seen = o.Seq - 1
 		}
 	}
 	return seen
-}
-
-// An opening is an entry in which a node has opened the ledger.
-type opening struct {
-	seq       uint64
-	node      string
-	isStandby bool
 }
 
 // findPartingFromTree returns the entry before the first that differs in this node's Merkle tree, or

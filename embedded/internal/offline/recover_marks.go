@@ -47,13 +47,7 @@ type evidence struct {
 	claimed map[events.EffectID]bool
 	// isAnchorRolledBack is set if the node has done something that its anchor would have recorded.
 	isAnchorRolledBack bool
-	// gapAt is the time of the entry that first recorded the newest gap, or of the last entry that
-	// opened the ledger before it, because the node that confirms a gap opens the ledger first.
-	gapAt, openedAt events.Instant
-	firstTime       events.Instant // of the log's first entry
-	gaps            []loggedGap
-	openings        []opening
-	projected       aggregate.Head // of this node's projection; empty if that is lost
+	projected          aggregate.Head // of this node's projection; empty if that is lost
 }
 
 // addMarks adds marks. A recovery is the check that the disputed ones were waiting for, so it compares
@@ -121,9 +115,8 @@ func (rec *recovery) readServerMarks(ctx context.Context, js jetstream.JetStream
 
 // observe records what an entry of the recovered log shows about the marks.
 func (rec *recovery) observe(s *events.Stored) {
-	if s.Seq == 1 {
-		rec.digests, rec.claimed, rec.gapAt = map[uint64]events.Digest{}, map[events.EffectID]bool{}, 0
-		rec.firstTime, rec.gaps, rec.openings = s.Time, nil, nil
+	if rec.digests == nil {
+		rec.digests, rec.claimed = map[uint64]events.Digest{}, map[events.EffectID]bool{}
 	}
 	rec.hasRestoredEntry = rec.hasRestoredEntry || s.SHA256 == rec.node.dir.Config.RestoredEntry().SHA256
 	if slices.ContainsFunc(rec.marks, func(m marks.Mark) bool { return m.Seq == s.Seq }) {
@@ -131,15 +124,9 @@ func (rec *recovery) observe(s *events.Stored) {
 	}
 	for i := range s.Events {
 		switch d := s.Events[i].Data.(type) {
-		case events.LedgerOpened:
-			rec.openedAt = s.Time
-			rec.openings = append(rec.openings, opening{seq: s.Seq, node: nodeID(d.Node), isStandby: d.Standby})
 		case events.LedgerRecovered:
 			if d.HistoryMissing {
-				rec.gaps = append(rec.gaps, loggedGap{recorded: s.Time, since: cmp.Or(d.Since, rec.time), store: d.NewFingerprint})
-				if rec.gapAt, rec.isAnchorRolledBack = s.Time, false; d.Confirmed != nil {
-					rec.gapAt = rec.openedAt
-				}
+				rec.isAnchorRolledBack = false
 			}
 		case events.Dispatched:
 			if s.Seq > rec.anchor.Seq && rec.anchor.Seq > 0 && nodeID(d.Dispatcher.Node) == nodeID(rec.node.dir.Name()) {
@@ -157,6 +144,9 @@ func (rec *recovery) observe(s *events.Stored) {
 
 // compareMarks compares the entries that have been read with the marks.
 func (rec *recovery) compareMarks(ctx context.Context) (err error) {
+	if err := rec.lookUpSkippedMarks(ctx); err != nil {
+		return err
+	}
 	rec.compared, err = marks.Compare(ctx, marks.Copy{Head: rec.audit.State().Head(), Digests: rec.digests}, rec.marks...)
 	switch {
 	case err != nil || len(rec.compared.Conflicts) == 0 || rec.acceptLoss:
@@ -203,7 +193,7 @@ func (rec *recovery) contribute(r *marks.Restore) {
 // conclude returns the nodes that a restore still waits for. If there are none, it decides whether
 // the log gets a gap.
 func (rec *recovery) conclude(r *marks.Restore) (awaited []string) {
-	if awaited = awaitedNodes(rec.audit.State().Head(), rec.gapAt, r.Anchors); len(awaited) > 0 && !rec.acceptLoss {
+	if awaited = awaitedNodes(rec.audit.State().Head(), rec.GapAt, r.Anchors); len(awaited) > 0 && !rec.acceptLoss {
 		return awaited
 	}
 	rec.historyMissing = r.Gap || r.Reached > r.Anchored()
@@ -220,7 +210,7 @@ func (rec *recovery) concludeAlone() error {
 	rec.contribute(&r)
 	// An embedded store has one node. If the log names another, this directory was rolled back to
 	// before confirm-place renamed it, or it is a copy.
-	if head := rec.audit.State().Head(); head.Store.Kind == events.StoreEmbedded && len(awaitedNodes(head, rec.gapAt, r.Anchors)) > 0 {
+	if head := rec.audit.State().Head(); head.Store.Kind == events.StoreEmbedded && len(awaitedNodes(head, rec.GapAt, r.Anchors)) > 0 {
 		r.Gap = true
 	}
 	if awaited := rec.conclude(&r); len(awaited) > 0 && !r.Gap {

@@ -22,39 +22,39 @@ import (
 
 // payloadHistory is what the log shows about payloads, and its final state does not.
 type payloadHistory struct {
-	shreds map[string]shred // the last one of each subject
-	// These sets have the subjects that were prepared since the wall time preparedSince, and in the
+	Shreds map[string]shred // the last one of each subject
+	// These sets have the subjects that were prepared since the wall time PreparedSince, and in the
 	// period before. Such a payload is not an orphan, even if it is recent and its effect was collected.
-	prepared, preparedBefore map[string]bool
-	preparedSince            events.Instant
+	Prepared, PreparedBefore map[string]bool
+	PreparedSince            events.Instant
 }
 
 // A shred is an erasure that the log records. Its times are ledger times.
 type shred struct {
-	attempts []events.EffectID
-	ended    events.Instant // when the last of those attempts had ended
-	logged   events.Instant
+	Attempts []events.EffectID
+	Ended    events.Instant // when the last of those attempts had ended
+	Logged   events.Instant
 }
 
 // observe must be called with the state that follows the entry.
 func (h *payloadHistory) observe(s *events.Stored, state *aggregate.State) {
-	if h.shreds == nil {
-		h.shreds, h.prepared = map[string]shred{}, map[string]bool{}
+	if h.Shreds == nil {
+		h.Shreds, h.Prepared = map[string]shred{}, map[string]bool{}
 	}
-	if !sealed.IsRecentOrphan(state, h.preparedSince, s.Time) {
-		h.prepared, h.preparedBefore, h.preparedSince = map[string]bool{}, h.prepared, state.Head().Clock.WallTime(s.Time)
+	if !sealed.IsRecentOrphan(state, h.PreparedSince, s.Time) {
+		h.Prepared, h.PreparedBefore, h.PreparedSince = map[string]bool{}, h.Prepared, state.Head().Clock.WallTime(s.Time)
 	}
 	for i := range s.Events {
 		switch d := s.Events[i].Data.(type) {
 		case events.Prepared:
 			if d.PayloadRef != "" {
-				h.prepared[strings.Clone(d.PayloadRef)] = true
+				h.Prepared[strings.Clone(d.PayloadRef)] = true
 			}
 		case events.PayloadShredded:
 			if e := state.Effect(s.Events[i].EffectID); e != nil && !d.ResponsesOnly {
 				subject := strings.Clone(e.Prepared.PayloadRef)
-				before := h.shreds[subject]
-				h.shreds[subject] = shred{append(before.attempts, e.ID), max(before.ended, e.UpdatedAt), s.Time}
+				before := h.Shreds[subject]
+				h.Shreds[subject] = shred{append(before.Attempts, e.ID), max(before.Ended, e.UpdatedAt), s.Time}
 			}
 		default:
 		}
@@ -101,15 +101,15 @@ func (c *payloadChoice) bytes() (sum int64) {
 
 // choosePayloads chooses the backup's payloads for the entries that have been audited.
 func (rec *recovery) choosePayloads(ctx context.Context, store backupstore.Store) (*payloadChoice, error) {
-	if rec.payloads != nil && rec.payloads.after == rec.last {
+	if rec.payloads != nil && rec.payloads.after == rec.Last {
 		return rec.payloads, nil
 	}
-	state, history := rec.audit.State(), &rec.payloadHistory
-	c := &payloadChoice{after: rec.last, bySubject: listNeededPayloads(state, time.Duration(rec.node.dir.Config.PayloadKeep))}
-	c.applyShreds(state, history.shreds)
+	state, history := rec.audit.State(), &rec.PayloadHistory
+	c := &payloadChoice{after: rec.Last, bySubject: listNeededPayloads(state, time.Duration(rec.node.dir.Config.PayloadKeep))}
+	c.applyShreds(state, history.Shreds)
 	isOrphan := func(m archive.Message) bool {
-		_, isShredded := history.shreds[m.Subject]
-		if isShredded || history.prepared[m.Subject] || history.preparedBefore[m.Subject] || !sealed.IsRecentOrphan(state, m.Time, rec.time) {
+		_, isShredded := history.Shreds[m.Subject]
+		if isShredded || history.Prepared[m.Subject] || history.PreparedBefore[m.Subject] || !sealed.IsRecentOrphan(state, m.Time, rec.Time) {
 			return false
 		}
 		isReferenced := false // an earlier restore may have given an old payload a recent timestamp
@@ -167,7 +167,7 @@ func (c *payloadChoice) applyShreds(state *aggregate.State, shreds map[string]sh
 	for subject, s := range shreds {
 		hasLaterAttempt, isSealedAgain := false, false
 		state.EachSealed(map[string]bool{subject: true}, func(e *aggregate.Effect) {
-			if e.CreatedAt >= s.ended && !slices.Contains(s.attempts, e.ID) {
+			if e.CreatedAt >= s.Ended && !slices.Contains(s.Attempts, e.ID) {
 				hasLaterAttempt, isSealedAgain = true, isSealedAgain || hasStoredPayload(e)
 			}
 		})
@@ -177,9 +177,9 @@ func (c *payloadChoice) applyShreds(state *aggregate.State, shreds map[string]sh
 			c.shredded = append(c.shredded, subject)
 		case p == nil:
 		case isSealedAgain: // an erasure is logged afterward, so the new copy can precede its entry
-			p.erasedUpTo = state.Head().Clock.WallTime(s.ended)
+			p.erasedUpTo = state.Head().Clock.WallTime(s.Ended)
 		default:
-			p.effect, p.erasedUpTo = "", state.Head().Clock.WallTime(s.logged)
+			p.effect, p.erasedUpTo = "", state.Head().Clock.WallTime(s.Logged)
 		}
 	}
 }

@@ -26,10 +26,7 @@ import (
 
 // queueEvidence is what a recovery has learned about the age of the queue.
 type queueEvidence struct {
-	// servedSeq and servedAt identify the last entry that does not record a recovery.
-	servedSeq uint64
-	servedAt  events.Instant
-	// isStoreBehind is set if the store that contains the queue did not reach that entry.
+	// isStoreBehind is set if the store that contains the queue did not reach [logFacts.ServedSeq].
 	isStoreBehind  bool
 	deniedRequests int
 
@@ -119,7 +116,7 @@ func (rec *recovery) recoverQueue(ctx context.Context, js jetstream.JetStream, k
 		return err
 	}
 	backedUp := rec.backupQueue.Requests
-	isBackupCurrent := rec.backupQueue.End.LedgerID == rec.node.dir.Home.LedgerID() && rec.backupQueue.AsOf >= rec.servedSeq
+	isBackupCurrent := rec.backupQueue.End.LedgerID == rec.node.dir.Home.LedgerID() && rec.backupQueue.AsOf >= rec.ServedSeq
 	inBackup := map[requestID]bool{}
 	for _, m := range backedUp {
 		inBackup[requestID{m.Seq, m.Time}] = true
@@ -128,7 +125,7 @@ func (rec *recovery) recoverQueue(ctx context.Context, js jetstream.JetStream, k
 		if isBackupCurrent {
 			isCopyBehind = !inBackup[requestID{m.Seq, m.Time}]
 		}
-		return isCopyBehind && m.Time <= rec.servedAt // a later request was published to this copy
+		return isCopyBehind && m.Time <= rec.ServedAt // a later request was published to this copy
 	}
 
 	// An earlier recovery may have left requests that no leader has processed yet.

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/workers"
 )
@@ -57,22 +58,104 @@ func readAhead[T any](ctx context.Context, source entrySource, prepare func(even
 	return readErr
 }
 
-// addAll calls [recovery.add] for each entry of a source.
+// A backupSource is a continuous backup from which a log is recovered.
+type backupSource struct {
+	store backupstore.Store // nil if the log is recovered from another kind of copy
+	end   uint64
+	// verified lists the archive's first segments, which are intact. Their entries stay out of a new stream.
+	verified []events.Archived
+	// resumed is a spare's pass over the backup, and resumedAt is its last entry. Both may be zero.
+	resumed   *logPass
+	resumedAt uint64
+}
+
+func (b backupSource) lastVerified() events.Archived {
+	if len(b.verified) == 0 {
+		return events.Archived{}
+	}
+	return b.verified[len(b.verified)-1]
+}
+
+// firstNeeded returns the first entry to read. It is the last one that both the spare and the archive
+// have, so that the hash chain connects the later entries with both.
+func (b backupSource) firstNeeded() uint64 { return min(b.resumedAt, b.lastVerified().Last) }
+
+// skipTo returns a source that begins at the given entry, or earlier. `whole` begins at entry 1.
+func (b backupSource) skipTo(seq uint64, whole entrySource) entrySource {
+	if b.store == nil {
+		return whole
+	}
+	return newBackupEntrySource(b.store, min(seq, b.end))
+}
+
+func newBackupEntrySource(store backupstore.Store, first uint64) entrySource {
+	return func(ctx context.Context, use func(events.Stored) error) error {
+		return backupstore.EntriesAfter(ctx, store, max(first, 1)-1, use)
+	}
+}
+
+// begin prepares the pass over the log, after the node's own marks have been read.
+func (rec *recovery) begin(ctx context.Context, backupDir string, backup backupSource) {
+	rec.backupDir, rec.backup = backupDir, backup
+	switch {
+	case backup.resumed != nil:
+		rec.logPass = *backup.resumed
+	case rec.acceptLoss || rec.projected.Seq == 0: // any other recovery keeps the node's projection
+		rec.startDerived(ctx)
+	}
+}
+
+// addAll calls [recovery.add] for each entry of a source that a spare has not audited.
 func (rec *recovery) addAll(ctx context.Context, source entrySource) error {
-	if rec.backupEnd == 0 {
+	if rec.backup.store == nil {
 		return readAhead(ctx, source, func(s events.Stored) events.Stored { return s }, func(s events.Stored) error { return rec.add(ctx, s) })
 	}
 	// A backup's reader has just hashed each entry, which another source may not have done.
-	return readAhead(ctx, source, audit.Digest, func(d audit.Digested) error {
+	digest := func(s events.Stored) audit.Digested {
+		if s.Seq <= rec.backup.resumedAt {
+			return audit.Digested{Stored: s}
+		}
+		return audit.Digest(s)
+	}
+	return readAhead(ctx, source, digest, func(d audit.Digested) error {
 		rec.reportProgress("recover", d.Seq)
+		if d.Seq <= rec.backup.resumedAt {
+			return rec.addAudited(ctx, d)
+		}
 		return rec.addWith(ctx, d.Stored, func() { rec.audit.Next(d) })
 	})
+}
+
+// addAudited is [recovery.add] for an entry that a spare has audited. The audit checks only that the
+// hash chain leads to the spare's last entry, and has a finding until it does.
+func (rec *recovery) addAudited(ctx context.Context, d audit.Digested) error {
+	rec.observe(&d.Stored)
+	rec.audit.Next(d)
+	if rec.dirs == nil {
+		return nil
+	}
+	return rec.storeEntry(ctx, d.Stored)
+}
+
+// lookUpSkippedMarks finds the digests for the marks that precede the first entry that was read.
+func (rec *recovery) lookUpSkippedMarks(ctx context.Context) error {
+	for _, m := range rec.marks {
+		if m.Seq == 0 || m.Seq >= rec.backup.firstNeeded() || rec.digests == nil {
+			continue
+		}
+		digest, err := rec.backup.store.Digest(ctx, m.Seq)
+		if err != nil {
+			return err
+		}
+		rec.digests[m.Seq] = digest
+	}
+	return nil
 }
 
 // reportProgress reports that a step has reached an entry of the backup. The caller of [Recover]
 // reports the progress of any other source.
 func (rec *recovery) reportProgress(step string, seq uint64) {
-	if seq <= rec.backupEnd {
-		rec.node.dir.Options.Progress(step, seq, rec.backupEnd)
+	if first := rec.backup.firstNeeded(); seq >= first && seq <= rec.backup.end {
+		rec.node.dir.Options.Progress(step, seq-first, rec.backup.end-first)
 	}
 }

@@ -112,7 +112,7 @@ func (rec *recovery) abandonStore(ctx context.Context, source entrySource, failu
 	}
 	var logBytes int64
 	_ = source(ctx, func(s events.Stored) error { logBytes += storedEntrySize(s.Seq, s.Body); return nil }) // only for an estimate
-	logBytes = max(logBytes, rec.logBytes)
+	logBytes = max(logBytes, rec.LogBytes)
 	if isTempFull && !isDataFull {
 		return fmt.Errorf("%w: the disk of %s is full; set TMPDIR to a directory with %s of free space: %w",
 			ErrNoRoom, os.TempDir(), formatSize(withHeadroom(logBytes)), failure)

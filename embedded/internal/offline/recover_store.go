@@ -9,7 +9,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded/internal/site"
-	"github.com/effectd/effectd/embedded/internal/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
@@ -23,7 +22,7 @@ import (
 func (rec *recovery) createStoreLog(ctx context.Context, js jetstream.JetStream) (err error) {
 	const unlimited = 1 << 50
 	config := newLogConfig(rec.node.dir.Home.LedgerID(), 0, rec.node.dir.Config)
-	config.MaxBytes = unlimited
+	config.MaxBytes, config.Omitted = unlimited, rec.backup.lastVerified()
 	rec.entries = rec.newPublisher(js)
 	rec.log, err = eventlog.Create(ctx, js, config)
 	return err
@@ -36,11 +35,19 @@ func (rec *recovery) newPublisher(js jetstream.JetStream) *bulkPublisher {
 	return &bulkPublisher{js: js, storeDir: rec.dirs.next}
 }
 
-// storeEntry stores an entry as [eventlog.Stream.Append] does. The caller must flush rec.entries before
-// it reads the log.
+// checkOmittedEntries checks that the filled log records the archiving of the entries that it lacks.
+// Another history may have replaced the backup since the archive was verified.
+func (rec *recovery) checkOmittedEntries(ctx context.Context, js jetstream.JetStream) error {
+	d := rec.node.dir
+	_, err := eventlog.Attach(ctx, js, site.WithArchive(eventlog.Config{LedgerID: d.Home.LedgerID()}, d.Config))
+	return err
+}
+
+// storeEntry stores an entry as [eventlog.Stream.Append] does, unless it is left to the archive. The
+// caller must flush rec.entries before it reads the log.
 func (rec *recovery) storeEntry(ctx context.Context, s events.Stored) error {
-	if s.Prev != rec.sha256 {
-		return trust.NewDistrustError(s.Seq, "broken hash chain: the entry does not contain the hash of the previous entry")
+	if s.Seq < rec.log.First() {
+		return nil
 	}
 	header := nats.Header{nats.MsgIdHdr: {string(s.Events[0].ID)}, nats.ExpectedLastSeqHdr: {strconv.FormatUint(s.Seq-1, 10)}}
 	if err := rec.entries.publish(ctx, &nats.Msg{Subject: wire.LogSubject, Header: header, Data: s.Body}); err != nil {

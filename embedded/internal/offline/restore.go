@@ -47,6 +47,8 @@ type Restored struct {
 	Damage string `json:"damage,omitzero"`
 	// Archive is the location of the archive, if entries were archived and it cannot be read.
 	Archive string `json:"archive,omitzero"`
+	// SpareSeq is the last entry that a spare had audited, or 0 if no spare was used.
+	SpareSeq uint64 `json:"spare_seq,omitzero"`
 }
 
 // ErrRestoreUnfinished is returned when [Restore] fails after it has written the keys and the
@@ -56,7 +58,24 @@ var ErrRestoreUnfinished = errors.New("the keys and configuration files were res
 // Restore implements embedded.Restore.
 func Restore(ctx context.Context, opts site.Options, location string) (r Restored, err error) {
 	opts = site.WithDefaults(opts)
-	h, survey, err := r.restoreFiles(ctx, opts, location, opts.NATSURL != "")
+	s, err := findSpare(ctx, opts, location, opts.NATSURL != "")
+	if err != nil {
+		return r, err
+	}
+	defer s.release()
+	r, err = restore(ctx, opts, location, s)
+	if damage := s.findDamage(); err != nil && damage != nil {
+		s.discard(damage)
+		r, err = restore(ctx, opts, location, s)
+	}
+	if err == nil {
+		s.retire()
+	}
+	return r, err
+}
+
+func restore(ctx context.Context, opts site.Options, location string, s *spare) (r Restored, err error) {
+	h, survey, err := r.restoreFiles(ctx, opts, location, opts.NATSURL != "", s.saved)
 	if err != nil {
 		return r, err
 	}
@@ -69,7 +88,12 @@ func Restore(ctx context.Context, opts site.Options, location string) (r Restore
 	if err := checkSurvey(ctx, h, survey, location, opts.NATSURL != ""); err != nil {
 		return r, fmt.Errorf("%w: %w", ErrRestoreUnfinished, err)
 	}
-	if r.Recovered, err = RecoverFromBackup(ctx, RecoverOptions{Options: opts, AcceptLoss: true}, location); err != nil {
+	backup := backupSource{verified: survey.verifyArchive(ctx, h, opts), resumed: s.resume(ctx)}
+	if backup.resumed != nil {
+		backup.resumedAt, r.SpareSeq = backup.resumed.Last, backup.resumed.Last
+		opts.Notice(fmt.Sprintf("Continuing from the spare at entry %d.", r.SpareSeq))
+	}
+	if r.Recovered, err = recoverFromBackup(ctx, RecoverOptions{Options: opts, AcceptLoss: true}, location, backup); err != nil {
 		return r, fmt.Errorf("%w: %w", ErrRestoreUnfinished, err)
 	}
 	if err := h.UpdateRestoration(func(r *home.Restoration) { r.Finished, r.Server = true, opts.NATSURL }); err != nil {
@@ -86,11 +110,18 @@ func RestoreFiles(ctx context.Context, opts site.Options, location string) error
 			return nil // a restore of the same ledger has written them
 		}
 	}
-	_, _, err := new(Restored).restoreFiles(ctx, site.WithDefaults(opts), location, true)
+	opts = site.WithDefaults(opts)
+	s, err := findSpare(ctx, opts, location, true)
+	if err != nil {
+		return err
+	}
+	defer s.release()
+	_, _, err = new(Restored).restoreFiles(ctx, opts, location, true, s.saved)
 	return err
 }
 
-func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location string, isExternal bool) (*home.Home, *backupSurvey, error) {
+// restoreFiles reads the backup's log after the entries of a spare, which may be nil.
+func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location string, isExternal bool, saved *savedSpare) (*home.Home, *backupSurvey, error) {
 	if err := home.CheckRestorable(opts.Data, isExternal); err != nil {
 		return nil, nil, err
 	}
@@ -102,10 +133,10 @@ func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := store.CheckComplete(ctx); errors.Is(err, backupstore.ErrDamaged) { // the rest is still worth restoring
+	if err := backupstore.CheckListing(ctx, store); errors.Is(err, backupstore.ErrDamaged) { // the rest is still worth restoring
 		r.Damage = err.Error()
 	}
-	survey, err := surveyBackup(ctx, store, func(done, total uint64) { opts.Progress("read", done, total) })
+	survey, err := surveyBackup(ctx, store, saved, func(done, total uint64) { opts.Progress("read", done, total) })
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the backup in %s: %w", location, err)
 	}
@@ -140,16 +171,18 @@ func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location
 }
 
 // RecoverFromBackup is like [Recover], with the backup at a location as the copy of the log.
-func RecoverFromBackup(ctx context.Context, o RecoverOptions, location string) (r Recovered, err error) {
+func RecoverFromBackup(ctx context.Context, o RecoverOptions, location string) (Recovered, error) {
+	return recoverFromBackup(ctx, o, location, backupSource{})
+}
+
+func recoverFromBackup(ctx context.Context, o RecoverOptions, location string, backup backupSource) (r Recovered, err error) {
 	store, end, err := openExistingBackup(ctx, location)
 	if err != nil {
 		return r, err
 	}
-	o.From, o.Beside = "export", location
-	o.Entries = func(ctx context.Context, use func(events.Stored) error) error {
-		return backupstore.Entries(ctx, store, use)
-	}
-	return recoverLog(ctx, o, end.Seq)
+	backup.store, backup.end = store, end.Seq
+	o.From, o.Beside, o.Entries = "export", location, newBackupEntrySource(store, 1)
+	return recoverLog(ctx, o, backup)
 }
 
 func openExistingBackup(ctx context.Context, location string) (backupstore.Store, backupstore.End, error) {
@@ -233,50 +266,6 @@ func describeKeyringCopies(ctx context.Context, store backupstore.Store) string 
 		return ""
 	}
 	return "; replace keyring.json with the newest object in keyrings/"
-}
-
-type operationVersion struct {
-	Name   events.OperationName
-	Number int64
-}
-
-// loggedRules collects the newest rules in a log.
-type loggedRules struct {
-	ledger    events.LedgerID
-	access    events.AccessChanged
-	policy    events.PolicyChanged
-	contracts map[operationVersion]events.OperationRegistered
-	retired   []home.Retired
-	keys      []events.KeyChanged
-	archive   string
-	limits    events.Limits
-}
-
-// add reads an entry. Each type that it handles must be among the [ruleEvents].
-func (l *loggedRules) add(s events.Stored) error {
-	l.ledger = cmp.Or(l.ledger, s.LedgerID)
-	for i := range s.Events {
-		switch ev := &s.Events[i]; d := ev.Data.(type) {
-		case events.LedgerOpened:
-			l.limits = d.Limits
-		case events.LimitsChanged:
-			l.limits = d.Limits
-		case events.AccessChanged:
-			l.access = d
-		case events.PolicyChanged:
-			l.policy = d
-		case events.OperationRegistered:
-			l.contracts[operationVersion{ev.Operation, d.Version}] = d
-		case events.OperationRetired:
-			l.retired = append(l.retired, home.Retired{Operation: ev.Operation, Version: d.Version})
-		case events.Archived:
-			l.archive = d.Dir
-		case events.KeyChanged:
-			l.keys = append(l.keys, d)
-		default:
-		}
-	}
-	return nil
 }
 
 // fillRestoredHome writes the keys and the configuration files that a directory does not have.

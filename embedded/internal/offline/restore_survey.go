@@ -7,7 +7,9 @@ import (
 	"io"
 	"slices"
 
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 )
@@ -16,36 +18,73 @@ import (
 type backupSurvey struct {
 	*loggedRules
 	logBytes int64 // of all entries, in a stream
+	// last and sha256 identify the last entry that a spare has read.
+	last         uint64
+	sha256       events.Digest
+	archiveCheck archiveCheck
 }
 
-func newBackupSurvey() *backupSurvey {
-	return &backupSurvey{loggedRules: &loggedRules{contracts: map[operationVersion]events.OperationRegistered{}}}
+// newBackupSurvey continues after a spare, which may be nil.
+func newBackupSurvey(saved *savedSpare) (*backupSurvey, error) {
+	s := &backupSurvey{loggedRules: &loggedRules{contracts: map[operationVersion]events.OperationRegistered{}}, sha256: events.ZeroDigest}
+	if saved == nil {
+		return s, nil
+	}
+	s.ledger, s.logBytes, s.last, s.sha256, s.archiveCheck = saved.LedgerID, saved.Facts.LogBytes, saved.Facts.Last, saved.Facts.SHA256, saved.Archive
+	for _, event := range saved.Rules {
+		if err := s.addEvent(event); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
 }
 
 // surveyBackup checks the hash chain of a backup's log, and collects its rules. It decodes only the
 // entries that it needs, because the audit decodes them all.
-func surveyBackup(ctx context.Context, store backupstore.Store, progress func(done, total uint64)) (*backupSurvey, error) {
-	s := newBackupSurvey()
-	err := s.skim(ctx, store, progress)
+func surveyBackup(ctx context.Context, store backupstore.Store, saved *savedSpare, progress func(done, total uint64)) (*backupSurvey, error) {
+	s, err := newBackupSurvey(saved)
+	if err != nil {
+		return nil, err
+	}
+	err = s.skim(ctx, store, progress)
 	if err == nil || errors.Is(err, backupstore.ErrUnreachable) || ctx.Err() != nil {
 		return s, err
 	}
-	s = newBackupSurvey() // only a full read describes the damage
-	return s, backupstore.Entries(ctx, store, func(e events.Stored) error {
+	// Only a full read describes the damage.
+	if s, err = newBackupSurvey(saved); err != nil {
+		return nil, err
+	}
+	return s, newBackupEntrySource(store, s.last)(ctx, func(e events.Stored) error {
+		if e.Seq <= s.last {
+			return nil
+		}
 		s.logBytes += storedEntrySize(e.Seq, e.Body)
 		return s.add(e)
 	})
 }
 
+// verifyArchive returns the first segments of the restored ledger's archive, as far as they are intact.
+func (s *backupSurvey) verifyArchive(ctx context.Context, h *home.Home, opts site.Options) []events.Archived {
+	c, err := h.LoadConfig()
+	if err != nil || c.Archive.Dir == "" { // the recovery reports the error
+		return nil
+	}
+	verified, err := s.archiveCheck.update(ctx, c.Archive.Dir, s.segments, opts.Progress)
+	if err != nil {
+		opts.Logger.Warn("cannot verify the whole archive", "error", err)
+	}
+	return verified
+}
+
 var errBrokenChain = errors.New("the entries do not form a chain")
 
 func (s *backupSurvey) skim(ctx context.Context, store backupstore.Store, progress func(done, total uint64)) error {
-	log, err := store.Log(ctx)
+	log, err := store.LogAfter(ctx, s.last)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	for seq, prev := uint64(1), events.ZeroDigest; ctx.Err() == nil; seq++ {
+	for seq, prev := s.last+1, s.sha256; ctx.Err() == nil; seq++ {
 		body, err := log.Body()
 		if errors.Is(err, io.EOF) {
 			return nil
@@ -74,10 +113,6 @@ func (s *backupSurvey) skim(ctx context.Context, store backupstore.Store, progre
 	}
 	return ctx.Err()
 }
-
-// ruleEvents are the types that [loggedRules.add] reads.
-var ruleEvents = []events.Type{events.TypeLedgerOpened, events.TypeLimitsChanged, events.TypeAccessChanged, events.TypePolicyChanged,
-	events.TypeOperationRegistered, events.TypeOperationRetired, events.TypeArchived, events.TypeKeyChanged}
 
 // mayChangeRules reports whether an entry names one of the [ruleEvents], be it only in a payload.
 func mayChangeRules(body []byte) bool {

@@ -3,6 +3,7 @@ package site
 import (
 	"cmp"
 	"log/slog"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -34,6 +35,7 @@ type Options struct {
 	Logger          *slog.Logger
 	Adapters        map[string]dispatcher.Adapter
 	Progress        func(what string, done, total uint64)
+	Notice          func(text string)
 	NoFeed          bool
 	NoMetrics       bool
 	ShutdownBudget  time.Duration
@@ -63,6 +65,10 @@ func WithDefaults(o Options) Options {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Private.Clock == nil {
 		o.Private.Clock = Now
+	}
+	if o.Notice == nil {
+		logger := o.Logger
+		o.Notice = func(text string) { logger.Warn(strings.TrimPrefix(text, "warning: ")) }
 	}
 	if o.Progress == nil {
 		o.Progress = func(string, uint64, uint64) {}

@@ -150,6 +150,7 @@ func (c *VerifyCmd) audit(e *cli.Env) (audit.Report, error) {
 		if err != nil {
 			return audit.New().Report(), err
 		}
+		o.OpenAt = func(seq uint64) (*archive.Reader, error) { return embedded.OpenBackupLog(e.Ctx, c.From, seq) }
 		o.CheckEnd = func(end *aggregate.State) error {
 			r, err := embedded.CheckBackup(e.Ctx, c.From, rootKeys, end)
 			c.backup = &r

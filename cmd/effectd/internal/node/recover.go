@@ -32,7 +32,7 @@ type RecoverCmd struct {
 	Anchor       string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: the one that the node used last)."`
 	Backup       string `placeholder:"DIR" type:"location" xor:"from" aliases:"from-backup" help:"Restore from a backup created by \"nats backup stream\"."`
 	Export       string `placeholder:"FILE" type:"location" xor:"from" aliases:"from-export" help:"Restore from a file written by \"effectd export\", or from the directory or s3:// URL of a continuous backup."`
-	From         string `placeholder:"URL" type:"location" xor:"from" help:"Restore a whole ledger into an empty data directory, from the directory or s3:// URL of a continuous backup. Requires --accept-loss, and the root key in EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE."`
+	From         string `placeholder:"URL" type:"location" xor:"from" help:"Restore a whole ledger into an empty data directory, from the directory or s3:// URL of a continuous backup. Without --spare, requires --accept-loss, and the root key in EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE."`
 	Mirror       string `placeholder:"URL" xor:"from" aliases:"from-nats" help:"Restore from a NATS server that has a copy of the log, such as a mirror. Requires --mirror-nkey."`
 	Fork         string `enum:",keep,retire" default:"" placeholder:"keep|retire" help:"After another copy of the ledger has taken the backup, keep this copy and record the other's sends as already sent, or retire this copy."`
 	MirrorNKey   string `name:"mirror-nkey" placeholder:"FILE" type:"existingfile" aliases:"from-nkey" help:"File with the nkey seed for the --mirror server."`
@@ -40,6 +40,7 @@ type RecoverCmd struct {
 	NATS         string `name:"nats" placeholder:"URL" help:"External NATS server to restore the log to. If you do not specify a source, the command uses the log that is already on this server. Separate several URLs with commas. Requires --nkey or --creds."`
 	NKey         string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats server."`
 	AcceptLoss   bool   `name:"accept-loss" help:"Recover even if entries are missing or the anchor is lost. No effects are sent until you run \"effectd ledger confirm-place\"."`
+	Spare        bool   `help:"With --from, audit and apply the backup's new entries without creating a ledger, so that a later restore into the same directory is fast."`
 	cli.NATSFlags
 	cli.LedgerContextFlag
 	MirrorServer cli.NATSFlags `embed:"" prefix:"mirror-"`
@@ -52,6 +53,9 @@ func (c *RecoverCmd) Run(e *cli.Env) error {
 	bars := cli.NewProgress(e.Err)
 	defer bars.Close()
 	c.recognizeCopy()
+	if c.Spare {
+		return c.updateSpare(e, bars)
+	}
 	if hasSource := c.From != "" || c.hasRecoverySource(); hasSource && c.Fork != "" {
 		return clierr.Usage("--fork cannot be used with a source", "effectd recover --help")
 	}
@@ -138,7 +142,8 @@ func (c *RecoverCmd) recover(e *cli.Env, bars *cli.Progress) (r embedded.Recover
 		return r, clierr.Usage("specify a source to recover from: --backup, --export, --mirror or --nats", "effectd recover --help")
 	}
 	log := slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: slog.LevelError}))
-	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings(), Logger: log, Progress: showProgress(e, bars)}
+	opts := embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings(), Logger: log, Progress: showProgress(e, bars),
+		Notice: showNotice(e)}
 	if opts.RootKeys, err = home.ReadRootKeys(e.Getenv); err != nil {
 		return r, err
 	}

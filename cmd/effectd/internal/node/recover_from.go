@@ -82,7 +82,7 @@ func (c *RecoverCmd) restore(e *cli.Env, bars *cli.Progress) error {
 	}
 	log := slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: slog.LevelError}))
 	r, err := embedded.Restore(e.Ctx, embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings(),
-		RootKeys: rootKeys, Logger: log, Progress: showProgress(e, bars)}, c.From)
+		RootKeys: rootKeys, Logger: log, Progress: showProgress(e, bars), Notice: showNotice(e)}, c.From)
 	bars.Close()
 	switch {
 	case errors.Is(err, embedded.ErrServer):

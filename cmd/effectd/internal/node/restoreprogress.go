@@ -53,6 +53,8 @@ func showProgress(e *cli.Env, bars *cli.Progress) func(step string, done, total 
 	}}).update
 }
 
+func showNotice(e *cli.Env) func(text string) { return func(text string) { e.Note("%s", text) } }
+
 // logProgress returns a function that writes the progress of a bootstrap to the node's log.
 func logProgress(log *slog.Logger) func(step string, done, total uint64) {
 	return (&progressReporter{now: time.Now, report: func(step string, done, total uint64, left string) {

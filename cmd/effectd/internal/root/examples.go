@@ -139,6 +139,7 @@ var standaloneExamples = []HelpExample{
 	{"Restore a damaged store from an export.", `effectd recover --export log.jsonl.zst`},
 	{"Restore a lost ledger into an empty directory. Set EFFECTD_ROOT_KEY_FILE first.",
 		`effectd recover --data restored --from s3://backups/effectd --accept-loss`},
+	{"Keep a spare up to date, so that a restore into its directory is fast.", `effectd recover --data spare --from s3://backups/effectd --spare`},
 	{"Rebuild the projection of a stopped node.", `effectd rebuild`},
 	{"Prepare the log for archiving. First set archive.dir in effectd.yaml, and stop every node.", `effectd archive enable`},
 	{"Archive the entries that are older than 30 days.", `effectd archive run --keep 30d`},

@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/workers"
@@ -28,6 +29,8 @@ type Options struct {
 	Anchor   *embedded.Options // locates the anchor to check the log against
 	Resume   *ResumeDir        // saves progress, so that only new entries are checked
 	Progress func(done, total uint64)
+	// OpenAt opens the same file at an entry, so that a resumed audit need not read the earlier ones.
+	OpenAt func(seq uint64) (*archive.Reader, error)
 	// CheckEnd makes further checks with the state at the end of a whole log that has no violation.
 	CheckEnd func(*aggregate.State) error
 }
@@ -122,6 +125,14 @@ func HintScratchSpace(err error) error {
 
 func (ar *auditRun) auditFile(ctx context.Context, a *audit.Audit) (audit.Report, error) {
 	next := uint64(1)
+	if ar.OpenAt != nil && a.Seq() > 0 {
+		file, err := ar.OpenAt(a.Seq())
+		if err != nil {
+			return a.Report(), err
+		}
+		defer file.Close()
+		ar.Entries, next = logsource.FromFile(file), a.Seq()
+	}
 	for t := range ar.decodedRecords(ctx) {
 		body, err := t.body, t.err
 		if next == 1 && t.entry.Seq > 1 && a.Seq() == 0 {
