@@ -45,6 +45,24 @@ func OpenCheckpoint(ctx context.Context, dir string, l reader, in func() (Direct
 	return nil, nil, rejected
 }
 
+// OpenCopy is like [OpenCheckpoint] for the entries that the projection itself has stored, and also returns
+// their index of topics. It fails unless the log has the last of them. A missing projection is [fs.ErrNotExist].
+func OpenCopy(ctx context.Context, dir string, l reader, in func() (Directory, error)) (replay.Checkpoint, replay.Lookup, *Scratch, error) {
+	clone, err := cloneStore(in, dir)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	c := &openedCheckpoint{path: clone.Dir(), clone: clone}
+	err = c.open(ctx, l, in, aggregate.Resident)
+	if err == nil {
+		err = checkIfSmall(c.readOnly, c.state)
+	}
+	if err != nil {
+		return nil, nil, nil, errors.Join(describeCorruption(err), c.Close())
+	}
+	return c, c.lookup(ctx, l), &Scratch{c}, nil
+}
+
 func precedesAll(seq uint64, at events.Instant, points []replay.Point) bool {
 	var last events.Stored
 	last.Seq, last.Time = seq, at
@@ -55,7 +73,8 @@ func precedesAll(seq uint64, at events.Instant, points []replay.Point) bool {
 type openedCheckpoint struct {
 	*scratchStore
 	path  string
-	lock  *os.File // keeps the node from removing the checkpoint
+	lock  *os.File  // keeps the node from removing the checkpoint
+	clone Directory // nil unless path is temporary
 	state *aggregate.State
 
 	readOnly      *pebble.DB
@@ -71,7 +90,7 @@ const firstWriteRecords = 2 * checkpointEvents
 func (c *openedCheckpoint) open(ctx context.Context, l reader, in func() (Directory, error), resident int) (err error) {
 	c.scratchStore = newScratchStore(func() (Directory, error) {
 		c.writeThreshold = min(c.writeThreshold, scratchRecords)
-		return cloneCheckpoint(in, c.path)
+		return cloneStore(in, c.path)
 	})
 	c.writeThreshold, c.resident, c.readOnlyViews = firstWriteRecords, resident, &viewRegistry{dicts: c.views.dicts}
 	if c.lock, err = lockCheckpoint(c.path, syscall.LOCK_SH); err != nil {
@@ -113,13 +132,16 @@ func (c *openedCheckpoint) Close() (err error) {
 		if c.lock != nil {
 			err = errors.Join(err, c.lock.Close())
 		}
+		if c.clone != nil {
+			err = errors.Join(err, c.clone.Remove())
+		}
 	})
 	return err
 }
 
-// cloneCheckpoint returns a temporary directory with a writable copy of a checkpoint. It has symbolic links
-// to the sstables, because hard links cannot cross file systems.
-func cloneCheckpoint(in func() (Directory, error), path string) (Directory, error) {
+// cloneStore returns a temporary directory with a writable copy of a store. It has hard links to the sstables,
+// which outlast a compaction of the original, or symbolic links if it is on another file system.
+func cloneStore(in func() (Directory, error), path string) (Directory, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return nil, err
@@ -141,8 +163,14 @@ func cloneCheckpoint(in func() (Directory, error), path string) (Directory, erro
 }
 
 func cloneFile(to, from string, f fs.DirEntry) error {
+	if !belongsInCopy(f) {
+		return nil
+	}
 	was, is := filepath.Join(from, f.Name()), filepath.Join(to, f.Name())
 	if isSSTable(f) {
+		if os.Link(was, is) == nil {
+			return nil
+		}
 		return os.Symlink(was, is)
 	}
 	body, err := os.ReadFile(was)

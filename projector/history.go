@@ -140,8 +140,8 @@ func parseHistoryCursor(cursor string) (events.Position, *wire.Error) {
 }
 
 // readRecord reads one event from the log, and returns the event and its encoded size.
-func (q *Queries) readRecord(ctx context.Context, at events.Position) (*replay.Record, int, error) {
-	e, err := eventlog.Seen(ctx, q.log, at.Seq)
+func readRecord(ctx context.Context, l reader, at events.Position) (*replay.Record, int, error) {
+	e, err := eventlog.Seen(ctx, l, at.Seq)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -152,9 +152,9 @@ func (q *Queries) readRecord(ctx context.Context, at events.Position) (*replay.R
 	return &r, e.Sizes[at.Index], nil
 }
 
-// readTrustedRecord is like [Queries.readRecord], but also reports a damaged log to the node.
+// readTrustedRecord is like [readRecord], but also reports a damaged log to the node.
 func (q *Queries) readTrustedRecord(ctx context.Context, at events.Position) (*replay.Record, int, *wire.Error) {
-	r, size, err := q.readRecord(ctx, at)
+	r, size, err := readRecord(ctx, q.log, at)
 	if errors.Is(err, eventlog.ErrUntrusted) {
 		q.node.Distrust(err.Error())
 		return nil, 0, wire.NewError(wire.LedgerUntrusted, err.Error())
@@ -165,9 +165,9 @@ func (q *Queries) readTrustedRecord(ctx context.Context, at events.Position) (*r
 	return r, size, nil
 }
 
-// readEvent is like [Queries.readRecord], but returns only the event.
+// readEvent is like [readRecord], but returns only the event.
 func (q *Queries) readEvent(ctx context.Context, at events.Position) (*events.Event, int, error) {
-	r, size, err := q.readRecord(ctx, at)
+	r, size, err := readRecord(ctx, q.log, at)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -20,10 +20,8 @@ func load(db *pebble.DB, v *viewRegistry, f *storeMonitor, resident int) (*aggre
 	if err == nil && state != nil && state.Seq() > 0 {
 		trace, err = readTrace(db, state.Seq())
 	}
-	if err == nil && state != nil && !state.Evicted() {
-		if err = checkConsistency(db, state); err == nil {
-			err = scan(db, nil, func(_, _ []byte) error { return nil })
-		}
+	if err == nil && state != nil {
+		err = checkIfSmall(db, state)
 	}
 	switch {
 	case err != nil:
@@ -32,6 +30,17 @@ func load(db *pebble.DB, v *viewRegistry, f *storeMonitor, resident int) (*aggre
 		return state, trace, nil
 	}
 	return aggregate.New(), trace, db.Set(formatVersionKey(), []byte(projectionFormat.current), pebble.NoSync)
+}
+
+// checkIfSmall verifies every row of a store whose records all fit in memory.
+func checkIfSmall(db pebble.Reader, state *aggregate.State) error {
+	if state.Evicted() {
+		return nil
+	}
+	if err := checkConsistency(db, state); err != nil {
+		return err
+	}
+	return scan(db, nil, func(_, _ []byte) error { return nil })
 }
 
 // loadState reads the state from the store. It returns a nil state if the store is empty.

@@ -117,8 +117,7 @@ func copyStore(to, from string) error {
 	}
 	sort.SliceStable(files, func(i, j int) bool { return !isSSTable(files[i]) && isSSTable(files[j]) })
 	for _, f := range files {
-		// Skip the lock file, directories, and temporary files, which are incomplete.
-		if f.Name() == "LOCK" || f.IsDir() || filepath.Ext(f.Name()) == filepath.Ext(rowsTempFile) {
+		if !belongsInCopy(f) {
 			continue
 		}
 		body, err := fs.ReadFile(os.DirFS(from), f.Name())
@@ -132,6 +131,11 @@ func copyStore(to, from string) error {
 		}
 	}
 	return nil
+}
+
+// belongsInCopy is false for the lock file, directories, and temporary files, which are incomplete.
+func belongsInCopy(f fs.DirEntry) bool {
+	return f.Name() != "LOCK" && !f.IsDir() && filepath.Ext(f.Name()) != filepath.Ext(rowsTempFile)
 }
 
 func isSSTable(f fs.DirEntry) bool { return filepath.Ext(f.Name()) == ".sst" }

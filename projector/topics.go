@@ -38,24 +38,46 @@ var errUnindexed = errors.New("the node is still indexing earlier entries")
 func (q *Queries) Lookup(ctx context.Context) replay.Lookup {
 	return func(topic string, after, before events.Position) (*replay.Record, error) {
 		var at events.Position
-		err := q.projection.withSnapshot(func(s snapshot) error {
-			prefix := topicPrefix(topic)
-			it, err := s.rows.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: topicKey(topic, before)})
-			if err != nil {
-				return err
-			}
-			if it.Last() {
-				at, err = parsePositionKey(it.Key()[len(prefix):])
-			}
-			if max(at.Seq, after.Seq) < s.lastUnindexed { // a newer event may lack its row
-				err = errUnindexed
-			}
-			return errors.Join(err, it.Error(), it.Close())
+		err := q.projection.withSnapshot(func(s snapshot) (err error) {
+			at, err = findTopic(s.rows, s.lastUnindexed, topic, after, before)
+			return err
 		})
 		if err != nil || !after.Less(at) {
 			return nil, err
 		}
-		found, _, err := q.readRecord(ctx, at)
+		found, _, err := readRecord(ctx, q.log, at)
 		return found, err
 	}
+}
+
+// lookup is like [Queries.Lookup].
+func (c *openedCheckpoint) lookup(ctx context.Context, l reader) replay.Lookup {
+	return func(topic string, after, before events.Position) (*replay.Record, error) {
+		unindexed, err := readUnindexed(c.readOnly, c.state.Seq())
+		if err != nil {
+			return nil, err
+		}
+		at, err := findTopic(c.readOnly, unindexed.newest(), topic, after, before)
+		if err != nil || !after.Less(at) {
+			return nil, err
+		}
+		found, _, err := readRecord(ctx, l, at)
+		return found, err
+	}
+}
+
+// findTopic returns the position of a topic's newest event that precedes `before`, or zero.
+func findTopic(rows pebble.Reader, lastUnindexed uint64, topic string, after, before events.Position) (at events.Position, _ error) {
+	prefix := topicPrefix(topic)
+	it, err := rows.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: topicKey(topic, before)})
+	if err != nil {
+		return at, err
+	}
+	if it.Last() {
+		at, err = parsePositionKey(it.Key()[len(prefix):])
+	}
+	if max(at.Seq, after.Seq) < lastUnindexed { // a newer event may lack its row
+		err = errUnindexed
+	}
+	return at, errors.Join(err, it.Error(), it.Close())
 }
