@@ -2,8 +2,10 @@ package replay
 
 import (
 	"math"
+	"slices"
 	"sort"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -113,6 +115,32 @@ func (l Lookup) TokenUser(token events.Digest) (events.Actor, error) {
 	}
 	added, _ := found.Event.Data.(events.TokenAdded)
 	return added.Token.User, err
+}
+
+// RevisionEntries returns, in order, the entries of a state that begin a leadership or revise the users, the
+// policy or the limits. The index ends at entry `indexed`. The caller must itself search the entries after `covered`.
+func (l Lookup) RevisionEntries(head aggregate.Head, indexed uint64) (found []uint64, covered uint64) {
+	// The index omits the starts of standbys, which set limits in format 1.
+	if head.Format < 2 || head.Upgraded != 0 {
+		return nil, 0
+	}
+	covered = min(indexed, head.Seq)
+	for _, d := range []events.Data{events.LedgerOpened{}, events.AccessChanged{}, events.PolicyChanged{}, events.LimitsChanged{}} {
+		topics := Topics(&events.Event{Data: d})
+		narrowest := topics[len(topics)-1]
+		for before := (events.Position{Seq: covered + 1}); ; {
+			r, err := l(narrowest, events.Position{}, before)
+			if err != nil { // the index may still be incomplete
+				return nil, 0
+			}
+			if r == nil {
+				break
+			}
+			found, before = append(found, r.Position.Seq), r.Position
+		}
+	}
+	slices.Sort(found)
+	return slices.Compact(found), covered
 }
 
 func tokenTopic(token events.Digest) string { return "token " + string(token) }
