@@ -141,8 +141,9 @@ type PlaceOptions struct {
 	// Rules specifies whether the log ([RulesFromLog]) or the configuration files ([RulesFromFiles])
 	// hold where they differ after a recovery. It does not apply to outdated files.
 	Rules string
-	// EachEntry calls its argument for each entry of the log. It is used to recognize outdated
-	// files. If it is nil, every file that differs requires Rules.
+	// EachEntry calls its argument for each entry of the log, or at least for those that set the users,
+	// the policy or the limits. It is used to recognize outdated files. If it is nil, every file that
+	// differs requires Rules.
 	EachEntry func(func(*events.Stored)) error
 }
 

@@ -47,7 +47,8 @@ type confirmPlaceResult struct {
 	// KeysPending is set if keys wait in the data directory for the node to log them.
 	KeysPending bool `json:"keys_pending,omitzero"`
 
-	allowed []string // the operations passed to --allow
+	allowed []string       // the operations passed to --allow
+	endsAt  events.Instant // the time of the last entry
 	clock   aggregate.Clock
 	removed []string // the values of --not-sent
 	rules   string   // the value of --rules
@@ -60,18 +61,7 @@ func (c *ledgerConfirmPlaceCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	from := cli.LogSourceFlags{Target: c.Target, IsOwner: true}
-	now, damage, err := from.LoadStateFromFlag(e, "", "")
-	if err != nil {
-		return err
-	}
-	if damage != nil {
-		return e.ReportDamage(damage)
-	}
 	o := embedded.PlaceOptions{Data: c.Data, External: c.NATS != "" || h.Elsewhere(), Show: c.Show, Rules: c.Rules, TakeBackup: c.TakeBackup}
-	o.EachEntry = func(use func(*events.Stored)) error {
-		return from.Read(e, "compare", func(s *events.Stored) (bool, error) { use(s); return true, nil })
-	}
 	node, err := connect.Node(h)
 	if err == nil {
 		o.Config, o.External = node.Config, node.External
@@ -82,14 +72,15 @@ func (c *ledgerConfirmPlaceCmd) Run(e *cli.Env) error {
 	if err := c.setKeyOptions(&o); err != nil {
 		return err
 	}
-	r := confirmPlaceResult{Confirmed: !c.Show, Position: now.State.Head().Last, Users: now.State.Users(), allowed: c.Allow, removed: c.NotSent, clock: now.State.Head().Clock, rules: c.Rules}
-	r.command = "effectd ledger confirm-place --data " + hint.Quote(h.Dir()) + c.formatConnectionFlags()
-	r.Policy, _, _ = now.State.Policy()
-	now.State.EachTask(func(t *aggregate.Task) bool {
-		r.Tasks = append(r.Tasks, wire.TenantTask{Tenant: t.Tenant, Task: *now.State.TaskViewAt(t, now.Time, aggregate.LimitScope{})})
-		return true
+	var r confirmPlaceResult
+	from := cli.LogSourceFlags{Target: c.Target, IsOwner: true}
+	damage, err := from.UseLogEnd(e, func(end cli.LogEnd) (err error) {
+		r, err = c.confirm(o, end)
+		return err
 	})
-	r.ConfirmedPlace, err = embedded.ConfirmPlace(o, now.State)
+	if damage != nil {
+		return e.ReportDamage(damage)
+	}
 	if errors.Is(err, embedded.ErrRulesDiffer) {
 		return clierr.Hint(err, "nothing was confirmed; pass --rules log to keep the log's rules, or --rules files to load the files")
 	}
@@ -99,9 +90,28 @@ func (c *ledgerConfirmPlaceCmd) Run(e *cli.Env) error {
 	if !c.Show {
 		err = resumeWritesAndWait(e, h, c.TakeBackup)
 	}
+	r.command = "effectd ledger confirm-place --data " + hint.Quote(h.Dir()) + c.formatConnectionFlags()
 	r.KeysPending = h.HasUnloggedKeys()
-	e.Show(&r, func(p *cli.Page) { printConfirmPlaceResult(p, &r, now.Time.Time()) })
+	e.Show(&r, func(p *cli.Page) { printConfirmPlaceResult(p, &r, r.endsAt.Time()) })
 	return err
+}
+
+// confirm changes nothing if a record of the state is unreadable.
+func (c *ledgerConfirmPlaceCmd) confirm(o embedded.PlaceOptions, end cli.LogEnd) (r confirmPlaceResult, err error) {
+	s := end.State
+	r = confirmPlaceResult{Confirmed: !c.Show, Position: s.Head().Last, Users: s.Users(), allowed: c.Allow, removed: c.NotSent,
+		endsAt: end.Time, clock: s.Head().Clock, rules: c.Rules}
+	r.Policy, _, _ = s.Policy()
+	s.EachTask(func(t *aggregate.Task) bool {
+		r.Tasks = append(r.Tasks, wire.TenantTask{Tenant: t.Tenant, Task: *s.TaskViewAt(t, end.Time, aggregate.LimitScope{})})
+		return true
+	})
+	if err := s.Unread(); err != nil {
+		return r, err
+	}
+	o.EachEntry = end.EachRevisionEntry
+	r.ConfirmedPlace, err = embedded.ConfirmPlace(o, s)
+	return r, err
 }
 
 // formatConnectionFlags returns the flags with which a further command reads the log as this one does.
