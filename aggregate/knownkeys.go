@@ -8,6 +8,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/workers"
 )
 
 // A KeyStatus describes what the log has about a key in a service's list. A later constant
@@ -36,26 +37,56 @@ type KnownKeys struct {
 	Examples []string
 }
 
+// OperationKeys is the result of [State.ScanKeys] for one operation.
+type OperationKeys struct {
+	KnownKeys
+	// EscapedCalls has the first causal ID of each uncollected call whose key has an escape.
+	EscapedCalls []events.CausalID
+
+	operation events.OperationName
+	state     *State
+	steps     []keyedStep
+}
+
+// A keyedStep is the step of an uncollected effect that has a business key.
+type keyedStep struct {
+	tenant      events.Tenant
+	run         events.RunID
+	first       events.CausalID
+	ownKey      events.IdempotencyKey
+	businessKey string
+}
+
+// ScanKeys reads every record once, and returns the keys of some operations as of the given time.
+func (s *State) ScanKeys(at events.Instant, operations ...events.OperationName) map[events.OperationName]*OperationKeys {
+	all := map[events.OperationName]*OperationKeys{}
+	for _, o := range operations {
+		all[o] = &OperationKeys{operation: o, state: s,
+			KnownKeys: KnownKeys{Idempotency: map[string]KeyStatus{}, Business: map[string]KeyStatus{}, RecordedFor: map[string][]events.Tenant{}}}
+	}
+	for _, c := range scanSelectedRecords(s, s.causal, KindCausal, mentionsOperation(operations...)) {
+		if keys := all[c.Operation]; keys != nil && c.Collected {
+			keys.addCollected(c)
+		}
+	}
+	for e := range s.effectsOf(operations...) {
+		all[e.Operation()].addEffect(e)
+	}
+	isSelected := func(r Row) bool {
+		_, o, _ := splitKeyRecordID(r.ID)
+		return all[o] != nil
+	}
+	for id, record := range scanSelectedRecords(s, s.keys, KindBusinessKey, isSelected) {
+		if tenant, o, key := splitKeyRecordID(id); all[o] != nil {
+			all[o].addKeyRecord(tenant, key, record, at)
+		}
+	}
+	return all
+}
+
 // KnownKeys reads every record, and returns the keys of an operation as of the given time.
 func (s *State) KnownKeys(o events.OperationName, at events.Instant) KnownKeys {
-	known := KnownKeys{Idempotency: map[string]KeyStatus{}, Business: map[string]KeyStatus{}, RecordedFor: map[string][]events.Tenant{}}
-	s.addCollectedKeys(&known, o)
-	s.EachEffect(func(e *Effect) bool {
-		if e.Operation() != o {
-			return true
-		}
-		b := &e.Prepared.Binding
-		known.addStep(b.IdempotencyKey, e.hasSucceeded())
-		if e.Claim != nil {
-			known.Examples = []string{string(s.contract(b).Contract.KeySent(b.IdempotencyKey))}
-		}
-		if e.Claim != nil && b.BusinessKey != "" {
-			known.Examples = append(known.Examples, b.BusinessKey)
-		}
-		return true
-	})
-	s.addKeyRecords(&known, o, at)
-	return known
+	return s.ScanKeys(at, o)[o].KnownKeys
 }
 
 func (k *KnownKeys) addStep(key events.IdempotencyKey, hasSucceeded bool) {
@@ -66,70 +97,109 @@ func (k *KnownKeys) addStep(key events.IdempotencyKey, hasSucceeded bool) {
 	k.Idempotency[fingerprint] = max(k.Idempotency[fingerprint], status)
 }
 
-func (s *State) addCollectedKeys(known *KnownKeys, o events.OperationName) {
-	for _, c := range scanMergedRecords(s, s.causal, KindCausal, "") {
-		if !c.Collected || c.Operation != o {
-			continue
-		}
-		first := c.CausalID
-		if c.Retry != nil {
-			first = c.Retry.FirstCausalID
-		}
-		key := s.stepKey(c.Tenant, c.RunID, first, c.keyChanges())
-		known.addStep(key, c.Outcome == events.OutcomeSucceeded)
-		if c.Claimed {
-			known.Examples = []string{string(key)}
-		}
+func (k *OperationKeys) addCollected(c *Causal) {
+	first := c.CausalID
+	if c.Retry != nil {
+		first = c.Retry.FirstCausalID
+	}
+	key := k.state.stepKey(c.Tenant, c.RunID, first, c.keyChanges())
+	k.addStep(key, c.Outcome == events.OutcomeSucceeded)
+	if c.Claimed {
+		k.Examples = []string{string(key)}
 	}
 }
 
-func (s *State) addKeyRecords(known *KnownKeys, o events.OperationName, at events.Instant) {
-	for id, k := range scanMergedRecords(s, s.keys, KindBusinessKey, "") {
-		tenant, rest, _ := strings.Cut(id, "\x00")
-		key, isOfOperation := strings.CutPrefix(rest, string(o)+"\x00")
-		fingerprint, isIdempotencyKey := strings.CutPrefix(key, "\x00")
-		switch {
-		case !isOfOperation:
-		case k.Sent != nil && isIdempotencyKey:
-			known.Idempotency[fingerprint] = KeyRecorded
-		case k.Sent.isActive(s.head.Clock, at):
-			business, only, _ := strings.Cut(key, "\x00")
-			known.Business[business] = KeyRecorded
-			known.RecordedFor[business] = append(known.RecordedFor[business], events.Tenant(only))
-		case tenant == "":
-		default:
-			known.Business[key] = max(known.Business[key], KeySeen)
-		}
+func (k *OperationKeys) addEffect(e *Effect) {
+	b := &e.Prepared.Binding
+	k.addStep(b.IdempotencyKey, e.hasSucceeded())
+	if e.Claim != nil {
+		k.Examples = []string{string(k.state.contract(b).Contract.KeySent(b.IdempotencyKey))}
+	}
+	if e.Claim != nil && b.BusinessKey != "" {
+		k.Examples = append(k.Examples, b.BusinessKey)
+	}
+	if b.BusinessKey != "" {
+		k.steps = append(k.steps, keyedStep{e.Tenant, e.Prepared.Context.RunID, e.FirstCausalID(), b.IdempotencyKey, b.BusinessKey})
+	}
+	if e.IsCall() && strings.Contains(string(e.FirstCausalID()), "%") {
+		k.EscapedCalls = append(k.EscapedCalls, e.FirstCausalID())
 	}
 }
 
-// StepsWithKeys reads every effect of an operation, and returns those whose step can have one of the
-// given idempotency keys, now or after a replacement.
-func (s *State) StepsWithKeys(o events.OperationName, idempotencyKeys []string) iter.Seq[*Effect] {
+func (k *OperationKeys) addKeyRecord(tenant events.Tenant, key string, record *businessKey, at events.Instant) {
+	fingerprint, isIdempotencyKey := strings.CutPrefix(key, "\x00")
+	switch {
+	case record.Sent != nil && isIdempotencyKey:
+		k.Idempotency[fingerprint] = KeyRecorded
+	case record.Sent.isActive(k.state.head.Clock, at):
+		business, only, _ := strings.Cut(key, "\x00")
+		k.Business[business] = KeyRecorded
+		k.RecordedFor[business] = append(k.RecordedFor[business], events.Tenant(only))
+	case tenant == "":
+	default:
+		k.Business[key] = max(k.Business[key], KeySeen)
+	}
+}
+
+// splitKeyRecordID is the inverse of [keyRecordID].
+func splitKeyRecordID(id string) (events.Tenant, events.OperationName, string) {
+	tenant, rest, _ := strings.Cut(id, "\x00")
+	o, key, _ := strings.Cut(rest, "\x00")
+	return events.Tenant(tenant), events.OperationName(o), key
+}
+
+// containsAnyKey returns a function that reports whether one of its keys is among the listed ones.
+func containsAnyKey(idempotencyKeys []string) func(keys []string) bool {
 	listed := map[string]bool{}
 	for _, key := range idempotencyKeys {
 		listed[operation.KeyFingerprint(key)] = true
 	}
 	isListed := func(key string) bool { return listed[operation.KeyFingerprint(key)] }
+	return func(keys []string) bool { return slices.ContainsFunc(keys, isListed) }
+}
+
+// StepsWithKeys reads every effect of an operation, and returns those whose step can have one of the
+// given idempotency keys, now or after a replacement.
+func (s *State) StepsWithKeys(o events.OperationName, idempotencyKeys []string) iter.Seq[*Effect] {
+	hasListed := containsAnyKey(idempotencyKeys)
 	return func(yield func(*Effect) bool) {
-		s.EachEffect(func(e *Effect) bool {
-			return e.Operation() != o || !slices.ContainsFunc(s.stepKeysOf(e), isListed) || yield(e)
-		})
+		for e := range s.effectsOf(o) {
+			if hasListed(s.stepKeysOf(e)) && !yield(e) {
+				return
+			}
+		}
 	}
 }
 
-// RevealedKeys reads every effect, and returns the commands that record the business keys of those with
-// one of the given idempotency keys. The missing history may have continued and paid such a step.
+// RevealedKeys reads every record, and returns the result of [OperationKeys.Revealed].
 func (s *State) RevealedKeys(o events.OperationName, idempotencyKeys []string) (all []RecordAlreadySent) {
+	return s.ScanKeys(s.head.Time, o)[o].Revealed(idempotencyKeys)
+}
+
+// Revealed returns the commands that record the business keys of the uncollected effects whose step can
+// have one of the given idempotency keys. The missing history may have continued and paid such a step.
+func (k *OperationKeys) Revealed(idempotencyKeys []string) (all []RecordAlreadySent) {
+	if len(idempotencyKeys) == 0 {
+		return nil
+	}
+	hasListed := containsAnyKey(idempotencyKeys)
+	selectListed := func(steps []keyedStep) (listed []keyedStep) {
+		for _, step := range steps {
+			if hasListed(k.state.stepKeys(step.ownKey, step.tenant, step.run, step.first)) {
+				listed = append(listed, step)
+			}
+		}
+		return listed
+	}
 	byTenant := map[events.Tenant][]string{}
-	for e := range s.StepsWithKeys(o, idempotencyKeys) {
-		if e.BusinessKey() != "" {
-			byTenant[e.Tenant] = append(byTenant[e.Tenant], e.BusinessKey())
+	for listed := range workers.InOrder(slices.Chunk(k.steps, rowsPerPage), selectListed) {
+		for _, step := range listed {
+			byTenant[step.tenant] = append(byTenant[step.tenant], step.businessKey)
 		}
 	}
 	for _, tenant := range slices.Sorted(maps.Keys(byTenant)) {
 		slices.Sort(byTenant[tenant])
-		all = append(all, RecordAlreadySent{Operation: o, Tenant: tenant, BusinessKeys: slices.Compact(byTenant[tenant])})
+		all = append(all, RecordAlreadySent{Operation: k.operation, Tenant: tenant, BusinessKeys: slices.Compact(byTenant[tenant])})
 	}
 	return all
 }

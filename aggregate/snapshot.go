@@ -320,19 +320,32 @@ func (s *State) scanRowsWithPrefetch(kind Kind) iter.Seq[Row] {
 // scanMergedRecords returns an iterator that merges the in-memory records of the given kind with
 // those in the snapshot. It yields the records in ID order, starting at the given ID.
 func scanMergedRecords[T any](s *State, held sortedMap[*T], kind Kind, from string) iter.Seq2[string, *T] {
+	stored := func(yield func(string, []byte) bool) {
+		for r := range s.scanRows(kind, from) {
+			if !yield(r.ID, r.Value) {
+				return
+			}
+		}
+	}
+	return mergeRecords(held, from, stored, func(value []byte) *T { return decodeRecord[T](s, value) })
+}
+
+// mergeRecords yields the in-memory records and the stored ones in ID order, starting at the given ID.
+// It skips a stored record for which `decode` returns nil.
+func mergeRecords[T, S any](held sortedMap[*T], from string, stored iter.Seq2[string, S], decode func(S) *T) iter.Seq2[string, *T] {
 	return func(yield func(string, *T) bool) {
 		it := treeOf(held).Iter()
 		more := it.Seek(from)
-		for r := range s.scanRows(kind, from) {
-			for ; more && it.Key() < r.ID; more = it.Next() {
+		for id, value := range stored {
+			for ; more && it.Key() < id; more = it.Next() {
 				if !yield(it.Key(), it.Value()) {
 					return
 				}
 			}
-			if more && it.Key() == r.ID { // the copy in memory may be newer
+			if more && it.Key() == id { // the copy in memory may be newer
 				continue
 			}
-			if v := decodeRecord[T](s, r.Value); v != nil && !yield(r.ID, v) {
+			if v := decode(value); v != nil && !yield(id, v) {
 				return
 			}
 		}

@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -60,9 +61,10 @@ func readSentKeys(o PlaceOptions, end *aggregate.State, at events.Instant) (list
 		return nil, nil, err
 	}
 	names := slices.Compact(slices.Sorted(slices.Values(o.Allow)))
+	logged := end.ScanKeys(at, names...)
 	for _, name := range names {
-		list, summary, err := sentkeys.Read(saved, end, name, at)
-		if err != nil {
+		list, summary, err := sentkeys.Read(saved, end, name, logged[name])
+		if err = cmp.Or(end.Unread(), err); err != nil { // an unreadable record makes a known key look new
 			return nil, nil, fmt.Errorf("%s: %w", o.AlreadySent, err)
 		}
 		if len(names) > 1 && len(list.BusinessKeys) > 0 {
@@ -73,9 +75,9 @@ func readSentKeys(o PlaceOptions, end *aggregate.State, at events.Instant) (list
 			return nil, nil, fmt.Errorf("%s has the keys of calls, which do not show their operation; pass one --allow at a time", o.AlreadySent)
 		}
 		lists, summaries = append(lists, list), append(summaries, summary)
-		for _, revealed := range end.RevealedKeys(name, list.IdempotencyKeys) {
+		for _, revealed := range logged[name].Revealed(list.IdempotencyKeys) {
 			lists = append(lists, home.SentKeys(revealed))
 		}
 	}
-	return lists, summaries, end.Unread()
+	return lists, summaries, nil
 }

@@ -33,7 +33,7 @@ func newCallWorld(t *testing.T, settings string) *rehearsal.World {
 
 func TestKeyOfCallStopsItInEveryTenant(t *testing.T) {
 	w := newCallWorld(t, "")
-	list, got, err := Read([]byte("payment\nold\nInv#2\n\"a, b \"\n"+uuid), w.State, "job", w.At)
+	list, got, err := scanAndRead([]byte("payment\nold\nInv#2\n\"a, b \"\n"+uuid), w.State, "job", w.At)
 	if err != nil || got.Known != 1 || got.New != 4 {
 		t.Fatalf("summary = %+v, %v; want 1 known and 4 new keys", got, err)
 	}
@@ -53,12 +53,12 @@ func TestKeysOfCallsBesideBusinessKeys(t *testing.T) {
 	w := newCallWorld(t, "exposes: [n]\n"+`unique: {key: "n/${payload.n}"}`)
 	old := "n/" + string(events.DigestOf("old"))
 	for file, want := range map[string]bool{"old\n12": true, "old\n12\nn/7\n" + old: false, "key\nn/7\n" + old: false} {
-		if _, got, err := Read([]byte(file), w.State, "job", w.At); err != nil || got.LacksBusinessKeys != want {
+		if _, got, err := scanAndRead([]byte(file), w.State, "job", w.At); err != nil || got.LacksBusinessKeys != want {
 			t.Errorf("summary of %q = %+v, %v; want lacks_business_keys = %v", file, got, err, want)
 		}
 	}
 	for file, want := range map[string]string{"12": "wrong column", old + "\n7": "wrong column", "old\n12,paid": "several columns", "old\n1.2E+15": "rounded"} {
-		if _, _, err := Read([]byte(file), w.State, "job", w.At); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := scanAndRead([]byte(file), w.State, "job", w.At); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error for %q = %v, want %q in it", file, err, want)
 		}
 	}

@@ -22,7 +22,7 @@ type forms struct {
 
 var sampleKey = events.IdempotencyKey("ek_" + events.DigestBytes(nil))
 
-func formsOf(s *aggregate.State, o events.OperationName) (f forms) {
+func formsOf(s *aggregate.State, o events.OperationName, logged *aggregate.OperationKeys) (f forms) {
 	for _, v := range s.Operations() {
 		c := v.Contract
 		if c.Name != o {
@@ -35,7 +35,7 @@ func formsOf(s *aggregate.State, o events.OperationName) (f forms) {
 		}
 	}
 	if f.hasCalls {
-		f.separators = findCallSeparators(s, o)
+		f.separators = findCallSeparators(logged.EscapedCalls)
 	}
 	return f
 }

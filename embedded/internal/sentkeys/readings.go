@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -55,19 +54,15 @@ var escapedSymbol = regexp.MustCompile(`%(2[0-46-9A-F]|3[A-F]|40|5[B-F]|60|7[B-E
 
 // findCallSeparators returns the usual separators, and those that a known call has escaped. The ledger
 // does not have the function's template, and a hyphen in every template would give each UUID 15 readings.
-func findCallSeparators(s *aggregate.State, o events.OperationName) callSeparators {
+func findCallSeparators(calls []events.CausalID) callSeparators {
 	separators := "/:"
-	s.EachEffect(func(e *aggregate.Effect) bool {
-		if e.Operation() != o || !e.IsCall() {
-			return true
-		}
-		for _, code := range escapedSymbol.FindAllString(string(e.FirstCausalID()), -1) {
+	for _, call := range calls {
+		for _, code := range escapedSymbol.FindAllString(string(call), -1) {
 			if symbol := unescape(code); !strings.Contains(separators, symbol) {
 				separators += symbol
 			}
 		}
-		return true
-	})
+	}
 	return callSeparators(separators)
 }
 

@@ -30,7 +30,7 @@ func newKeyWorld(templates ...string) *rehearsal.World {
 
 func listKeys(t *testing.T, w *rehearsal.World, o events.OperationName, lines ...string) Summary {
 	t.Helper()
-	list, summary, err := Read([]byte(strings.Join(lines, "\n")), w.State, o, w.At)
+	list, summary, err := scanAndRead([]byte(strings.Join(lines, "\n")), w.State, o, w.At)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func TestReadingsOfBusinessKey(t *testing.T) {
 		{[]string{"$${${payload.a}/${payload.b}"}, "${a/s/7", []string{"${a/s/7", "${a%2fs/7"}},
 	} {
 		w := newKeyWorld(c.templates...)
-		list, got, err := Read([]byte(c.line), w.State, "pay", w.At)
+		list, got, err := scanAndRead([]byte(c.line), w.State, "pay", w.At)
 		want := Summary{Operation: "pay", New: 1, Recorded: 1, Ambiguous: len(c.want) - 1}
 		if err != nil || got != want || !slices.Equal(list.BusinessKeys, c.want) {
 			t.Errorf("%q: keys = %q, summary = %+v, error = %v; want %q and %+v", c.line, list.BusinessKeys, got, err, c.want, want)
@@ -188,12 +188,12 @@ func TestLineWithTooManyReadingsIsRefusedByName(t *testing.T) {
 		strings.Repeat("${payload.a}", 9):                   strings.Repeat("z", 1000),
 	} {
 		w := newKeyWorld(key)
-		if _, _, err := Read([]byte(line), w.State, "pay", w.At); err == nil || !strings.Contains(err.Error(), "line 1") {
+		if _, _, err := scanAndRead([]byte(line), w.State, "pay", w.At); err == nil || !strings.Contains(err.Error(), "line 1") {
 			t.Errorf("%s: error = %v, want a refusal of line 1", key, err)
 		}
 	}
 	w := newCallWorld(t, "")
-	if _, _, err := Read([]byte("old\n"+slashes), w.State, "job", w.At); err == nil || !strings.Contains(err.Error(), "line 2") {
+	if _, _, err := scanAndRead([]byte("old\n"+slashes), w.State, "job", w.At); err == nil || !strings.Contains(err.Error(), "line 2") {
 		t.Errorf("error = %v, want a refusal of line 2", err)
 	}
 }

@@ -25,7 +25,11 @@ func Removal(texts []string, s *aggregate.State, name string, at events.Instant)
 			return nil, nil, fmt.Errorf("%q has no tenant before the slash", name)
 		}
 	}
-	known, f := s.KnownKeys(o, at), formsOf(s, o)
+	logged := s.ScanKeys(at, o)[o]
+	if err := s.Unread(); err != nil {
+		return nil, nil, err
+	}
+	known, f := logged.KnownKeys, formsOf(s, o, logged)
 	calls := newCallIndex(s, o, only, known)
 	business, called := f.businessListing(known, only), calls.listing(f.separators)
 	isNamed := map[string]bool{}
@@ -67,7 +71,7 @@ func Removal(texts []string, s *aggregate.State, name string, at events.Instant)
 	if err := cmp.Or(business.checkOverlap(texts), called.checkOverlap(texts)); err != nil {
 		return nil, nil, err
 	}
-	return changes, slices.DeleteFunc(distinct(others), func(key string) bool { return isNamed[key] }), s.Unread()
+	return changes, slices.DeleteFunc(distinct(others), func(key string) bool { return isNamed[key] }), nil
 }
 
 // removeBusinessKey returns the changes that release a key in the tenant `only`, or in every tenant.

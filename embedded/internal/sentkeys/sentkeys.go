@@ -38,15 +38,11 @@ type Summary struct {
 	KeysLapse bool `json:"keys_lapse,omitzero"`
 }
 
-// Read returns the keys in a file that must be recorded for a registered operation.
-func Read(saved []byte, s *aggregate.State, o events.OperationName, at events.Instant) (home.SentKeys, Summary, error) {
-	record, summary, f := home.SentKeys{Operation: o}, Summary{Operation: o}, formsOf(s, o)
+// Read returns the keys in a file that must be recorded for a registered operation, whose keys in s are `logged`.
+func Read(saved []byte, s *aggregate.State, o events.OperationName, logged *aggregate.OperationKeys) (home.SentKeys, Summary, error) {
+	record, summary, f, known := home.SentKeys{Operation: o}, Summary{Operation: o}, formsOf(s, o, logged), logged.KnownKeys
 	keys, err := f.readKeys(saved, &summary)
 	if err != nil {
-		return record, summary, err
-	}
-	known := s.KnownKeys(o, at)
-	if err := s.Unread(); err != nil {
 		return record, summary, err
 	}
 	calls, steps, actions := newCallIndex(s, o, everyTenant, known), 0, 0

@@ -11,11 +11,16 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
 const uuid = "fb49be9c-d4ed-8f9c-938b-b1e58fa9fe03"
+
+func scanAndRead(saved []byte, s *aggregate.State, o events.OperationName, at events.Instant) (home.SentKeys, Summary, error) {
+	return Read(saved, s, o, s.ScanKeys(at, o)[o])
+}
 
 func bill(account string) aggregate.Prepare {
 	return rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"`+account+`","amount":5}`, "run", events.CausalID(account))
@@ -42,7 +47,7 @@ func TestEveryFormatOfKeyStopsItsRequest(t *testing.T) {
 	for _, format := range []string{"${key}", "${hex32}", "${hex40}", "${uuid}", "${uuid4}", "Cafe${hex32}-01", "pay_${key}"} {
 		w := newWorld(format)
 		old, lost := send(w, "old", events.OutcomeSucceeded), send(newWorld(format), "lost", events.OutcomeSucceeded)
-		list, got, err := Read([]byte("Key\n"+old+"\n"+strings.ToUpper(lost)+"\n"+lost), w.State, "bill", w.At)
+		list, got, err := scanAndRead([]byte("Key\n"+old+"\n"+strings.ToUpper(lost)+"\n"+lost), w.State, "bill", w.At)
 		want := Summary{Operation: "bill", Known: 1, New: 1, Recorded: 1, Skipped: 1, FirstSkipped: `line 1 ("Key")`, LacksBusinessKeys: true}
 		if err != nil || got != want || seen[lost] {
 			t.Fatalf("%s: summary for %s = %+v, %v; want %+v for a new form", format, lost, got, err, want)
@@ -52,7 +57,7 @@ func TestEveryFormatOfKeyStopsItsRequest(t *testing.T) {
 		if d := w.Do(bill("lost")); d.Refusal == nil || d.Refusal.Code != wire.DuplicateEffect {
 			t.Errorf("%s: refusal = %v, want duplicate_effect", format, d.Refusal)
 		}
-		if _, _, err := Read([]byte(old+"\n"+lost[:30]), w.State, "bill", w.At); err == nil {
+		if _, _, err := scanAndRead([]byte(old+"\n"+lost[:30]), w.State, "bill", w.At); err == nil {
 			t.Errorf("%s: a truncated key is accepted, want an error", format)
 		}
 	}
@@ -67,7 +72,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		"account/old\naccount/né", "\ufeffaccount/old\r\n\r\nACCOUNT/NE\u0301\r\n", "account/old\raccount/né\r", utf16,
 		"Account no.\n\"business_key\"\n\"account/old\"\n\"account/né\"\n", ";account/old;;\n;;;\n;account/né\u00a0;;\n", old + "\n\ufeffaccount/né\n",
 	} {
-		if got, _, err := Read([]byte(file), w.State, "bill", w.At); err != nil || !slices.Equal(slices.DeleteFunc(got.BusinessKeys, isOld), []string{"account/né"}) {
+		if got, _, err := scanAndRead([]byte(file), w.State, "bill", w.At); err != nil || !slices.Equal(slices.DeleteFunc(got.BusinessKeys, isOld), []string{"account/né"}) {
 			t.Errorf("keys of %q = %q, %v; want account/né as the only new key", file, got.BusinessKeys, err)
 		}
 	}
@@ -91,7 +96,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		uuid + "\naccount/old":             "line 1",
 		"PK\x03\x04":                       "workbook",
 	} {
-		if _, _, err := Read([]byte(file), w.State, "bill", w.At); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := scanAndRead([]byte(file), w.State, "bill", w.At); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error for %q = %v, want %q in it", file, err, want)
 		}
 	}
@@ -102,7 +107,7 @@ func TestKnownKeyIsRecordedUnlessItIsTaken(t *testing.T) {
 	for outcome, want := range map[events.Outcome]int{events.OutcomeSucceeded: 1, events.OutcomeNoEffect: 2, events.OutcomeUnknown: 2} {
 		w := newWorld("${key}")
 		file := send(w, "old", outcome) + "\naccount/old"
-		if _, got, err := Read([]byte(file), w.State, "bill", w.At); err != nil || got.Known != 2 || got.Recorded != want {
+		if _, got, err := scanAndRead([]byte(file), w.State, "bill", w.At); err != nil || got.Known != 2 || got.Recorded != want {
 			t.Errorf("%s: summary = %+v, %v; want 2 known and %d recorded", outcome, got, err, want)
 		}
 	}
@@ -110,7 +115,7 @@ func TestKnownKeyIsRecordedUnlessItIsTaken(t *testing.T) {
 
 func record(t *testing.T, w *rehearsal.World, file string) {
 	t.Helper()
-	list, _, err := Read([]byte(file), w.State, "bill", w.At)
+	list, _, err := scanAndRead([]byte(file), w.State, "bill", w.At)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +151,7 @@ func TestFormatThatChangedDuringTheGap(t *testing.T) {
 
 func TestWrittenKeysAreReadBack(t *testing.T) {
 	w, want := newWorld("${key}"), []string{"account/acme, inc 7", `account/"a"`, "account/a;", "account/a|b", "account/3"}
-	got, _, err := Read([]byte(strings.Join(Lines([]string{string(sampleKey), uuid}, want), "\n")), w.State, "bill", w.At)
+	got, _, err := scanAndRead([]byte(strings.Join(Lines([]string{string(sampleKey), uuid}, want), "\n")), w.State, "bill", w.At)
 	if err != nil || len(got.IdempotencyKeys) != 2 || !slices.Equal(got.BusinessKeys, want) {
 		t.Errorf("keys = %+v, %v; want 2 idempotency keys and %q", got, err, want)
 	}
@@ -154,7 +159,7 @@ func TestWrittenKeysAreReadBack(t *testing.T) {
 
 func TestFileMustReachBackOnceTheLogHasASend(t *testing.T) {
 	w := newWorld("${key}")
-	if _, _, err := Read([]byte(sampleKey), w.State, "bill", w.At); err != nil {
+	if _, _, err := scanAndRead([]byte(sampleKey), w.State, "bill", w.At); err != nil {
 		t.Errorf("without a send, error = %v, want none", err)
 	}
 	old := send(w, "old", events.OutcomeSucceeded)
@@ -163,7 +168,7 @@ func TestFileMustReachBackOnceTheLogHasASend(t *testing.T) {
 		t.Fatal("the effect is live, want it collected")
 	}
 	for file, isAccepted := range map[string]bool{old: true, "account/old": true, string(sampleKey): false} {
-		if _, _, err := Read([]byte(file), w.State, "bill", w.At); (err == nil) != isAccepted {
+		if _, _, err := scanAndRead([]byte(file), w.State, "bill", w.At); (err == nil) != isAccepted {
 			t.Errorf("error for %s = %v, want accepted = %v", file, err, isAccepted)
 		}
 	}
@@ -222,7 +227,7 @@ func TestBusinessKeysAloneAreReportedToLapse(t *testing.T) {
 	w := newWorld("${key}")
 	old := send(w, "old", events.OutcomeSucceeded)
 	for file, want := range map[string]bool{"account/old": true, "account/old\n" + old: false} {
-		if _, got, err := Read([]byte(file), w.State, "bill", w.At); err != nil || got.KeysLapse != want {
+		if _, got, err := scanAndRead([]byte(file), w.State, "bill", w.At); err != nil || got.KeysLapse != want {
 			t.Errorf("summary of %q = %+v, %v; want keys_lapse = %v", file, got, err, want)
 		}
 	}
