@@ -6,7 +6,7 @@
 //	O1  The endpoint, region and credentials come only from the AWS_* environment variables. The
 //	    package never contacts an instance metadata service, and never follows a redirect.
 //	O2  A write succeeds only if the store acknowledged it, or if the object was read back with the
-//	    same contents. After a conflict or a timeout, the object is always read back.
+//	    same contents. After a conflict or a timeout, an upload is always read back.
 //	O3  An error matches [fs.ErrNotExist] only if the store reported that the object is missing
 //	    from a bucket that exists.
 package objectstore
@@ -94,6 +94,29 @@ func (b *Bucket) Put(ctx context.Context, name string, body []byte) error {
 		}
 	}
 	return err
+}
+
+// Copy creates or replaces an object with the contents of another, inside the store (invariant O2).
+// The copy's ETag may differ. After an error the object may exist nevertheless, and is empty if the
+// store has taken the request for an upload.
+func (b *Bucket) Copy(ctx context.Context, from, to string) error {
+	r := request{action: "copy " + b.URL(from) + " to", method: http.MethodPut, name: to,
+		header: map[string]string{copySourceHeader: escapePath("/" + b.name + "/" + b.prefix + from)}}
+	got, err := b.do(ctx, r)
+	if err != nil {
+		return err
+	}
+	// A store sends the status before it copies, so only the body shows the result.
+	var result struct {
+		XMLName xml.Name `xml:"CopyObjectResult"`
+	}
+	if xml.Unmarshal(got.body, &result) != nil {
+		var failure refusal
+		_ = xml.Unmarshal(got.body, &failure) // without a code, the status describes the failure
+		cause := fmt.Errorf("the store did not confirm the copy (%s)", failure.describe(got.status))
+		return fmt.Errorf("%s %s: %w", r.action, b.URL(to), unavailableError{cause: cause})
+	}
+	return nil
 }
 
 // Delete removes an object. A missing object is not an error.

@@ -178,3 +178,34 @@ func TestOtherServersDoNotLookEmpty(t *testing.T) {
 		}
 	}
 }
+
+func TestCopySucceedsOnlyWithItsResult(t *testing.T) {
+	for name, c := range map[string]struct {
+		status int
+		body   string
+		want   error
+	}{
+		"copied":              {http.StatusOK, "<CopyObjectResult><ETag>x</ETag></CopyObjectResult>", nil},
+		"copied slowly":       {http.StatusOK, `<?xml version="1.0" encoding="UTF-8"?>` + "\n  <CopyObjectResult/>", nil},
+		"failed while copied": {http.StatusOK, " <Error><Code>InternalError</Code></Error>", ErrUnavailable},
+		"taken for an upload": {http.StatusOK, "", ErrUnavailable},
+		"cut off":             {http.StatusOK, "<CopyObjectResult><ETag>", ErrUnavailable},
+		"source is missing":   {http.StatusNotFound, "<Error><Code>NoSuchKey</Code></Error>", fs.ErrNotExist},
+		"source is cold":      {http.StatusForbidden, "<Error><Code>InvalidObjectState</Code></Error>", ErrColdStorage},
+	} {
+		b := openServedBy(t, func(w http.ResponseWriter, r *http.Request) {
+			const want = "/bucket/prefix/old/a%20b%2B%C3%BC"
+			if got := r.Header.Get(copySourceHeader); got != want || r.URL.Path != "/bucket/prefix/new" {
+				t.Errorf("copied %s to %s, want %s to /bucket/prefix/new", got, r.URL.Path, want)
+			}
+			if got := r.Header.Get("Authorization"); !strings.Contains(got, "x-amz-copy-source") {
+				t.Errorf("authorization = %s, want a signature that covers the source", got)
+			}
+			w.WriteHeader(c.status)
+			fmt.Fprint(w, c.body)
+		})
+		if err := b.Copy(t.Context(), "old/a b+ü", "new"); !errors.Is(err, c.want) {
+			t.Errorf("%s: error = %v, want %v", name, err, c.want)
+		}
+	}
+}

@@ -32,13 +32,18 @@ const (
 	retryDelay      = 50 * time.Millisecond
 	// maxBodyBytes limits the memory that one response can use.
 	maxBodyBytes = 1 << 30
+	// maxIdleConnections lets concurrent requests reuse their connections.
+	maxIdleConnections = 16
 )
+
+const copySourceHeader = "X-Amz-Copy-Source"
 
 var client = &http.Client{
 	Timeout:       requestTimeout,
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	Transport: &renewingTransport{pool: &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext,
-		TLSHandshakeTimeout: connectTimeout, ResponseHeaderTimeout: responseTimeout, IdleConnTimeout: 10 * time.Second, DisableCompression: true}},
+		TLSHandshakeTimeout: connectTimeout, ResponseHeaderTimeout: responseTimeout, IdleConnTimeout: 10 * time.Second, DisableCompression: true,
+		MaxIdleConnsPerHost: maxIdleConnections}},
 }
 
 // A request is one call of the S3 API. Every request is idempotent.
@@ -89,8 +94,7 @@ func (b *Bucket) send(ctx context.Context, r request) (response, error) {
 		u.Path += "/" + b.prefix + r.name
 	}
 	u.Path = cmp.Or(u.Path, "/")
-	// S3 verifies the signature with every reserved character of the path escaped.
-	u.RawPath, u.RawQuery = strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(u.Path)), r.query.Encode()
+	u.RawPath, u.RawQuery = escapePath(u.Path), r.query.Encode()
 	call, err := http.NewRequestWithContext(ctx, r.method, u.String(), bytes.NewReader(r.body))
 	if err != nil {
 		return response{}, err
@@ -98,7 +102,7 @@ func (b *Bucket) send(ctx context.Context, r request) (response, error) {
 	for name, value := range r.header {
 		call.Header.Set(name, value)
 	}
-	if r.method == http.MethodPut { // a bucket with Object Lock requires this checksum
+	if r.method == http.MethodPut && r.header[copySourceHeader] == "" { // a bucket with Object Lock requires an upload's checksum
 		sum := md5.Sum(r.body)
 		call.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
 	}
@@ -110,6 +114,11 @@ func (b *Bucket) send(ctx context.Context, r request) (response, error) {
 		return response{}, err
 	}
 	return exchange(call)
+}
+
+// escapePath escapes every reserved character of a path, as S3 does when it verifies a signature.
+func escapePath(path string) string {
+	return strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(path))
 }
 
 func now() time.Time { return time.Now() } //nolint:forbidigo // signatures and credentials expire by the wall clock

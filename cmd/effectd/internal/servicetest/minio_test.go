@@ -5,7 +5,9 @@ package servicetest
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"strings"
 	"testing"
@@ -15,6 +17,7 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/miniotest"
+	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
@@ -47,6 +50,24 @@ func startMinIO(t *testing.T, settings ...string) apiClient {
 	store.call(t, 200, "PUT", "/private", "")
 	apiClient{base: store.base}.call(t, 403, "PUT", "/private/anonymous", "x")
 	return store
+}
+
+func TestObjectsAreCopiedInsideMinIO(t *testing.T) {
+	tiertest.System(t)
+	for _, variable := range append(miniotest.ClientEnv(startMinIO(t).base), "AWS_ENDPOINT_URL_S3=", "AWS_SESSION_TOKEN=") {
+		name, value, _ := strings.Cut(variable, "=")
+		t.Setenv(name, value)
+	}
+	b, err := objectstore.Open("s3://private/a b+c=d@ü%")
+	check(t, err)
+	check(t, b.Put(t.Context(), "log/old", []byte("entries")))
+	check(t, b.Copy(t.Context(), "log/old", "log/new"))
+	if got, err := b.Get(t.Context(), "log/new"); string(got) != "entries" {
+		t.Errorf("the copy = %q, %v, want the source's contents", got, err)
+	}
+	if err := b.Copy(t.Context(), "log/missing", "log/other"); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("a missing source: error = %v, want %v", err, fs.ErrNotExist)
+	}
 }
 
 func TestS3ContractsAgainstMinIO(t *testing.T) {
