@@ -26,8 +26,9 @@ type objects struct{ bucket *objectstore.Bucket }
 const maxRelistings = 8
 
 func (s objects) End(ctx context.Context) (End, error) {
-	for after := ""; ; {
-		page, err := s.bucket.List(ctx, logPrefix, after, 16)
+	// The first page is small, because only an unfinished generation puts many objects before the end.
+	for after, limit := "", 16; ; limit = 1000 {
+		page, err := s.bucket.List(ctx, logPrefix, after, limit)
 		if err != nil {
 			return End{}, unreachable(err)
 		}
