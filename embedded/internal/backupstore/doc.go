@@ -15,7 +15,7 @@
 //	B2  A name determines its object's contents, so two writers cannot overwrite each other. The
 //	    name of a log object describes its last entry, and the newest log object sorts first.
 //	B3  A generation is ignored until it has caught up with the log once. The log objects that
-//	    are written before then are marked as partial.
+//	    are written before then are marked as partial, and are listed before it is completed.
 //	B4  Payloads are written before the log that refers to them, or the update fails after it has
 //	    written the log. The queue is read before the end of the log is chosen, and replaces an
 //	    earlier queue only after the log has been written.
@@ -40,4 +40,7 @@
 //	B14 A payload is dropped only if the backup has the stream's newer copy of it, or if the stream
 //	    has none and the payload is not needed. A finished effect's payload is also dropped if it was
 //	    seen to leave an intact stream, because the log does not record every erasure.
+//	B15 A new generation begins with copies of the previous one's log objects that end in an entry of
+//	    the writer's log. A copy counts only if it is listed with the size of its source, and all
+//	    other entries are uploaded. Upkeep verifies each copy, and rewrites a damaged one from the log.
 package backupstore

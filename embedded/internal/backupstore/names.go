@@ -53,6 +53,12 @@ type logObject struct {
 
 func (o logObject) isComplete() bool { return !o.partial }
 
+// copyIn returns the object's copy in a generation that has not caught up yet.
+func (o logObject) copyIn(generation events.Instant) logObject {
+	o.Generation, o.partial, o.listed = generation, true, ""
+	return o
+}
+
 func (o logObject) name() string {
 	if o.listed != "" {
 		return o.listed

@@ -12,9 +12,10 @@ import (
 
 // progress describes what the backup has after a call of [Writer.Append].
 type progress struct {
-	appended events.Instant // the generation
-	last     uint64         // the last entry
-	refusal  error          // see [Writer.Undeleted]
+	appended  events.Instant // the generation
+	last      uint64         // the last entry
+	refusal   error          // see [Writer.Undeleted]
+	hasCopies bool           // see [Writer.HasUnverifiedCopies]
 
 	stream            *StreamState // whose payloads have been copied; nil if there is no stream
 	arePayloadsBehind bool
@@ -87,6 +88,7 @@ type keeper struct {
 
 	index        revision // as last written
 	unrestorable []string // see [Writer.Unrestorable]
+	hasUnchecked bool     // the scrub has yet to read some log objects
 }
 
 // A backup with more than manyObjects objects of one kind has them all listed only once in
@@ -147,7 +149,14 @@ func (k *keeper) maintainLog(ctx context.Context, log []logObject) error {
 		return err
 	}
 	k.unrestorable = k.describeLosses(log)
+	k.hasUnchecked = slices.ContainsFunc(log, k.isUnchecked)
 	return nil
+}
+
+// HasUnverifiedCopies reports whether more upkeep is due at once, because the generation may have
+// inherited damage (invariant B15). It must not run during [Writer.Upkeep].
+func (w *Writer) HasUnverifiedCopies() bool {
+	return w.keeper != nil && w.keeper.hasCopies && w.keeper.hasUnchecked
 }
 
 // Unrestorable describes the ranges of entries that the last complete upkeep found to be missing or

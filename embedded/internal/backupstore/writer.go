@@ -60,6 +60,8 @@ type Writer struct {
 	copied      *PayloadID // the last payload that was copied; nil if it is unknown
 	resumptions int        // how often it had to be looked up
 
+	hasCopies bool // this writer has begun the generation with copies of log objects
+
 	queue    storedQueue
 	queueErr error // see [Writer.QueueError]
 
@@ -106,7 +108,7 @@ func NewWriter(location string, ledger events.LedgerID, source Source, logger *s
 // After an error or a crash, the backup has everything that it had before.
 func (w *Writer) Append(ctx context.Context, generation events.Instant) error {
 	if generation != w.generation {
-		w.copied = nil
+		w.copied, w.hasCopies = nil, false
 	}
 	w.generation, w.undeleted = generation, nil
 	if err := w.checkNewestGeneration(ctx); err != nil {
@@ -137,13 +139,18 @@ func (w *Writer) Append(ctx context.Context, generation events.Instant) error {
 			return err
 		}
 	}
+	if !slices.ContainsFunc(log, logObject.isComplete) {
+		if log, err = w.inheritLog(ctx, log, last); err != nil {
+			return err
+		}
+	}
 	if _, err = w.copyLog(ctx, log, first, last); err != nil {
 		return err
 	}
 	if err := w.writeQueue(ctx, queue); err != nil {
 		return err
 	}
-	w.handover.publish(progress{appended: generation, last: last, refusal: w.undeleted,
+	w.handover.publish(progress{appended: generation, last: last, refusal: w.undeleted, hasCopies: w.hasCopies,
 		stream: stream, arePayloadsBehind: payloadErr != nil, resumptions: w.resumptions})
 	if payloadErr != nil {
 		return fmt.Errorf("%w: %w", ErrPayloadsBehind, payloadErr)

@@ -99,18 +99,23 @@ func (w *worker) checkIsOwn(ctx context.Context, o logObject) error {
 func (w *worker) copyLog(ctx context.Context, all []logObject, first, last uint64) ([]logObject, error) {
 	isNew := !slices.ContainsFunc(all, logObject.isComplete)
 	needed, _ := splitCovered(all)
-	next, newest := first, ""
+	next, newest, hasSkipped := first, "", false
 	for _, following := range append(needed, logObject{first: last + 1}) {
 		for end := min(following.first-1, last); next <= end; {
 			o, body, err := w.readEntries(ctx, next, end, 2*w.fullBytes)
 			if errors.Is(err, eventlog.ErrArchive) && w.canSkipArchived(ctx, next, isNew) {
-				next = w.source.FirstUnarchived()
+				next, hasSkipped = w.source.FirstUnarchived(), true
 				continue
 			}
 			if err != nil {
 				return nil, err
 			}
 			o.partial = isNew && o.Seq < last
+			if isNew && !o.partial && !hasSkipped {
+				if err := w.checkNoHole(ctx, o.first); err != nil {
+					return nil, err
+				}
+			}
 			if err := w.putLogObject(ctx, o, body); err != nil {
 				return nil, err
 			}
@@ -139,6 +144,25 @@ func (w *worker) canSkipArchived(ctx context.Context, next uint64, isNewGenerati
 	}
 	_, err := w.store.End(ctx)
 	return errors.Is(err, ErrAbsent)
+}
+
+// checkNoHole returns an error unless the store lists every entry before the given one (invariant B3).
+func (w *worker) checkNoHole(ctx context.Context, before uint64) error {
+	all, err := w.store.listLog(ctx, w.generation, 0)
+	if err != nil {
+		return err
+	}
+	needed, _ := splitCovered(all)
+	next := uint64(1)
+	for _, o := range needed {
+		if o.first <= next {
+			next = o.Seq + 1
+		}
+	}
+	if next < before {
+		return unreachable(fmt.Errorf("%s does not list the new generation's object with entry %d", w.store.bucket.URL(""), next))
+	}
+	return nil
 }
 
 func (w *worker) listAfterWriting(ctx context.Context, name string) ([]logObject, error) {

@@ -25,10 +25,10 @@ func (w *worker) scrubLog(ctx context.Context, needed []logObject) error {
 	w.probeOldest(ctx, needed)
 	var unchecked, failed []logObject
 	for _, o := range slices.Backward(needed) {
-		if c := w.log[o.name()]; c.loss != "" {
-			failed = append(failed, o)
-		} else if !c.isIntact {
+		if w.isUnchecked(o) {
 			unchecked = append(unchecked, o)
+		} else if w.log[o.name()].loss != "" {
+			failed = append(failed, o)
 		}
 	}
 	var read int64
@@ -42,6 +42,11 @@ func (w *worker) scrubLog(ctx context.Context, needed []logObject) error {
 		}
 	}
 	return nil
+}
+
+func (w *worker) isUnchecked(o logObject) bool {
+	c := w.log[o.name()]
+	return !c.isIntact && c.loss == ""
 }
 
 // probeOldest checks whether the oldest intact object has been moved to cold storage, which does not

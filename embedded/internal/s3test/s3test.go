@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"slices"
 	"strconv"
@@ -31,6 +32,9 @@ const (
 	LoseResponse       // The request takes effect, and then the connection is closed.
 	Cold               // The request is refused, because the object is in cold storage.
 	Denied             // The request is refused by a lock or a policy.
+	LoseWrite          // A write is acknowledged, but has no effect.
+	FailCopy           // A copy has no effect, and gets an error with the status 200.
+	IgnoreSource       // A copy is taken for the upload of an empty object.
 )
 
 // A Bucket is a bucket in memory. It ignores the conditions of writes, as some stores do.
@@ -41,6 +45,7 @@ type Bucket struct {
 	mu       sync.Mutex
 	objects  map[string]object
 	fault    func(method, name string) Fault
+	copying  func(source string) Fault
 	requests int
 }
 
@@ -116,6 +121,14 @@ func (b *Bucket) Inject(f func(method, name string) Fault) {
 	b.fault = f
 }
 
+// InjectIntoCopies is like [Bucket.Inject], for the copies to which that has assigned no fault. Its
+// function sees a copy as a PUT of the new name.
+func (b *Bucket) InjectIntoCopies(f func(source string) Fault) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.copying = f
+}
+
 // Requests returns the number of requests so far.
 func (b *Bucket) Requests() int {
 	b.mu.Lock()
@@ -166,10 +179,8 @@ func (b *Bucket) serve(w http.ResponseWriter, r *http.Request, name string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.requests++
-	fault := None
-	if b.fault != nil {
-		fault = b.fault(r.Method, name)
-	}
+	source := sourceOf(r)
+	fault := b.chooseFault(r.Method, name, source)
 	if fault == LoseResponse {
 		w = httptest.NewRecorder()
 		defer panic(http.ErrAbortHandler)
@@ -186,6 +197,9 @@ func (b *Bucket) serve(w http.ResponseWriter, r *http.Request, name string) {
 		refuse(w, http.StatusInsufficientStorage, "XMinioStorageFull")
 	case name == "":
 		b.list(w, r)
+	case source != "":
+		b.copy(w, source, name, fault)
+	case fault == LoseWrite:
 	case r.Method == http.MethodPut:
 		b.objects[name] = newObject(body)
 	case r.Method == http.MethodDelete:
@@ -194,6 +208,41 @@ func (b *Bucket) serve(w http.ResponseWriter, r *http.Request, name string) {
 		refuse(w, http.StatusNotFound, "NoSuchKey")
 	default:
 		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(o.body))
+	}
+}
+
+// sourceOf returns the name of the object that a request copies, or "".
+func sourceOf(r *http.Request) string {
+	path, _ := url.PathUnescape(r.Header.Get("X-Amz-Copy-Source")) // a malformed header names no object
+	_, name, _ := strings.Cut(path, "/"+prefix)
+	return name
+}
+
+func (b *Bucket) chooseFault(method, name, source string) Fault {
+	fault := None
+	if b.fault != nil {
+		fault = b.fault(method, name)
+	}
+	if fault == None && source != "" && b.copying != nil {
+		fault = b.copying(source)
+	}
+	return fault
+}
+
+func (b *Bucket) copy(w http.ResponseWriter, source, name string, fault Fault) {
+	const result = "<CopyObjectResult></CopyObjectResult>"
+	switch o, found := b.objects[source]; {
+	case fault == IgnoreSource:
+		b.objects[name] = newObject([]byte{})
+	case !found:
+		refuse(w, http.StatusNotFound, "NoSuchKey")
+	case fault == FailCopy:
+		refuse(w, http.StatusOK, "InternalError")
+	case fault == LoseWrite:
+		_, _ = io.WriteString(w, result)
+	default: // the ETag differs, as it does in an encrypted bucket
+		b.objects[name] = object{o.body, "copy-" + o.etag, time.Now()}
+		_, _ = io.WriteString(w, result)
 	}
 }
 

@@ -85,6 +85,9 @@ func (o *objectBackup) upkeep(ctx context.Context) error {
 		return nil
 	}
 	err := w.Upkeep(ctx)
+	if err == nil && w.HasUnverifiedCopies() {
+		notifyOnce(o.backup.upkeepNow)
+	}
 	o.reportUnrestorable(w.Unrestorable())
 	o.reportUndeleted(w.Undeleted())
 	return o.compareForeignEntry(ctx, err)
