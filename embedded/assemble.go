@@ -137,7 +137,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	// about to take over, so it refuses commands immediately instead.
 	taken := func() bool { return n.ledger.HasTakenOver() || !n.ledger.HasWriter() }
 	n.requests = &requestServer{ledger: n.ledger, hasTakenOver: taken, currentState: n.currentState, traces: traces, tracer: tracer(d.Options),
-		hasStoppedWork: func() bool { return n.working.Err() != nil }, isStillLeader: n.isStillLeader,
+		hasStoppedWork: func() bool { return n.working.Err() != nil }, isStillLeader: n.isStillLeader, awaitsBackup: n.awaitsBackupGeneration,
 		denials: denials.Noting, dropped: n.denyUnanswerable, replied: n.observeReply, log: n.logger}
 	n.queries = projector.NewQueries(projection, n.store.reader(), sharedStanding{n})
 	n.formerTokens = newFormerTokens()

@@ -133,6 +133,9 @@ func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, r wire.At
 	}
 	reply := report.Reply()
 	reply.MayOmit = n.omissionsOfLog()
+	if n.isLeaderAwaitingBackup() {
+		reply.Items = slices.Insert(reply.Items, 0, attention.AwaitedBackup(s.Head().Generation()))
+	}
 	if failure != "" {
 		reply.Items = slices.Insert(reply.Items, 0, attention.FailedStore(failedAt, failure))
 	}

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"slices"
 	"time"
 
+	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/safeguard"
 	"github.com/effectd/effectd/embedded/internal/site"
 )
@@ -33,4 +35,28 @@ func (n *Node) awaitBackupGeneration(ctx context.Context) {
 	case <-written:
 	case <-time.After(generationWait):
 	}
+}
+
+// awaitsBackupGeneration reports whether the node's first send waits for a new generation of its backup.
+func (n *Node) awaitsBackupGeneration() bool {
+	return n.backup.IsStartingGeneration() && !n.sending.effects.Active() && n.working.Err() == nil
+}
+
+// generationProblems returns a problem while sends wait for the backup. The node stays ready, because
+// its status and its answers must get through a load balancer.
+func (n *Node) generationProblems() []monitor.Problem {
+	if !n.awaitsBackupGeneration() {
+		return nil
+	}
+	return []monitor.Problem{{Check: monitor.GenerationCheck, Message: "sends wait until the backup in " + n.dir.Config.Backup +
+		" has a new generation, which stops any other copy of the ledger; they begin by themselves when that update ends, " +
+		"but admitted effects can expire before then"}}
+}
+
+// isLeaderAwaitingBackup reports whether the leader's sends wait for a new generation of its backup.
+func (n *Node) isLeaderAwaitingBackup() bool {
+	if n.ledger.HasWriter() {
+		return n.awaitsBackupGeneration()
+	}
+	return slices.ContainsFunc(n.peerReports(), func(r nodeReport) bool { return r.Leader && r.hasFinding(monitor.GenerationCheck) })
 }

@@ -55,6 +55,8 @@ func (n *Node) isLastChoice(node events.Incarnation) bool {
 	return slices.ContainsFunc(n.peerReports(), func(r nodeReport) bool { return r.Incarnation == node && (r.LacksKeys || r.isRepairing()) })
 }
 
-func (r nodeReport) isRepairing() bool {
-	return slices.ContainsFunc(r.Findings, func(f wire.Finding) bool { return f.ID == projectionCheck })
+func (r nodeReport) isRepairing() bool { return r.hasFinding(projectionCheck) }
+
+func (r nodeReport) hasFinding(id string) bool {
+	return slices.ContainsFunc(r.Findings, func(f wire.Finding) bool { return f.ID == id })
 }

@@ -3,6 +3,7 @@ package embedded
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -94,7 +95,7 @@ func (n *Node) problems(v *monitor.View) []monitor.Problem {
 			"the current policy; those that it does not allow are not sent, but some may not have ended yet"})
 	}
 	if n.backup != nil && v.Distrusted == "" {
-		all = append(all, n.backup.DelayProblems()...)
+		all = slices.Concat(all, n.generationProblems(), n.backup.DelayProblems())
 	}
 	if !v.ExplainsAppends() && n.ledger.HasWriter() {
 		all = append(all, n.monitor.Appends.Problems(v.State.Seq())...)

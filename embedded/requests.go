@@ -31,6 +31,7 @@ type requestServer struct {
 	hasTakenOver   func() bool // reports whether this node has completed its takeover
 	hasStoppedWork func() bool // reports whether this node is stopping, and accepts no new work
 	isStillLeader  func(context.Context) bool
+	awaitsBackup   func() bool // reports whether sends wait for a new generation of the backup
 	// currentState returns the state at the end of the log, which the ledger's state can lag behind.
 	currentState func(context.Context) (*aggregate.State, error)
 	traces       *feed.Traces
@@ -192,10 +193,21 @@ func (rs *requestServer) rejectExpiredUser(next endpoint.Serve) endpoint.Serve {
 // markCommitUnknown turns ledger_unavailable into commit_unknown if the ledger has more than one
 // node. This node did not write the command, but every node receives every request, so a new leader
 // may have committed it.
+//
+// A call that waits for the backup is exempt if the log confirms that there is no new leader. A
+// restored log always lists the lost node too.
 func (rs *requestServer) markCommitUnknown(next endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		isWaitingCall := r.Verb == wire.EffectBegin && rs.awaitsBackup()
 		reply, refusal := next(ctx, r)
-		if refusal != nil && refusal.Code == wire.LedgerUnavailable && len(rs.ledger.State().Head().Nodes) > 1 {
+		if refusal == nil || refusal.Code != wire.LedgerUnavailable {
+			return reply, refusal
+		}
+		if isWaitingCall && refusal.DueTo == "" && rs.isStillLeader(ctx) {
+			return nil, wire.NewError(wire.LedgerUnavailable, "calls wait until the backup has a new generation, so this one was not "+
+				"granted; retry the same request")
+		}
+		if len(rs.ledger.State().Head().Nodes) > 1 {
 			return nil, wire.NewError(wire.CommitUnknown, "this node could not commit the request ("+refusal.Message+"), but another node may have committed it; retry the same request")
 		}
 		return reply, refusal

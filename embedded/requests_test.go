@@ -41,7 +41,7 @@ func TestMiddlewareOrder(t *testing.T) {
 		t.Fatal(d.Refusal)
 	}
 	ledger, leads, noted := &fakeLedger{state: w.State, at: w.At, trusted: true}, true, []wire.Code{}
-	q := &requestServer{ledger: ledger, hasTakenOver: func() bool { return leads }, hasStoppedWork: func() bool { return false }, traces: &feed.Traces{}, tracer: noop.Tracer{}, replied: func(context.Context, endpoint.Request, *wire.Error) {}, denials: func(next endpoint.Serve) endpoint.Serve {
+	q := &requestServer{ledger: ledger, hasTakenOver: func() bool { return leads }, hasStoppedWork: func() bool { return false }, awaitsBackup: func() bool { return false }, traces: &feed.Traces{}, tracer: noop.Tracer{}, replied: func(context.Context, endpoint.Request, *wire.Error) {}, denials: func(next endpoint.Serve) endpoint.Serve {
 		return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 			reply, refusal := next(ctx, r)
 			if refusal != nil {

@@ -36,5 +36,6 @@ func (n *Node) checkStore() (failure string, since events.Instant) {
 func (n *Node) isBlocked() bool {
 	failure, _ := n.checkStore()
 	_, trustsClock := n.ledger.Now()
-	return failure != "" || !trustsClock || n.ledger.Distrusted() != "" || n.store.health.sinceLastResponse() > attentionTimeout
+	return failure != "" || !trustsClock || n.ledger.Distrusted() != "" || n.store.health.sinceLastResponse() > attentionTimeout ||
+		n.awaitsBackupGeneration()
 }

@@ -33,6 +33,12 @@ func FailedStore(since events.Instant, failure string) wire.AttentionItem {
 	return describeFault(causeStoreFailed, since, "the store is failing, so admitted effects are not sent, and other items may be missing", failure, seeStatus)
 }
 
+// AwaitedBackup returns the item for sends that wait for a new generation of the backup.
+func AwaitedBackup(since events.Instant) wire.AttentionItem {
+	return describeFault(wire.AttentionStalled, since, "sends wait until the backup has a new generation",
+		"they begin by themselves when that update ends, but admitted effects can expire before then", seeStatus)
+}
+
 // QueueOutage returns the item for a queue that is out of service. The detail and the repair may be empty.
 func QueueOutage(since events.Instant, summary, detail string, repair wire.AttentionChoice) wire.AttentionItem {
 	if repair.Command == "" {

@@ -231,7 +231,7 @@ func (v *View) ExplainsAppends() bool {
 func (v *View) ExplainsRefusals() bool {
 	return v.ExplainsAppends() || !v.ClockTrusted || v.Leaderless ||
 		slices.ContainsFunc(v.Limits, func(l Limit) bool { return l.IsStorage() && l.Ratio() >= 1 }) ||
-		slices.ContainsFunc(v.Problems, func(p Problem) bool { return p.Unready || p.Check == "projection" })
+		slices.ContainsFunc(v.Problems, func(p Problem) bool { return p.Unready || p.Check == "projection" || p.Check == GenerationCheck })
 }
 
 // IsBlockedByClock reports whether this node's clock stops the ledger, which a standby's does not.

@@ -31,6 +31,9 @@ type Problem struct {
 	After time.Duration
 }
 
+// GenerationCheck is the problem of a node whose sends wait for a new generation of its backup.
+const GenerationCheck = "backup_generation"
+
 // Problems tracks the current problem, if any, for each health check. The zero value is ready for
 // use. Problems is safe for concurrent use.
 type Problems struct {

@@ -8,6 +8,7 @@ var findingTitles = map[string]string{
 	"archive_mark":      "The archive cannot be read",
 	"backup":            "The backup is late",
 	"backup_fails":      "The backup cannot be updated",
+	"backup_generation": "Sends wait for a new generation of the backup",
 	"backup_incomplete": "The backup lacks entries, and cannot be restored",
 	"backup_upkeep":     "The backup cannot be checked or pruned",
 	"backup_locked":     "The backup's store refuses to delete replaced objects",

@@ -52,6 +52,8 @@ type Backup struct {
 	requestStamp fileStamp
 	queue        queueCopy
 
+	isStartingGeneration atomic.Bool
+
 	upkeepNow                            chan struct{}
 	upkeepTurn                           chan struct{} // is full during upkeep, and guards the checks
 	logCheck, payloadCheck, requestCheck fileCheck
@@ -150,6 +152,8 @@ func (b *Backup) Update(ctx context.Context) error {
 func (b *Backup) update(ctx context.Context) error {
 	b.writing.Lock()
 	defer b.writing.Unlock()
+	b.isStartingGeneration.Store(b.IsWriter() && b.endsBeforeGap())
+	defer b.isStartingGeneration.Store(false)
 	return b.writeGuarded(ctx)
 }
 
