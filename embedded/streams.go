@@ -140,7 +140,8 @@ func (n *Node) newFeed(traces *feed.Traces) (*feed.Feed, error) {
 		Await: func(ctx context.Context, seq uint64) error {
 			return s.projection.AwaitPosition(ctx, events.Position{Seq: seq})
 		},
-		Opened: n.onFeedOpened, Domain: n.connections.Settings.Domain, Traces: traces, Logger: n.logger}
+		Forgotten: func() uint64 { return n.marks.ForgottenArchive(false, 0) },
+		Opened:    n.onFeedOpened, Domain: n.connections.Settings.Domain, Traces: traces, Logger: n.logger}
 	if n.connections.Server != nil {
 		cfg.Frames = func() (io.WriteCloser, error) { return n.connections.Server.Frames(natsserver.Ledger) }
 	}

@@ -23,6 +23,8 @@
 //	    keeps the feed close to the end of the log under any load.
 //	F6  Within an epoch, a number names one event. The epoch changes before the first event
 //	    after a gap in the history is published.
+//	F7  A new stream begins with the oldest event that fits its size limit. Finding that event
+//	    reads no older entries than the batch that contains it.
 //
 // Publishing is pipelined, and the server accepts each message only if it directly follows its
 // predecessor. Pipelining would be unsafe for the log. It is safe for the feed because all nodes

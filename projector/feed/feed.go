@@ -56,6 +56,9 @@ type Config struct {
 	End func() End
 	// Await blocks until the log is known to contain the entry with the given sequence number.
 	Await func(ctx context.Context, seq uint64) error
+	// Forgotten returns the last entry of the part of the archive that an operator has given up, or 0.
+	// A new stream begins after the entries of that part that are lost.
+	Forgotten func() uint64
 	// Frames opens a connection to which the feed can write raw NATS protocol frames. If Frames is
 	// nil, the feed publishes through the NATS client library, which is slower.
 	Frames func() (io.WriteCloser, error)
@@ -96,6 +99,7 @@ type Feed struct {
 	stallReason atomic.Pointer[string] // why the feed has stalled, or nil
 	backoff     time.Duration          // Run's current retry delay
 	created     string                 // the epoch of the last stream that Run has created
+	search      *startSearch           // nil unless the stream is missing
 }
 
 // New returns a new Feed. The connection nc must not be used for anything else, so that the feed's
@@ -104,6 +108,9 @@ func New(nc *nats.Conn, l logReader, c Config) (*Feed, error) {
 	c.Wait = cmp.Or(c.Wait, defaultWait)
 	c.Traces = cmp.Or(c.Traces, &Traces{})
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	if c.Forgotten == nil {
+		c.Forgotten = func() uint64 { return 0 }
+	}
 	js, err := natsconn.JetStream(nc, c.Domain)
 	if err != nil {
 		return nil, fmt.Errorf("feed: %w", err)
@@ -145,12 +152,16 @@ var errResync = errors.New("the feed stream changed unexpectedly")
 // follow opens the stream, continues after its last message, and publishes new events until an
 // error occurs.
 func (f *Feed) follow(ctx context.Context) error {
+	var at cursor
 	stream, err := f.openStream(ctx)
+	if errors.Is(err, jetstream.ErrStreamNotFound) {
+		stream, at, err = f.create(ctx)
+	}
 	if err == nil {
+		f.search = nil
 		err = f.cfg.Opened(ctx)
 	}
-	var at cursor
-	if err == nil {
+	if err == nil && at.number == 0 { // the stream is not new
 		at, err = f.resume(ctx, stream)
 	}
 	if errors.Is(err, errMismatch) {

@@ -2,6 +2,7 @@ package feed
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -30,6 +31,7 @@ type fixture struct {
 	js     jetstream.JetStream
 	nc     *nats.Conn
 	log    *eventlog.Memory
+	source logReader // replaces the log in the feeds, unless it is nil
 	cfg    Config
 	epochs int // number of epochs created
 	read   atomic.Int64
@@ -136,7 +138,7 @@ func (c countingLog) Read(ctx context.Context, from uint64, limit int) ([]events
 // startFeed starts a feed and returns a function that stops it.
 func (fx *fixture) startFeed() (f *Feed, stop func()) {
 	fx.Helper()
-	f, err := New(fx.nc, countingLog{fx.log, &fx.read, fx.limit}, fx.cfg)
+	f, err := New(fx.nc, cmp.Or[logReader](fx.source, countingLog{fx.log, &fx.read, fx.limit}), fx.cfg)
 	if err != nil {
 		fx.Fatal(err)
 	}

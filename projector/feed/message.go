@@ -85,26 +85,47 @@ func (mb *messageBuilder) toNATSMsg() *nats.Msg {
 	return &mb.msg
 }
 
-// appendFrame appends the current message to b as a NATS protocol frame. It is safe to write header
-// values verbatim, because they never contain line breaks: IDs, names and digests cannot contain
-// any, and the `ce-subject` header is escaped.
-func (mb *messageBuilder) appendFrame(b []byte) []byte {
+const (
+	headerStart = "NATS/1.0\r\n"
 	// Putting `Nats-Trace-Dest` first stops the server from searching the other headers for a trace
 	// header, which saves about 15% of the cost per event. Older servers would treat the value as a
 	// subject and reject the message, but raw frames are only ever sent to the embedded server.
-	const version = "NATS/1.0\r\nNats-Trace-Dest: trace disabled\r\n"
-	size := len(version) + len("\r\n")
+	frameHeaderStart = headerStart + "Nats-Trace-Dest: trace disabled\r\n"
+	// recordOverhead is what the server's file store adds to a message that has headers.
+	recordOverhead = 34
+)
+
+// headerSize returns the size of the current message's encoded headers, which begin with `start`.
+func (mb *messageBuilder) headerSize(start string) int {
+	size := len(start) + len("\r\n")
 	for _, h := range mb.headers {
 		if h.value[0] != "" {
 			size += len(h.name) + len(": ") + len(h.value[0]) + len("\r\n")
 		}
 	}
+	return size
+}
+
+// storedSize returns how much of the stream's size limit the current message takes.
+func (mb *messageBuilder) storedSize(isFrame bool) int64 {
+	start := headerStart
+	if isFrame {
+		start = frameHeaderStart
+	}
+	return int64(recordOverhead + len(mb.msg.Subject) + mb.headerSize(start) + len(mb.msg.Data))
+}
+
+// appendFrame appends the current message to b as a NATS protocol frame. It is safe to write header
+// values verbatim, because they never contain line breaks: IDs, names and digests cannot contain
+// any, and the `ce-subject` header is escaped.
+func (mb *messageBuilder) appendFrame(b []byte) []byte {
+	size := mb.headerSize(frameHeaderStart)
 	b = append(append(append(b, "HPUB "...), mb.msg.Subject...), ' ')
 	if mb.msg.Reply != "" {
 		b = append(append(b, mb.msg.Reply...), ' ')
 	}
 	b = append(strconv.AppendInt(b, int64(size), 10), ' ')
-	b = append(strconv.AppendInt(b, int64(size+len(mb.msg.Data)), 10), "\r\n"+version...)
+	b = append(strconv.AppendInt(b, int64(size+len(mb.msg.Data)), 10), "\r\n"+frameHeaderStart...)
 	for _, h := range mb.headers {
 		if h.value[0] != "" {
 			b = append(append(append(append(b, h.name...), ": "...), h.value[0]...), "\r\n"...)

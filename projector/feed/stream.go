@@ -47,14 +47,13 @@ const minDuplicateWindow = 100 * time.Millisecond
 // errMismatch is returned when the stream does not contain this log's events.
 var errMismatch = errors.New("the stream's contents do not match the log")
 
-// openStream opens the stream, creating it if necessary, and updates its limits to match the
-// configuration.
+// openStream opens the stream, and updates its limits to match the configuration.
 func (f *Feed) openStream(ctx context.Context) (jetstream.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.Wait)
 	defer cancel()
 	s, err := f.js.Stream(ctx, wire.FeedStream)
 	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		return f.create(ctx)
+		return nil, err
 	}
 	if err != nil {
 		return nil, fmt.Errorf("the stream %s is not responding: %w", wire.FeedStream, err)
@@ -103,19 +102,29 @@ func isIncompatible(have, want jetstream.StreamConfig) bool {
 		have.NoAck || have.Sealed || have.Mirror != nil || len(have.Sources) > 0 || have.SubjectTransform != nil
 }
 
-// create creates the stream with a new epoch, or opens it if another node created it first.
-func (f *Feed) create(ctx context.Context) (jetstream.Stream, error) {
+// create creates the stream with a new epoch, and returns the cursor of its first event. It returns
+// [errResync] if another node has created the stream first.
+func (f *Feed) create(ctx context.Context) (jetstream.Stream, cursor, error) {
+	start, err := f.findStart(ctx)
+	if err != nil {
+		return nil, start, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, f.cfg.Wait)
+	defer cancel()
 	cfg := f.cfg.StreamConfig(f.cfg.NewEpoch())
+	if start.number > 1 {
+		cfg.FirstSeq = start.number
+	}
 	f.created = cfg.Metadata[Epoch]
 	s, err := f.js.CreateStream(ctx, cfg)
 	if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) {
-		s, err = f.js.Stream(ctx, wire.FeedStream)
+		return nil, start, errResync
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot create the stream %s: %w", wire.FeedStream, err)
+		return nil, start, fmt.Errorf("cannot create the stream %s: %w", wire.FeedStream, err)
 	}
-	f.cfg.Logger.Info("created the feed stream; publishing events from the beginning of the log", "epoch", s.CachedInfo().Config.Metadata[Epoch])
-	return s, nil
+	f.cfg.Logger.Info("created the feed stream", "epoch", f.created, "first_event", start.number)
+	return s, start, nil
 }
 
 func recordsGap(ev events.Event) bool {
