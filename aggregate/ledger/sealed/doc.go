@@ -24,6 +24,8 @@
 //	S8  Once an effect has been shredded, none of the responses received before then can be
 //	    read, including a response that another node is still writing.
 //	S9  The exception of an unknown call does not expire while the call is unknown.
+//	S10 Before an expired payload is removed, the time at which its effect ended is recorded. The
+//	    effects that had ended by then have expired, even if the time to keep payloads is raised.
 //
 // A single X25519 key is used for both encryption and digests. Every node has a copy of this key in
 // a file.

@@ -41,6 +41,7 @@ type Store struct {
 	tidyBatch int
 	tidyMu    sync.Mutex // held during [Store.Tidy]
 	tidied    tidyProgress
+	expiry    expiryRecord
 }
 
 type streamAndKey struct {

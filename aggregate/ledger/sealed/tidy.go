@@ -43,6 +43,7 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now stateReader) (
 	}
 	info := stream.CachedInfo()
 	s.tidied.follow(info)
+	s.saveExpiry(ctx) // retries a failed write
 	if info.State.Msgs == 0 {
 		return 0, nil
 	}
@@ -93,7 +94,7 @@ func (t *tidyPass) judge(ctx context.Context, payloads []storedPayload) ([]judge
 	state.EachSealed(needed, func(e *aggregate.Effect) {
 		ref := e.Prepared.PayloadRef
 		updatedAt[ref] = max(updatedAt[ref], e.UpdatedAt)
-		needed[ref] = needed[ref] || NeedsPayload(state, e, t.keep, instant)
+		needed[ref] = needed[ref] || NeedsPayload(state, e, t.keepAt(instant), instant)
 	})
 	if err := state.Unread(); err != nil {
 		return nil, 0, err
@@ -104,6 +105,10 @@ func (t *tidyPass) judge(ctx context.Context, payloads []storedPayload) ([]judge
 		isRecentOrphan := !isReferenced && IsRecentOrphan(state, p.storedAt, instant)
 		judged[i] = judgedPayload{storedPayload: p, isNeeded: needed[p.ref] || isRecentOrphan, isReferenced: isReferenced,
 			isRestamped: isReferenced && p.storedAt > clock.WallTime(last).Add(maxStampLag), updatedAt: last}
+		if !judged[i].isNeeded {
+			t.store.expiry.upTo = max(t.store.expiry.upTo, last)
+		}
 	}
+	t.store.saveExpiry(ctx)
 	return judged, instant, nil
 }

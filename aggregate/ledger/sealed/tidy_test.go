@@ -48,8 +48,11 @@ func (f *fixture) readState(context.Context) (*aggregate.State, events.Instant, 
 // wantTidy runs one pass, and checks how many payloads it removes and how many requests it makes at most.
 func (f *fixture) wantTidy(when string, keep time.Duration, want int, maxRequests uint64) {
 	f.t.Helper()
-	before := f.js.Conn().Stats().OutMsgs
+	before, recorded := f.js.Conn().Stats().OutMsgs, f.expiry.recorded
 	gone, err := f.Tidy(f.t.Context(), keep, f.readState)
+	if f.expiry.recorded != recorded {
+		maxRequests += 4 // for the record of the expiry, and its stream
+	}
 	if requests := f.js.Conn().Stats().OutMsgs - before; err != nil || gone != want || requests > maxRequests {
 		f.t.Fatalf("%s: removed %d payloads with %d requests (%v), want %d with at most %d", when, gone, requests, err, want, maxRequests)
 	}

@@ -78,10 +78,11 @@ func (t *tidyPass) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	t.loadExpiry(ctx, state.Head().Time)
 	if err := t.examineWatched(ctx, instant); err != nil {
 		return err
 	}
-	before := state.Head().Clock.WallTime(instant).Add(-t.keep)
+	before := state.Head().Clock.WallTime(instant).Add(-t.keepAt(instant))
 	if err := t.advanceExpiry(ctx, before); err != nil {
 		return err
 	}
