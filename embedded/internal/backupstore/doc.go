@@ -1,11 +1,12 @@
 // Package backupstore reads a ledger's backup from a directory or from object storage, and writes
 // it to object storage.
 //
-//	directory   log.jsonl, payloads.jsonl, requests.jsonl, keyring.json
+//	directory   log.jsonl, payloads.jsonl, requests.jsonl, keyring.json, expired.json
 //	s3://…      log/RANK_GENERATION_FIRST-LAST_TIME_LEDGER_DIGEST.jsonl.zst
 //	            payloads/GENERATION/FIRST-LAST_DIGEST.jsonl
 //	            requests/GENERATION/REVISION_DIGEST.jsonl, requests/GENERATION/part_DIGEST.jsonl
 //	            index/GENERATION/REVISION_DIGEST.jsonl
+//	            expired/GENERATION/TIME.json
 //	            keyring.json, keyrings/DIGEST.json
 //
 // The objects have the following invariants:
@@ -43,4 +44,6 @@
 //	B15 A new generation begins with copies of the previous one's log objects that end in an entry of
 //	    the writer's log. A copy counts only if it is listed with the size of its source, and all
 //	    other entries are uploaded. Upkeep verifies each copy, and rewrites a damaged one from the log.
+//	B16 A generation records up to when payloads have expired, as the node has recorded it before it
+//	    deleted them. The time never decreases, and stays true if an older version adds to the backup.
 package backupstore

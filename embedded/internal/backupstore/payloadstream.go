@@ -35,6 +35,8 @@ type StreamState struct {
 	Count, Deleted, First, Last uint64
 	// Reconnects changes when the server may have restarted, and lost data.
 	Reconnects uint64
+	// ExpiredUpTo is the ledger time up to which payloads have expired, or 0 if that is unknown.
+	ExpiredUpTo events.Instant
 }
 
 // continues reports whether nothing suggests that the stream has lost data since an earlier state.

@@ -38,6 +38,8 @@ type Store interface {
 	LogAfter(ctx context.Context, seq uint64) (*archive.Reader, error)
 	// Payloads calls `use` for each sealed payload. A payload may occur more than once.
 	Payloads(ctx context.Context, use func(archive.Message) error) error
+	// ExpiredUpTo returns the ledger time up to which payloads have expired, or 0 (invariant B16).
+	ExpiredUpTo(ctx context.Context, ledger events.LedgerID) (events.Instant, error)
 	// Requests calls `use` for each line of the copy of the queue. See [ReadQueue].
 	Requests(ctx context.Context, use func(archive.Message) error) error
 	// CheckComplete returns [ErrDamaged] if objects that the last update left behind are missing. A

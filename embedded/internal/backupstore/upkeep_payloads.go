@@ -1,11 +1,13 @@
 package backupstore
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/objectstore"
 )
@@ -13,8 +15,9 @@ import (
 // storedPayloads is what a keeper knows about the payloads of its generation. The zero value makes
 // it read all objects.
 type storedPayloads struct {
-	objects  []*payloadObject // by name
-	isListed bool             // objects is complete, except for what the handover reports
+	objects     []*payloadObject // by name
+	isListed    bool             // objects is complete, except for what the handover reports
+	expiredUpTo events.Instant   // as last recorded
 	comparison
 }
 
@@ -40,10 +43,12 @@ func (k *keeper) maintainPayloads(ctx context.Context, added []string) error {
 	if err := k.listPayloads(ctx, added); err != nil {
 		return err
 	}
+	var expiryErr error // must not keep erased payloads in the backup
 	if k.stream != nil {
 		if err := k.compare(ctx); err != nil {
 			return err
 		}
+		expiryErr = k.followExpiry(ctx)
 		if err := k.removePayloads(ctx); err != nil {
 			return err
 		}
@@ -57,7 +62,7 @@ func (k *keeper) maintainPayloads(ctx context.Context, added []string) error {
 		}
 		begin, end := k.nextMerge(sizes)
 		if begin == end {
-			return k.deleteReplaced(ctx)
+			return cmp.Or(k.deleteReplaced(ctx), expiryErr)
 		}
 		if err := k.rewritePayloads(ctx, slices.Clone(k.payloads.objects[begin:end])); err != nil {
 			return err

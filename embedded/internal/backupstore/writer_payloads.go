@@ -80,6 +80,9 @@ func (w *Writer) copyPayloads(ctx context.Context) (*StreamState, error) {
 	if s == nil {
 		return nil, err
 	}
+	if w.copied == nil { // a new generation must not be complete before it has the record
+		_ = w.recordExpiry(ctx, s.ExpiredUpTo) // upkeep retries, and reports a failure
+	}
 	if err := w.checkResumePoint(ctx, s); err != nil {
 		return nil, err
 	}

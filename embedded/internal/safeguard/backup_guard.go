@@ -20,7 +20,7 @@ import (
 
 // backupFiles lists the files of a backup directory. The log is last, so that an interrupted
 // [Backup.setAside] is repeated.
-var backupFiles = []string{site.BackupRequestsFile, site.BackupPayloadsFile, site.BackupLogFile}
+var backupFiles = []string{site.BackupRequestsFile, site.BackupPayloadsFile, backupstore.ExpiryFile, site.BackupLogFile}
 
 func hasBackupFiles(dir string) bool {
 	return slices.ContainsFunc(backupFiles, func(name string) bool { return site.PathExists(filepath.Join(dir, name)) })

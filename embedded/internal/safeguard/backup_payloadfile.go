@@ -28,6 +28,7 @@ func (p *payloadFile) isUnchanged(path string) bool {
 }
 
 // appendPayloads appends the payloads that were added since the last call, without unsealing them.
+// It also records which payloads have expired.
 func (b *Backup) appendPayloads(ctx context.Context) error {
 	path, file := filepath.Join(b.dir, site.BackupPayloadsFile), &b.payloadFile
 	s, err := b.payloads.PayloadState(ctx)
@@ -65,7 +66,7 @@ func (b *Backup) appendPayloads(ctx context.Context) error {
 		}
 		return flush()
 	})
-	return cmp.Or(err, flush())
+	return cmp.Or(err, flush(), backupstore.RecordExpiry(ctx, b.dir, b.state().Head().LedgerID, s.ExpiredUpTo))
 }
 
 // maxPayloadTail is more than the size of several lines of payloads.

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -36,8 +38,14 @@ func (p payloadStream) PayloadState(ctx context.Context) (*backupstore.StreamSta
 	if state.Msgs > 0 {
 		s.Since = min(created, events.InstantOf(state.FirstTime))
 	}
+	ctx, cancel := context.WithTimeout(ctx, expiryTimeout)
+	defer cancel()
+	s.ExpiredUpTo, _ = sealed.ExpiredUpTo(ctx, p.js) // the backup keeps its earlier record
 	return s, nil
 }
+
+// expiryTimeout limits how long the stream that records the expiry can delay an update.
+const expiryTimeout = time.Second
 
 func (p payloadStream) NextPayload(ctx context.Context, seq uint64) (*archive.Message, error) {
 	return p.get(ctx, beside.Request{Seq: seq, NextFor: ">"})
