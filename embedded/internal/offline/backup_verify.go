@@ -70,6 +70,9 @@ func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *
 	if err := checkUnfinishedPayloads(ctx, store, end); err != nil {
 		return r, fmt.Errorf("check the payloads in %s: %w", location, err)
 	}
+	if _, err := store.ExpiredUpTo(ctx, head.LedgerID); err != nil {
+		return r, fmt.Errorf("check the record of expired payloads in %s: %w", location, err)
+	}
 	if dir := head.Archived.Dir; dir != "" {
 		// The archive need not be reachable from here. A running node may have extended both.
 		if m, _ := archive.Newest(dir); m != nil && m.LedgerID == head.LedgerID {
