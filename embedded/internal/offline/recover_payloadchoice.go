@@ -87,8 +87,9 @@ type payloadChoice struct {
 	after     uint64
 	bySubject map[string]*chosenPayload
 	// shredded lists the subjects that were shredded, and that no later attempt has used.
-	shredded  []string
-	hasBackup bool // the backup has payloads, whether or not any is chosen
+	shredded    []string
+	expiredUpTo events.Instant // see [sealed.ExpiredUpTo]
+	hasBackup   bool           // the backup has payloads, whether or not any is chosen
 }
 
 // bytes returns the size that the chosen copies have in a stream.
@@ -105,7 +106,12 @@ func (rec *recovery) choosePayloads(ctx context.Context, store backupstore.Store
 		return rec.payloads, nil
 	}
 	state, history := rec.audit.State(), &rec.PayloadHistory
-	c := &payloadChoice{after: rec.Last, bySubject: listNeededPayloads(state, time.Duration(rec.node.dir.Config.PayloadKeep))}
+	expiredUpTo, err := rec.readExpiry(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	keep := min(time.Duration(rec.node.dir.Config.PayloadKeep), state.Head().Time.Sub(expiredUpTo))
+	c := &payloadChoice{after: rec.Last, bySubject: listNeededPayloads(state, keep), expiredUpTo: expiredUpTo}
 	c.applyShreds(state, history.Shreds)
 	isOrphan := func(m archive.Message) bool {
 		_, isShredded := history.Shreds[m.Subject]
@@ -116,7 +122,7 @@ func (rec *recovery) choosePayloads(ctx context.Context, store backupstore.Store
 		state.EachSealed(map[string]bool{m.Subject: true}, func(*aggregate.Effect) { isReferenced = true })
 		return !isReferenced
 	}
-	err := store.Payloads(ctx, func(m archive.Message) error {
+	err = store.Payloads(ctx, func(m archive.Message) error {
 		c.hasBackup = true
 		if c.bySubject[m.Subject] == nil && isOrphan(m) {
 			c.bySubject[m.Subject] = &chosenPayload{}

@@ -55,6 +55,7 @@ func (rec *recovery) restorePayloads(ctx context.Context, js jetstream.JetStream
 	if err := fill.run(ctx, store, rec.newPublisher(js), func(done, total uint64) { rec.node.dir.Options.Progress("payloads", done, total) }); err != nil {
 		return err
 	}
+	rec.passOnExpiry(ctx, js, choice.expiredUpTo, fill.had.Config.Replicas)
 	rec.missingPayloads = fill.listMissing()
 	if choice.hasBackup {
 		rec.recreated = slices.DeleteFunc(rec.recreated, func(s string) bool { return s == wire.PayloadStream })

@@ -33,11 +33,11 @@ type protectedLedger struct {
 	skip    func(time.Duration)
 }
 
-func startProtectedLedger(t *testing.T, backup string) *protectedLedger {
+func startProtectedLedger(t *testing.T, backup string, edits ...string) *protectedLedger {
 	t.Helper()
 	l := &protectedLedger{service: testnode.NewService(t), backup: backup}
 	retryOn429 := []string{"outcomes:\n", "outcomes:\n  - {when: response.status == 429, outcome: no_effect, retry: true}\n"}
-	l.Fixture = testnode.New(t, l.service, slices.Concat(testnode.ProtectedPayloadEdits, retryOn429)...)
+	l.Fixture = testnode.New(t, l.service, slices.Concat(testnode.ProtectedPayloadEdits, retryOn429, edits)...)
 	l.WriteFile("effectd.yaml", l.formatSettings("8MiB"))
 	l.Opts.RootKeys, l.skip = testRootKeys, l.UseSkippingClock()
 	l.Start()
