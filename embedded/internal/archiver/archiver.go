@@ -46,7 +46,8 @@ type Archiver struct {
 
 	requests chan archiveRequest
 	failure  atomic.Pointer[error] // why the last pass failed, or nil
-	damage   atomic.Pointer[error] // why the last scrub failed, or nil
+	damage   atomic.Pointer[error] // what a scrub has found, or nil
+	unread   atomic.Pointer[error] // why the scrub cannot read the archive, or nil
 
 	nextFileCheck time.Time // used only by the `Run` goroutine
 
@@ -104,8 +105,7 @@ type archiveRequest struct {
 }
 
 const (
-	archiveProblem       = "archive"
-	archiveDamageProblem = "archive_content"
+	archiveProblem = "archive"
 	// archiveRetryDelay is the maximum backoff after a failed pass. Retries are costly, because
 	// each one may write a whole segment.
 	archiveRetryDelay = 5 * time.Second
@@ -437,41 +437,4 @@ func (a *Archiver) purge(ctx context.Context, last uint64) error {
 		return err
 	}
 	return a.Step.CallAfter("purged", a.Log.Purge(ctx, last))
-}
-
-// maxFirstScrubDelay is the maximum delay before a node's first archive scrub. It also limits the
-// interval between scrubs while the archive is damaged.
-const maxFirstScrubDelay = 10 * time.Minute
-
-// Scrub periodically verifies every segment. It reports any damage that it finds but does not stop
-// the ledger, because the ledger does not need segments to process commands.
-func (a *Archiver) Scrub(ctx context.Context, interval time.Duration) {
-	for next := min(interval, maxFirstScrubDelay); wait.For(ctx, next); {
-		newest := a.Ledger.State().Head().Archived
-		dir := archive.NewSegments(a.Settings.Dir).Dir(newest)
-		unverified := newest.Last // the walk begins with the newest segment
-		err := archive.Walk(dir, newest, 1, func(m *archive.Manifest) error {
-			began := time.Now()
-			// Pause to leave most of the CPU time for requests.
-			defer func() { wait.For(ctx, 4*time.Since(began)) }()
-			if err := archive.VerifySegment(ctx, dir, m); err != nil {
-				return err
-			}
-			unverified = m.First - 1
-			return nil
-		})
-		switch {
-		case ctx.Err() != nil:
-		case errors.Is(err, os.ErrNotExist) && a.rebuildManifests(ctx, newest):
-			next = 0
-		case err == nil, errors.Is(err, os.ErrNotExist) && unverified <= a.ForgottenArchive(false, newest.Last):
-			next = interval
-			a.damage.Store(nil)
-			a.Problems.Clear(archiveDamageProblem)
-		default:
-			next = min(interval, maxFirstScrubDelay)
-			a.damage.Store(&err)
-			a.Problems.Raise(monitor.Problem{Check: archiveDamageProblem, Message: "the archive is damaged: " + err.Error()})
-		}
-	}
 }

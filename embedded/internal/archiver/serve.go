@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/embedded/internal/leadership"
@@ -111,14 +112,22 @@ func (a *Archiver) status(ctx context.Context) (*wire.Archive, *wire.Error) {
 	if err := a.Segments.Recheck(newest); err != nil && s.Reason == "" && !isGivenUp(err) {
 		s.Reason, s.Damaged = err.Error(), offline.IsArchiveDamage(err)
 	}
-	for _, failed := range []*error{a.failure.Load(), a.damage.Load()} {
-		if failed != nil && s.Reason == "" {
-			s.Reason, s.Damaged = (*failed).Error(), offline.IsArchiveDamage(*failed)
-		}
-	}
+	a.addFailures(&s)
 	s.Reason = cmp.Or(s.Reason, loss)
 	if reason := a.Ledger.Distrusted(); reason != "" && s.Enabled {
 		s.Reason, s.Damaged = "the ledger is not trusted: "+reason, false
 	}
 	return &s, nil
+}
+
+// addFailures adds what the last pass and the scrub have found to a status.
+func (a *Archiver) addFailures(s *wire.Archive) {
+	for _, failed := range []*error{a.failure.Load(), a.unread.Load()} {
+		if failed != nil && s.Reason == "" {
+			s.Reason, s.Damaged = (*failed).Error(), offline.IsArchiveDamage(*failed)
+		}
+	}
+	if damage := a.damage.Load(); damage != nil && !s.Damaged { // no other reason may hide known damage
+		s.Reason, s.Damaged = strings.TrimSuffix((*damage).Error()+"; "+s.Reason, "; "), true
+	}
 }

@@ -6,6 +6,7 @@ var findingTitles = map[string]string{
 	"archive":           "Old entries cannot be archived",
 	"archive_content":   "A segment of the archive is missing or altered",
 	"archive_mark":      "The archive cannot be read",
+	"archive_scrub":     "The archive cannot be checked",
 	"backup":            "The backup is late",
 	"backup_fails":      "The backup cannot be updated",
 	"backup_generation": "Sends wait for a new generation of the backup",
