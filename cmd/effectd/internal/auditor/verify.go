@@ -20,6 +20,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/objectstore"
 )
 
 // CodeUnreadable is the audit code that is reported when an entry is missing or fails the log's
@@ -61,7 +62,8 @@ func (c *VerifyCmd) Run(e *cli.Env) error {
 	report, err := c.audit(e)
 	// If an archive file has been altered, or is missing from the --archive directory, report a
 	// verification failure instead of reporting that the ledger is unavailable.
-	if errors.Is(err, archive.ErrAltered) || c.Archive != "" && errors.Is(err, eventlog.ErrArchive) {
+	isMissing := c.Archive != "" && errors.Is(err, eventlog.ErrArchive) && !errors.Is(err, objectstore.ErrUnavailable)
+	if isMissing || errors.Is(err, archive.ErrAltered) {
 		return errors.New(err.Error())
 	}
 	var distrust *eventlog.Distrust

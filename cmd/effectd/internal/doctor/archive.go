@@ -20,3 +20,6 @@ func checkArchive(ctx context.Context, l *client.Client) []Diagnosis {
 func diagnoseArchiveDamage(reason string) Diagnosis {
 	return newFaultDiagnosis("archive", reason, `see "Back it up, and repair it" in docs/operations/capacity.md`)
 }
+
+// checkObjectStore is the advice for an archive that cannot be read, and is not known to be damaged.
+const checkObjectStore = "check that the archive's object store is reachable, and allows reading its objects"

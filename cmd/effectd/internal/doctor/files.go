@@ -24,6 +24,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/projector/anchor"
 )
 
@@ -231,6 +232,8 @@ func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operat
 	contracts, err := datadir.Contracts(ctx, h)
 	d := newOKDiagnosis("operations", words.Count(len(contracts), "contract compiles", "contracts compile"))
 	switch {
+	case errors.Is(err, objectstore.ErrUnavailable):
+		d = newFaultDiagnosis("operations", strings.ReplaceAll(err.Error(), "\n", "; "), checkObjectStore)
 	case errors.Is(err, eventlog.ErrArchive):
 		d = newFaultDiagnosis("operations", strings.ReplaceAll(err.Error(), "\n", "; "), "restore the archive before you change an operation file")
 	case err != nil:

@@ -22,6 +22,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 )
@@ -258,6 +259,8 @@ func checkStoppedLog(ctx context.Context, h *home.Home, o embedded.Options, cont
 	switch {
 	case errors.Is(err, eventlog.ErrArchive) && embedded.IsArchiveForgotten(h.Dir()):
 		return append(found, newWarningDiagnosis("versions", "could not compare the operation versions with the log, because part of the archive was given up", hint.New("archive status", "")))
+	case errors.Is(err, eventlog.ErrArchive) && errors.Is(err, objectstore.ErrUnavailable):
+		return append(found, newFaultDiagnosis("archive", err.Error(), checkObjectStore))
 	case errors.Is(err, eventlog.ErrArchive):
 		return append(found, diagnoseArchiveDamage(err.Error()))
 	case len(contracts) == 0:
