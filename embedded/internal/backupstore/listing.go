@@ -27,15 +27,21 @@ func (s objects) checkNoHole(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		needed, _ := splitCovered(all)
-		for _, o := range needed {
-			if o.first <= last+1 {
-				last = max(last, o.Seq)
-			}
-		}
+		last = lastBeforeHole(all, last)
 		if last >= end.Seq {
 			return nil
 		}
 	}
 	return s.missingError(last + 1)
+}
+
+// lastBeforeHole returns the end of the consecutive entries that the objects have after entry `last`.
+func lastBeforeHole(all []logObject, last uint64) uint64 {
+	needed, _ := splitCovered(all)
+	for _, o := range needed {
+		if o.first <= last+1 {
+			last = max(last, o.Seq)
+		}
+	}
+	return last
 }

@@ -152,14 +152,7 @@ func (w *worker) checkNoHole(ctx context.Context, before uint64) error {
 	if err != nil {
 		return err
 	}
-	needed, _ := splitCovered(all)
-	next := uint64(1)
-	for _, o := range needed {
-		if o.first <= next {
-			next = o.Seq + 1
-		}
-	}
-	if next < before {
+	if next := lastBeforeHole(all, 0) + 1; next < before {
 		return unreachable(fmt.Errorf("%s does not list the new generation's object with entry %d", w.store.bucket.URL(""), next))
 	}
 	return nil
