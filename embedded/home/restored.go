@@ -241,11 +241,12 @@ func BeginRestore(o RestoreOptions, fill func(*Home) error) (*Home, error) {
 	return h, nil
 }
 
-// removeEarlierAttempt removes the projection and the tree of a restore that is being repeated, because
-// they have a gap that the backup lacks. Until an attempt has recorded its entry, they are evidence.
+// removeEarlierAttempt removes what a repeated restore would mistake for remains of the lost ledger: a
+// store with an empty queue, and a projection with a gap that the backup lacks. The projection and the
+// tree are evidence until an attempt has recorded its entry.
 func (h *Home) removeEarlierAttempt(r *Restoration) error {
-	if r.Entry.Seq == 0 {
-		return nil
+	if err := os.RemoveAll(h.NATSDir() + ".new"); err != nil || r.Entry.Seq == 0 {
+		return err
 	}
 	return errors.Join(os.RemoveAll(h.ProjectionDir()), os.RemoveAll(h.TreeDir()))
 }
