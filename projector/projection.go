@@ -43,6 +43,9 @@ type Options struct {
 	// Resident is the number of finished or waiting records to keep in memory (default [aggregate.Resident]).
 	// A large effect counts as several.
 	Resident int
+	// CatchUpEffects, if set, is the number of changed effects after which a catch-up always writes to the
+	// store. A low number saves memory for other work in the same process.
+	CatchUpEffects int
 }
 
 func (o Options) withDefaults() Options {
@@ -136,6 +139,9 @@ func Open(dir string, opts Options) (*Projection, error) {
 	p := &Projection{dir: dir, opts: opts, window: catchUpWindow, windowEffects: catchUpEffects, fewEffects: fewEffects, reopenDelay: minReopenDelay, db: db, views: v, monitor: f, base: state, trace: trace, stored: state.Branch(), backlogDue: make(chan struct{}, 1), done: make(chan struct{}),
 		unindexed: unindexed, storeReplaced: make(chan struct{}, 1),
 		recent: newRecentChanges(state.Head()), batch: db.NewBatch(pebble.WithInitialSizeBytes(initialBatchBytes), pebble.WithMaxRetainedSizeBytes(2*storeThresholdBytes))}
+	if opts.CatchUpEffects > 0 {
+		p.windowEffects, p.fewEffects = opts.CatchUpEffects, 0
+	}
 	p.dropped.init()
 	p.concerns.init()
 	p.state.Store(p.stored)

@@ -44,7 +44,7 @@ func startDerivedStores(ctx context.Context, dir string, end eventlog.Tip, logge
 	ctx, d.cancel = context.WithCancel(ctx)
 	go func() {
 		defer close(d.stopped)
-		if d.err = d.build(ctx, end, projector.Options{Logger: logger}); d.err != nil {
+		if d.err = d.build(ctx, end, projector.Options{Logger: logger, Resident: auditResident, CatchUpEffects: auditResident}); d.err != nil {
 			d.removeFiles()
 		}
 	}()

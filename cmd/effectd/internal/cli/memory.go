@@ -33,6 +33,9 @@ func init() { memoryFloor.Store(172 << 20) }
 // reduce garbage collection overhead.
 func RaiseMemoryLimitForReplay() { SetMemoryFloor(576 << 20) }
 
+// RaiseMemoryLimitForRecovery leaves room for an audit and a projection within 320 MiB.
+func RaiseMemoryLimitForRecovery() { SetMemoryFloor(232 << 20) }
+
 // SetMemoryFloor sets the lowest memory limit that StartMemoryLimiter applies.
 func SetMemoryFloor(bytes int64) { memoryFloor.Store(bytes) }
 
@@ -44,10 +47,11 @@ func StartMemoryLimiter() {
 	}
 	isMemoryLimited.Store(true)
 	debug.SetGCPercent(gcPercent)
-	debug.SetMemoryLimit(memoryFloor.Load())
+	limit := memoryFloor.Load()
+	debug.SetMemoryLimit(limit)
 	go func() {
 		heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
-		for limit := memoryFloor.Load(); ; time.Sleep(wait.UntilTick(time.Second)) {
+		for ; ; time.Sleep(wait.UntilTick(time.Second)) {
 			metrics.Read(heap)
 			needed := memoryLimitForHeap(int64(heap[0].Value.Uint64()), int64(heap[1].Value.Uint64()))
 			extraStacks := min(max(int64(heap[2].Value.Uint64())-usualStacks, 0), maxExtraStacks)

@@ -52,6 +52,7 @@ type RecoverCmd struct {
 func (c *RecoverCmd) Run(e *cli.Env) error {
 	bars := cli.NewProgress(e.Err)
 	defer bars.Close()
+	cli.RaiseMemoryLimitForRecovery()
 	c.recognizeCopy()
 	if c.Spare {
 		return c.updateSpare(e, bars)
