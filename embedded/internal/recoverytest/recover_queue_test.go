@@ -267,3 +267,28 @@ func testMissingQueue(t *testing.T, streams ...string) {
 		t.Errorf("the status reports a missing queue %d times after the recovery, want never", n)
 	}
 }
+
+// A restore that is killed while it fills its store leaves an empty request stream there.
+func TestRepeatedRestoreBringsBackTheQueue(t *testing.T) {
+	t.Parallel()
+	q := newQueueRollback(t)
+	r := newRestoreTarget(t, q.Fixture, false)
+	copyDir(t, q.OpenHome().KeysDir(), filepath.Join(r.Dir, "keys"))
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	killed, left := r.Opts, t.TempDir()
+	killed.Progress = func(step string, _, _ uint64) {
+		if step == "recover" && ctx.Err() == nil {
+			copyDir(t, filepath.Join(r.Dir, "nats.new"), left)
+			cancel()
+		}
+	}
+	if _, err := embedded.Restore(ctx, killed, q.backup); err == nil {
+		t.Fatal("the canceled restore succeeded")
+	}
+	copyDir(t, left, filepath.Join(r.Dir, "nats.new"))
+	r.mustRestore(q.backup)
+	if got := r.confirm("log").RestoredRequests; got != 2 {
+		t.Errorf("restored %d requests, want 2", got)
+	}
+}
