@@ -62,7 +62,7 @@ func Open(dir, configDir string) (*Home, error) {
 			return nil, fmt.Errorf("%s: %w: run effectd init --data %s again", dir, ErrUnfinished, words.ShellWord(dir))
 		}
 		if exists(SpareDir(dir)) {
-			return nil, fmt.Errorf("%s has a spare, which is %w until effectd recover --from LOCATION --accept-loss finishes it", dir, ErrNotLedger)
+			return nil, fmt.Errorf("%s has a spare, and is %w; recover --spare updates it, and after a loss, recover --accept-loss restores it", dir, ErrNotLedger)
 		}
 		if !exists(dir) {
 			return nil, fmt.Errorf("%s: the directory does not exist: %w", dir, ErrNotLedger)

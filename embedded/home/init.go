@@ -124,8 +124,8 @@ func (h *Home) loadOrGenerateIdentity(o SetupOptions) error {
 	if o.Joins == "" {
 		// A new ledger would accept every request that the old one has already performed.
 		if exists(SpareDir(h.dir)) {
-			return fmt.Errorf("%s %w, and is the spare of another ledger; restore that ledger with effectd recover --from, or use "+
-				"another data directory", SpareDir(h.dir), ErrExists)
+			return fmt.Errorf("%s %w, and is the spare of another ledger; restore that ledger (see docs/operations/backups.md), "+
+				"or use another data directory", SpareDir(h.dir), ErrExists)
 		}
 		if of, err := h.LedgerOfKeys(); err != nil {
 			return err

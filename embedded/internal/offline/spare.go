@@ -71,7 +71,8 @@ func findSpare(ctx context.Context, opts site.Options, location string, isExtern
 	}
 	if errors.As(err, new(discontinuityError)) {
 		s.isEvidence = true
-		opts.Notice(fmt.Sprintf("warning: %v. Restoring without the spare, which stays in %s until you delete it.", err, s.dir))
+		opts.Notice(fmt.Sprintf("warning: %v. Restoring without the spare, which stays in %s until you delete it. Before you "+
+			"confirm, check that this is the right backup, and the newest.", err, s.dir))
 		return s, nil
 	}
 	if err != nil {

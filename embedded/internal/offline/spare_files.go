@@ -14,7 +14,6 @@ import (
 	"github.com/go-json-experiment/json"
 	"golang.org/x/sys/unix"
 
-	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/atomicfile"
 	"github.com/effectd/effectd/projector"
 )
@@ -60,7 +59,7 @@ func (f *spareFiles) acquire() error {
 	}
 	err = unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		err = fmt.Errorf("%w; wait for the other command, or stop it", home.ErrLocked)
+		err = errors.New("another command is updating or restoring it; wait for that command, or stop it")
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("lock the spare in %s: %w", f.dir, err), lock.Close())

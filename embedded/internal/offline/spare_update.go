@@ -69,7 +69,7 @@ func checkNoLedger(data string) error {
 		return fmt.Errorf("%w; a spare needs a directory of its own", err)
 	}
 	if h.LedgerID() != "" {
-		return fmt.Errorf("%s has an unfinished init or restore of ledger %s; finish that, and keep a spare in another directory", data, h.LedgerID())
+		return fmt.Errorf("%s has an unfinished init or restore of ledger %s; a spare needs a directory of its own", data, h.LedgerID())
 	}
 	return h.CheckVacant()
 }

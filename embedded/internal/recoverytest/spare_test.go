@@ -348,8 +348,8 @@ func TestSpareExcludesOtherCommands(t *testing.T) {
 	}
 	_, err := embedded.UpdateSpare(t.Context(), running, backup)
 	testnode.Must(t, err)
-	if len(errs) != 2 || !errors.Is(errs[0], home.ErrLocked) || !errors.Is(errs[1], home.ErrLocked) {
-		t.Errorf("errors beside a run = %v, want ErrLocked twice", errs)
+	if len(errs) != 2 || strings.Count(fmt.Sprint(errs), "another command") != 2 {
+		t.Errorf("errors beside a run = %v, want two that name the other command", errs)
 	}
 
 	if _, err := embedded.Start(t.Context(), s.Opts); err == nil || !strings.Contains(err.Error(), "has a spare") || strings.Contains(err.Error(), "init") {

@@ -41,6 +41,9 @@ func (doc *Doctor) checkDirectory() (*home.Home, Diagnosis) {
 	}
 	if err != nil {
 		do := nextStep{clierr.SpecifyDirectory + "; to create a new ledger: ", hint.New("init", "--data %s", doc.Data)}
+		if _, absent := os.Stat(home.SpareDir(doc.Data)); absent == nil {
+			do = nextStep{clierr.SpecifyDirectory}
+		}
 		if errors.Is(err, events.ErrNewer) {
 			do = nextStep{clierr.StartNewer}
 		}
