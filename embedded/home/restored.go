@@ -213,7 +213,7 @@ func BeginRestore(o RestoreOptions, fill func(*Home) error) (*Home, error) {
 		return nil, fmt.Errorf("%s: a restore of another ledger %w", h.dir, ErrExists)
 	case before != nil:
 		r.Backups = append(before.Backups, o.Backups...)
-		if err := h.removeEarlierAttempt(before); err != nil {
+		if err := h.removeEarlierAttempt(before, o.Backups); err != nil {
 			return nil, err
 		}
 	}
@@ -242,13 +242,19 @@ func BeginRestore(o RestoreOptions, fill func(*Home) error) (*Home, error) {
 }
 
 // removeEarlierAttempt removes what a repeated restore would mistake for remains of the lost ledger: a
-// store with an empty queue, and a projection with a gap that the backup lacks. The projection and the
-// tree are evidence until an attempt has recorded its entry.
-func (h *Home) removeEarlierAttempt(r *Restoration) error {
-	if err := os.RemoveAll(h.NATSDir() + ".new"); err != nil || r.Entry.Seq == 0 {
-		return err
+// store with an empty queue, and the marks of a recovery entry that the backup lacks. Those marks are
+// evidence if they are older than the attempt's entry, or stem from another backup.
+func (h *Home) removeEarlierAttempt(r *Restoration, backups []string) error {
+	paths := []string{h.NATSDir() + ".new"}
+	isSameBackup := len(r.Backups) > 0 && slices.Contains(backups, r.Backups[0])
+	if r.Entry.Seq > 0 && isSameBackup {
+		paths = append(paths, h.ProjectionDir(), h.TreeDir(), h.defaultAnchorDir(), filepath.Join(h.dir, fmt.Sprint("reached-", r.Entry.Seq)))
 	}
-	return errors.Join(os.RemoveAll(h.ProjectionDir()), os.RemoveAll(h.TreeDir()))
+	var errs []error
+	for _, path := range paths {
+		errs = append(errs, os.RemoveAll(path))
+	}
+	return errors.Join(errs...)
 }
 
 // OpenKeys opens a directory that has only a lost ledger's keys and configuration files, which is
