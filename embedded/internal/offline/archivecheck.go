@@ -2,10 +2,9 @@ package offline
 
 import (
 	"context"
-	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/events"
@@ -13,29 +12,34 @@ import (
 	"github.com/effectd/effectd/events/objectstore"
 )
 
-// An archiveCheck remembers how far an archive has been verified, so that a segment is read only once
-// unless a file changes. A spare saves it as JSON.
+// An archiveCheck remembers how far an archive has been verified, so that a segment is decompressed only
+// once unless a file changes. A spare saves it as JSON.
 type archiveCheck struct {
-	Last uint64 // the last entry of the last verified segment
-	// Files has the size and the version of each file, from before the verification.
-	Files map[string]string
+	Last  uint64             // the last entry of the last verified segment
+	Files map[string]fileSum // from before the verification
 }
 
-// update verifies the segments that the log records, in order. It returns those before the first error.
-func (c *archiveCheck) update(ctx context.Context, dir string, segments []events.Archived, progress func(step string, done, total uint64)) ([]events.Archived, error) {
-	if len(segments) == 0 {
-		return nil, nil
+// compare forgets the verification if a file has changed or is gone. It passes `known` to [sumFile].
+func (c *archiveCheck) compare(ctx context.Context, dir string, known map[string]fileSum) error {
+	sum := sumDirectory
+	if objectstore.IsURL(dir) {
+		sum = sumObjects
 	}
-	files, err := listArchive(ctx, dir)
+	files, err := sum(ctx, dir, known)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	for name, version := range c.Files {
-		if files[name] != version {
+	for name, was := range c.Files {
+		if !files[name].hasSameContent(was) {
 			c.Last = 0
 		}
 	}
 	c.Files = files
+	return nil
+}
+
+// verify verifies the segments that the log records, in order. It returns those before the first error.
+func (c *archiveCheck) verify(ctx context.Context, dir string, segments []events.Archived, progress func(step string, done, total uint64)) ([]events.Archived, error) {
 	for i, segment := range segments {
 		if segment.Last <= c.Last {
 			continue
@@ -49,39 +53,39 @@ func (c *archiveCheck) update(ctx context.Context, dir string, segments []events
 	return segments, nil
 }
 
-// listArchive returns a text for each segment and manifest, which changes if the file is written again.
-func listArchive(ctx context.Context, dir string) (map[string]string, error) {
-	list := listDirectory
-	if objectstore.IsURL(dir) {
-		list = listBucket
-	}
-	all, err := list(ctx, dir)
-	if err != nil {
-		return nil, err
-	}
-	files := map[string]string{}
-	for _, f := range all {
-		if slices.ContainsFunc([]string{".jsonl.zst", ".manifest.json"}, func(suffix string) bool { return strings.HasSuffix(f.Name, suffix) }) {
-			files[f.Name] = fmt.Sprint(f.Size, " ", f.Modified.UnixNano(), " ", f.ETag)
-		}
-	}
-	return files, nil
+func isArchiveFile(name string) bool {
+	return strings.HasSuffix(name, ".jsonl.zst") || strings.HasSuffix(name, ".manifest.json")
 }
 
-func listBucket(ctx context.Context, url string) ([]objectstore.Object, error) {
+// sumObjects relies on the ETags, because a store checks its objects itself.
+func sumObjects(ctx context.Context, url string, _ map[string]fileSum) (map[string]fileSum, error) {
 	b, err := objectstore.Open(url)
 	if err != nil {
 		return nil, err
 	}
-	return b.List(ctx, "", "", 0)
-}
-
-func listDirectory(_ context.Context, dir string) (all []objectstore.Object, err error) {
-	entries, err := os.ReadDir(dir)
-	for _, e := range entries {
-		if info, err := os.Stat(filepath.Join(dir, e.Name())); err == nil { // a missing file fails its verification
-			all = append(all, objectstore.Object{Name: e.Name(), Size: info.Size(), Modified: info.ModTime()})
+	listed, err := b.List(ctx, "", "", 0)
+	sums := map[string]fileSum{}
+	for _, o := range listed {
+		if isArchiveFile(o.Name) {
+			sums[o.Name] = fileSum{Size: o.Size, CRC: crc32.ChecksumIEEE([]byte(o.ETag))}
 		}
 	}
-	return all, err
+	return sums, err
+}
+
+func sumDirectory(ctx context.Context, dir string, known map[string]fileSum) (map[string]fileSum, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	sums := map[string]fileSum{}
+	for _, e := range entries {
+		if !isArchiveFile(e.Name()) || ctx.Err() != nil {
+			continue
+		}
+		if sum, err := sumFile(filepath.Join(dir, e.Name()), known[e.Name()]); err == nil { // an unreadable file counts as gone
+			sums[e.Name()] = sum
+		}
+	}
+	return sums, ctx.Err()
 }

@@ -230,10 +230,15 @@ func (rec *recovery) chooseOmitted(ctx context.Context, js jetstream.JetStream) 
 	if err != nil {
 		return events.Archived{}, fmt.Errorf("look for %s: %w: %w", wire.LogStream, eventlog.ErrUnavailable, err)
 	}
+	first := stream.CachedInfo().State.FirstSeq
 	for _, segment := range rec.backup.verified {
-		if segment.Last+1 == stream.CachedInfo().State.FirstSeq {
+		if segment.Last+1 == first {
 			return segment, nil
 		}
+	}
+	if rec.backup.archiveErr != nil && first > rec.backup.lastVerified().Last+1 {
+		return events.Archived{}, fmt.Errorf("the log on the server leaves the entries before %d to the archive, which cannot be read: %w; make the "+
+			"archive available, or restore to servers whose stores are empty", first, rec.backup.archiveErr)
 	}
 	return events.Archived{}, nil
 }

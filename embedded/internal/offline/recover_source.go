@@ -63,7 +63,8 @@ type backupSource struct {
 	store backupstore.Store // nil if the log is recovered from another kind of copy
 	end   uint64
 	// verified lists the archive's first segments, which are intact. Their entries stay out of a new stream.
-	verified []events.Archived
+	verified   []events.Archived
+	archiveErr error // why the next segment is not
 	// resumed is a spare's pass over the backup, and resumedAt is its last entry. Both may be zero.
 	resumed   *logPass
 	resumedAt uint64

@@ -88,7 +88,8 @@ func restore(ctx context.Context, opts site.Options, location string, s *spare) 
 	if err := checkSurvey(ctx, h, survey, location, opts.NATSURL != ""); err != nil {
 		return r, fmt.Errorf("%w: %w", ErrRestoreUnfinished, err)
 	}
-	backup := backupSource{verified: survey.verifyArchive(ctx, h, opts), resumed: s.resume(ctx)}
+	backup := backupSource{resumed: s.resume(ctx)}
+	backup.verified, backup.archiveErr = survey.verifyArchive(ctx, h, opts)
 	if backup.resumed != nil {
 		backup.resumedAt, r.SpareSeq = backup.resumed.Last, backup.resumed.Last
 		opts.Notice(fmt.Sprintf("Continuing from the spare at entry %d.", r.SpareSeq))

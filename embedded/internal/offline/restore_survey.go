@@ -63,17 +63,19 @@ func surveyBackup(ctx context.Context, store backupstore.Store, saved *savedSpar
 	})
 }
 
-// verifyArchive returns the first segments of the restored ledger's archive, as far as they are intact.
-func (s *backupSurvey) verifyArchive(ctx context.Context, h *home.Home, opts site.Options) []events.Archived {
+// verifyArchive returns the first segments of the restored ledger's archive, as far as they are intact,
+// and the error of the next one.
+func (s *backupSurvey) verifyArchive(ctx context.Context, h *home.Home, opts site.Options) ([]events.Archived, error) {
 	c, err := h.LoadConfig()
-	if err != nil || c.Archive.Dir == "" { // the recovery reports the error
-		return nil
+	if err != nil || c.Archive.Dir == "" {
+		return nil, err
 	}
-	verified, err := s.archiveCheck.update(ctx, c.Archive.Dir, s.segments, opts.Progress)
-	if err != nil {
-		opts.Logger.Warn("cannot verify the whole archive", "error", err)
+	if s.archiveCheck.Last > 0 {
+		if err := s.archiveCheck.compare(ctx, c.Archive.Dir, nil); err != nil {
+			return nil, err
+		}
 	}
-	return verified
+	return s.archiveCheck.verify(ctx, c.Archive.Dir, s.segments, opts.Progress)
 }
 
 var errBrokenChain = errors.New("the entries do not form a chain")

@@ -58,7 +58,7 @@ type discontinuityError struct{ error }
 // findSpare returns the spare with which a restore can begin, which may be empty. The caller must
 // release it.
 func findSpare(ctx context.Context, opts site.Options, location string, isExternal bool) (*spare, error) {
-	s := &spare{spareFiles: spareFiles{dir: home.SpareDir(opts.Data)}, opts: opts}
+	s := &spare{spareFiles: spareFiles{dir: home.SpareDir(opts.Data), readsAll: true}, opts: opts}
 	if !site.PathExists(s.dir) {
 		return s, nil
 	}

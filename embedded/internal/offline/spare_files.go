@@ -3,8 +3,6 @@ package offline
 import (
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -31,6 +29,8 @@ type spareFiles struct {
 	lock *os.File // nil until it has been acquired
 	run  uint64   // the number of the newest committed run, or 0
 	sums map[string]fileSum
+	// readsAll also checks the files whose size and time are unchanged.
+	readsAll bool
 }
 
 const (
@@ -40,12 +40,6 @@ const (
 	spareRunName  = "run-"
 	spareWorkName = "next"
 )
-
-// A fileSum reveals a file that was changed or truncated, also in a part that Pebble has not read yet.
-type fileSum struct {
-	Size, Modified int64
-	CRC            uint32
-}
 
 func (f *spareFiles) runDir() string  { return filepath.Join(f.dir, fmt.Sprint(spareRunName, f.run)) }
 func (f *spareFiles) workDir() string { return filepath.Join(f.dir, spareWorkName) }
@@ -95,12 +89,16 @@ func (f *spareFiles) read() ([]byte, error) {
 	if json.Unmarshal(text, &saved) != nil {
 		return nil, fmt.Errorf("%s was altered", filepath.Join(f.runDir(), sumsName))
 	}
-	found, err := sumFiles(f.runDir(), saved)
+	known := saved
+	if f.readsAll {
+		known = nil
+	}
+	found, err := sumFiles(f.runDir(), known)
 	if err != nil {
 		return nil, err
 	}
 	for name, sum := range saved {
-		if now, exists := found[name]; !exists || now.Size != sum.Size || now.CRC != sum.CRC {
+		if now, exists := found[name]; !exists || !now.hasSameContent(sum) {
 			return nil, fmt.Errorf("%s is missing or was altered", filepath.Join(f.runDir(), name))
 		}
 	}
@@ -111,36 +109,16 @@ func (f *spareFiles) read() ([]byte, error) {
 	return os.ReadFile(filepath.Join(f.runDir(), savedName))
 }
 
-// sumFiles reads only the files whose name, size and time are not known, so that the work of a run
-// does not grow with the history.
+// sumFiles calls [sumFile] for the files below a directory.
 func sumFiles(dir string, known map[string]fileSum) (map[string]fileSum, error) {
 	sums := map[string]fileSum{}
 	return sums, fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() || name == sumsName || strings.HasPrefix(e.Name(), ".") { // file managers add hidden files
 			return err
 		}
-		info, err := e.Info()
-		if err != nil {
-			return err
-		}
-		sum := fileSum{Size: info.Size(), Modified: info.ModTime().UnixNano(), CRC: known[name].CRC}
-		if sum != known[name] {
-			sum.CRC, err = checksum(filepath.Join(dir, name))
-		}
-		sums[name] = sum
+		sums[name], err = sumFile(filepath.Join(dir, name), known[name])
 		return err
 	})
-}
-
-func checksum(path string) (uint32, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return 0, err
-	}
-	defer file.Close()
-	sum := crc32.NewIEEE()
-	_, err = io.Copy(sum, file)
-	return sum.Sum32(), err
 }
 
 // cloneStores fills the empty work directory with the stores of the newest run.

@@ -98,7 +98,7 @@ func (s *spare) update(ctx context.Context, store backupstore.Store, end backups
 	if first := p.audit.FirstFinding(); first != nil {
 		return r, fmt.Errorf("the backup fails its audit at entry %d: %s: %s", first.Position.Seq, first.Code, first.Message)
 	}
-	if _, err := survey.archiveCheck.update(ctx, survey.archive, survey.segments, s.opts.Progress); err != nil && ctx.Err() == nil {
+	if err := s.checkArchive(ctx, survey); err != nil && ctx.Err() == nil {
 		s.opts.Notice(fmt.Sprintf("warning: a restore on this machine would read the archived entries from the backup, because the archive cannot be verified: %v", err))
 	}
 	at := p.audit.State().Head().Clock.WallTime(p.Time)
@@ -107,6 +107,19 @@ func (s *spare) update(ctx context.Context, store backupstore.Store, end backups
 		return r, fmt.Errorf("save the spare: %w", err)
 	}
 	return UpdatedSpare{LedgerID: string(survey.ledger), Seq: p.Last, Time: at, AgeMS: max(0, site.Now().Wall.Sub(at).Milliseconds()), NewEntries: p.Last - before}, nil
+}
+
+// checkArchive verifies the new segments, in the location that the log records.
+func (s *spare) checkArchive(ctx context.Context, survey *backupSurvey) error {
+	if len(survey.segments) == 0 {
+		return nil
+	}
+	check := &survey.archiveCheck
+	if err := check.compare(ctx, survey.archive, check.Files); err != nil {
+		return err
+	}
+	_, err := check.verify(ctx, survey.archive, survey.segments, s.opts.Progress)
+	return err
 }
 
 // beginPass begins at entry 1, in the work directory.

@@ -141,6 +141,15 @@ func flipByte(t testing.TB, path string) {
 	testnode.Must(t, os.WriteFile(path, content, 0o600))
 }
 
+// decay damages a file as a disk does, without changing its time.
+func decay(t testing.TB, path string) {
+	t.Helper()
+	info, err := os.Stat(path)
+	testnode.Must(t, err)
+	flipByte(t, path)
+	testnode.Must(t, os.Chtimes(path, info.ModTime(), info.ModTime()))
+}
+
 // Invariant M17.
 func TestSpareAndRestoreReadOnlyWhatIsNew(t *testing.T) {
 	t.Parallel()
@@ -203,7 +212,7 @@ func TestFinishedSpareKeepsEntriesThatTheArchiveHasLostSince(t *testing.T) {
 		s.update(backup)
 	}
 
-	flipByte(t, a.globArchive("*.zst")[1])
+	decay(t, a.globArchive("*.zst")[1])
 	afterDamage.mustRestore(backup)
 	if got := afterDamage.checkRestored(backup); got != firstSegment+1 {
 		t.Errorf("with an altered segment, the stream begins at entry %d, want %d", got, firstSegment+1)
@@ -256,7 +265,7 @@ func TestUnusableSpareStartsFromEntry1(t *testing.T) {
 		t.Errorf("a copy with new timestamps audited %d entries, want none: %q", got, copied.notices)
 	}
 
-	damage("projection/*.sst", flip)
+	damage("projection/*.sst", func(path string) { decay(t, path) })
 	if got := s.mustRestore(backup).SpareSeq; got != 0 {
 		t.Errorf("SpareSeq = %d, want 0", got)
 	}
@@ -384,6 +393,11 @@ func TestBootstrapResumesUploadThatOmitsArchivedEntries(t *testing.T) {
 		t.Fatalf("error = %v, want ErrPartlyRestored", err)
 	}
 	s.wantFailure(backup, "unfinished init or restore")
+	testnode.Must(t, os.Rename(a.archive, a.archive+".away"))
+	if _, err := embedded.Restore(t.Context(), s.Opts, backup); err == nil || !strings.Contains(err.Error(), "make the archive available") {
+		t.Errorf("without the archive, error = %v, want one that names it", err)
+	}
+	testnode.Must(t, os.Rename(a.archive+".away", a.archive))
 	s.notices = nil
 	testnode.Must(t, bootstrapOnce(t.Context(), s.Opts, false))
 	s.wantNotice("Continuing from the spare")
