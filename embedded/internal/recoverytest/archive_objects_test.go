@@ -203,8 +203,12 @@ func TestStartSendsFewRequestsAtAnyAge(t *testing.T) {
 	a, backup, segments := startLedgerWithBuckets(t)
 	a.archiveAll()
 	a.Restart()
-	countRequests := func() int {
+	stop := func() {
+		// The feed is a mark, and costs further requests if it ends at an archived entry.
+		testnode.AwaitFeed(t, a.UserClient("auditor"), a.readWholeLog())
 		a.Stop()
+	}
+	countRequests := func() int {
 		before := backup.Requests() + segments.Requests()
 		count, err := testnode.CountDuringAssembly(t.Context(), a.Opts, func() int { return backup.Requests() + segments.Requests() })
 		if err != nil {
@@ -212,13 +216,14 @@ func TestStartSendsFewRequestsAtAnyAge(t *testing.T) {
 		}
 		return count - before
 	}
+	stop()
 	young := countRequests()
 	a.Start()
 	for range 3 {
 		a.sendCharges(1)
 		a.archiveAll()
 	}
-	a.Stop()
+	stop()
 	// Objects that sort after the newest ones stand for years of history.
 	oldestLog, oldestManifest := slices.Max(slices.Collect(maps.Keys(backup.Objects("log/")))), slices.Max(slices.Collect(maps.Keys(segments.Objects("m"))))
 	for i := range 3000 {
