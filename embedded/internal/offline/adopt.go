@@ -98,6 +98,7 @@ func adopt(ctx context.Context, o RecoverOptions, backup backupSource) (r Recove
 	if err != nil {
 		return r, err
 	}
+	f.adoptInterruptedLoss()
 	if len(awaited) == 0 {
 		f.finishDerived(ctx, end)
 	}

@@ -69,6 +69,17 @@ func (rec *recovery) hasRecordedLoss(isLive bool) bool {
 	return head.Gap != nil && len(rec.compared.Conflicts) == 0 && (!head.Gap.Confirmed || isLive && rec.anchor.Seq > 0 && rec.anchor.Time < head.Generation())
 }
 
+// adoptInterruptedLoss continues a restore that was interrupted after it had logged its gap, so that the
+// data directory records the loss too.
+func (rec *recovery) adoptInterruptedLoss() {
+	restoration, _ := rec.node.dir.Home.Restoration() // loading the settings has reported an error
+	gap := rec.audit.State().Head().Gap
+	if rec.historyMissing || restoration == nil || restoration.Finished || gap == nil || gap.Confirmed {
+		return
+	}
+	rec.historyMissing, rec.gapStart = true, gap.From
+}
+
 // requireLossConfirmation marks the data directory so that the node does not write to the ledger
 // until the owner confirms the loss. It also deletes the data that was derived from the lost part
 // of the log. The argument is the end of the recovered log.
