@@ -1,6 +1,7 @@
 package projector
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -34,6 +35,7 @@ type scratchStore struct {
 	storing        chan error
 	writeThreshold int // defaults to scratchRecords
 	resident       int // defaults to aggregate.Resident
+	isReopened     bool
 }
 
 func newScratchStore(in func() (Directory, error)) *scratchStore {
@@ -242,6 +244,12 @@ func (s *scratchStore) Leave(state *aggregate.State) error {
 	if err := errors.Join(s.commitPuts(), s.writeChangedRecords(state, s.dirty, s.leads), s.db.Set(formatVersionKey(), []byte(scratchFormat.current), pebble.NoSync), s.monitor.runGuarded(s.db.Flush)); err != nil {
 		return err
 	}
+	if !s.isReopened { // or a later run would pay for the compactions that the whole history has made due
+		compact := func() error { return s.db.Compact(context.Background(), []byte{0}, []byte{0xff}, false) }
+		if err := s.monitor.runGuarded(compact); err != nil {
+			return err
+		}
+	}
 	s.closed = true
 	return s.closeStore()
 }
@@ -264,7 +272,7 @@ func OpenScratch(in Directory) (*Scratch, *aggregate.State, error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, s.Close())
 	}
-	s.stored = state.Branch()
+	s.stored, s.isReopened = state.Branch(), true
 	return &Scratch{s}, state, nil
 }
 
