@@ -1,14 +1,12 @@
 package bench
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,7 +14,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -68,6 +65,7 @@ func BenchmarkRestore(b *testing.B) {
 			reportRatios(b, "memory", "MiB", before.peaks, after.peaks)
 		})
 	}
+	b.Run("first-send", func(b *testing.B) { benchmarkFirstSend(b, cmp.Or(*keptBackups, b.TempDir())) })
 }
 
 // writeBackup runs the load on the old binary. The directory appears only once it is complete.
@@ -79,11 +77,7 @@ func (l restoreLoad) writeBackup(b *testing.B, backup string) {
 	if l.payload == "protected" {
 		g.contract += "payload: protected\n"
 	}
-	create := exec.CommandContext(b.Context(), g.Program, "init", "--data", g.data)
-	create.Env = child.Environ()
-	if output, err := create.CombinedOutput(); err != nil {
-		b.Fatalf("%s init: %v: %s", g.Program, err, output)
-	}
+	runCommand(b, g.Program, "init", "--data", g.data)
 	defer g.close()
 	stopOn(b, g.serve(b.Context()))
 	clients, err := g.dial()
@@ -111,8 +105,12 @@ func (l restoreLoad) writeBackup(b *testing.B, backup string) {
 // submitPatiently repeats a request that fails, so that a stall on a busy machine does not waste a
 // long run. A repetition returns the same effect.
 func submitPatiently(ctx context.Context, c *client.Client, request wire.SubmitRequest) error {
-	for deadline := time.Now().Add(5 * replyTimeout); ; time.Sleep(time.Second) {
-		if _, err := c.Submit(ctx, request); err == nil || time.Now().After(deadline) {
+	return repeatPatiently(func() error { _, err := c.Submit(ctx, request); return err })
+}
+
+func repeatPatiently(request func() error) error {
+	for deadline := time.Now().Add(30 * replyTimeout); ; time.Sleep(50 * time.Millisecond) {
+		if err := request(); err == nil || time.Now().After(deadline) {
 			return err
 		}
 	}
@@ -135,34 +133,9 @@ type restoringBuild struct {
 func (r *restoringBuild) restore(b *testing.B, backup string, effects int) error {
 	data := filepath.Join(b.TempDir(), "data")
 	defer os.RemoveAll(data)
-	var output bytes.Buffer
-	cmd := exec.CommandContext(b.Context(), r.program, "recover", "--data", data, "--from", backup, "--accept-loss")
-	cmd.Env, cmd.Stdout, cmd.Stderr = child.Environ(), &output, &output
-	began := time.Now()
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	peak := make(chan int64)
-	go func() { peak <- watchPeakMemory(cmd.Process.Pid) }()
-	err := cmd.Wait()
-	r.rates = append(r.rates, float64(effects)/time.Since(began).Seconds())
-	r.peaks = append(r.peaks, float64(<-peak>>20))
-	if err != nil {
-		return fmt.Errorf("%s recover: %w: %s", r.program, err, &output)
-	}
-	cpu := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
-	r.cpu = append(r.cpu, float64(cpu.Microseconds())/float64(effects))
-	return nil
-}
-
-// watchPeakMemory returns a process's peak resident bytes once it has exited, on Linux. The figure
-// from wait(2) would include the memory of this process at the fork.
-func watchPeakMemory(pid int) int64 {
-	for peakKiB := int64(0); ; time.Sleep(20 * time.Millisecond) {
-		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-		_, rest, _ := strings.Cut(string(status), "VmHWM:")
-		if _, err := fmt.Sscan(rest, &peakKiB); err != nil {
-			return peakKiB << 10
-		}
-	}
+	used, err := newMeasuredCommand(b, r.program, "recover", "--data", data, "--from", backup, "--accept-loss").run()
+	r.rates = append(r.rates, float64(effects)/used.elapsed.Seconds())
+	r.cpu = append(r.cpu, float64(used.cpu.Microseconds())/float64(effects))
+	r.peaks = append(r.peaks, used.peakMiB)
+	return err
 }
