@@ -18,6 +18,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -43,6 +44,7 @@ type agingSite struct {
 	api     string // the address of the HTTP API
 
 	backup, archive string
+	backupEvery     time.Duration
 	payloadBytes    string
 	limitSettings   string
 	settings        string // further lines of effectd.yaml
@@ -50,6 +52,7 @@ type agingSite struct {
 
 	elapsed    atomic.Int64 // the offset of the clock, as a time.Duration
 	storeClock *wallClock   // MinIO's, or nil
+	storeURL   string
 	authority  tls.Certificate
 
 	service    *testkit.Service // its record is the oracle
@@ -80,7 +83,8 @@ const agingRefundContract = "name: refund\nversion: 1\nadapter: {kind: caller}\n
 // newAgingSite prepares the files of a site whose backup and archive are directories.
 func newAgingSite(t *testing.T, program string) *agingSite {
 	s := &agingSite{T: t, program: program, dir: t.TempDir(), data: "ledger", api: fmt.Sprint("127.0.0.1:", porttest.Free(t)),
-		backup: t.TempDir(), archive: t.TempDir(), payloadBytes: "1MiB", limitSettings: "log_bytes: 4MiB", receiver: testkit.StartService(t, nil)}
+		backup: t.TempDir(), archive: t.TempDir(), backupEvery: 200 * time.Millisecond,
+		payloadBytes: "1MiB", limitSettings: "log_bytes: 4MiB", receiver: testkit.StartService(t, nil)}
 	s.env = []string{"EFFECTD_ROOT_KEY_FILE=" + s.write("root.key", rand.Text()+rand.Text())}
 	s.authority = s.issue(&x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}, 3650*oneDay)
 	authority, _ := s.encodePEM(s.authority)
@@ -109,7 +113,8 @@ func (s *agingSite) useMinIO() {
 		response, err := http.Get("http://" + address + "/minio/health/cluster")
 		return err == nil && response.Body.Close() == nil && response.StatusCode == http.StatusOK
 	})
-	s.env = append(s.env, miniotest.ClientEnv("http://"+address)...)
+	s.storeURL = "http://" + address
+	s.env = append(s.env, miniotest.ClientEnv(s.storeURL)...)
 	s.backup, s.archive = "s3://private/backup", "s3://private/archive"
 }
 
@@ -234,8 +239,8 @@ func (s *agingSite) status() wire.Status {
 	return decodeJSON[wire.Status](s.T, s.run("ledger", "status", "--json"))
 }
 
-// serve starts the node with the production page's command. It keeps payloads for the given time.
-func (s *agingSite) serve(payloadKeep time.Duration, flags ...string) {
+// configureNode writes the settings, and returns the arguments of the production page's command.
+func (s *agingSite) configureNode(payloadKeep time.Duration, flags ...string) []string {
 	s.Helper()
 	s.write(agingRules+"/effectd.yaml", fmt.Sprintf(`
 tls: {cert: %s, key: %s}
@@ -243,7 +248,7 @@ backup: %s
 limits: {%s}
 archive: {dir: %q, keep: 0s}
 notify: {url: %q}
-backup_every: 200ms
+backup_every: %s
 payload_keep: %s
 payload_bytes: %s
 request_bytes: 1MiB
@@ -253,9 +258,17 @@ response_bytes: 4MiB
 feed_bytes: 1MiB
 denial_bytes: 1MiB
 spool_bytes: 1MiB
-%s`, s.path("tls/server.pem"), s.path("tls/server.key"), s.backup, s.limitSettings, s.archive, s.receiver.URL, payloadKeep, s.payloadBytes, s.settings))
-	cmd := s.command(s.Context(), append([]string{"serve", "--config", agingRules, "--api", s.api,
-		"--listen", "127.0.0.1:0", "--console", "off", "--json"}, flags...)...)
+%s`, s.path("tls/server.pem"), s.path("tls/server.key"), s.backup, s.limitSettings, s.archive, s.receiver.URL, s.backupEvery, payloadKeep, s.payloadBytes, s.settings))
+	if !slices.Contains(flags, "--nats") {
+		flags = append([]string{"--listen", "127.0.0.1:0"}, flags...)
+	}
+	return append([]string{"serve", "--config", agingRules, "--api", s.api, "--console", "off", "--json"}, flags...)
+}
+
+// serve starts the node. It keeps payloads for the given time.
+func (s *agingSite) serve(payloadKeep time.Duration, flags ...string) {
+	s.Helper()
+	cmd := s.command(s.Context(), s.configureNode(payloadKeep, flags...)...)
 	node := startWithLauncher(s.T, cmd, "", func(cmd *exec.Cmd) error {
 		s.start(cmd)
 		return nil
