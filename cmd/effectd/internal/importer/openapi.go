@@ -18,10 +18,6 @@ const PlaceholderOrigin = "https://service.invalid"
 // maxPathBytes is the maximum length in bytes of a path, a server URL or an operationId.
 const maxPathBytes = 2000
 
-// maxSecuritySchemes limits both the number of an endpoint's security requirements and the number
-// of schemes in each requirement.
-const maxSecuritySchemes = 16
-
 // An API holds the user's settings for importing an OpenAPI document.
 type API struct {
 	BaseURL string   // if set, overrides the servers listed in the document
@@ -121,7 +117,7 @@ func (e endpoint) newDraft(_ *Candidate, schemas *schemaConverter) (*draft, erro
 		r.notes = append(r.notes, "the document does not specify an absolute server URL; set adapter.url, or import the "+
 			"document with --base-url")
 	}
-	if err := r.addSecurity(base.Hostname()); err != nil {
+	if err := r.addSecurity(base); err != nil {
 		return nil, err
 	}
 	return r.build(r.origin + escapeLiteral(strings.TrimRight(base.EscapedPath(), "/")))
@@ -155,9 +151,8 @@ func (e endpoint) baseURL() (*url.URL, error) {
 }
 
 var (
-	validHostPattern       = regexp.MustCompile(`^[A-Za-z0-9._:\[\]-]+$`)
-	invalidSecretNameChars = regexp.MustCompile(`[^A-Z0-9]+`)
-	pathEscapePattern      = regexp.MustCompile(`%[0-9A-Fa-f]{2}|[^A-Za-z0-9._~!&'()*+,;=:@/-]`)
+	validHostPattern  = regexp.MustCompile(`^[A-Za-z0-9._:\[\]-]+$`)
+	pathEscapePattern = regexp.MustCompile(`%[0-9A-Fa-f]{2}|[^A-Za-z0-9._~!&'()*+,;=:@/-]`)
 )
 
 // escapeLiteral percent-encodes path characters that have a special meaning in URLs or templates.
@@ -168,101 +163,4 @@ func escapeLiteral(path string) string {
 		}
 		return strings.ReplaceAll(url.QueryEscape(s), "+", "%20")
 	})
-}
-
-// addSecurity configures authentication from one of the endpoint's alternative security
-// requirements. It picks the first supported alternative, preferring those that need only one
-// secret.
-func (r *requestBuilder) addSecurity(host string) (err error) {
-	components, _ := r.root["components"].(object)
-	defined, _ := components["securitySchemes"].(object)
-	alternatives, isDeclared := r.op["security"].([]any)
-	if !isDeclared {
-		alternatives, _ = r.root["security"].([]any)
-	}
-	if !isDeclared && len(alternatives) == 0 && len(r.Secrets) > 0 {
-		// The owner has credentials, although the document asks for none.
-		if len(defined) != 1 {
-			defined = object{"bearer": object{"type": "http", "scheme": "bearer"}}
-		}
-		for name := range defined {
-			alternatives = []any{object{name: nil}}
-			r.note(fmt.Sprintf("the document does not say how to authenticate here, so --secret is used for the scheme %.100q", name))
-		}
-	}
-	var best *credentials
-	for _, alternative := range alternatives[:min(len(alternatives), maxSecuritySchemes)] {
-		schemes, _ := alternative.(object)
-		c := &credentials{host: host, names: r.Secrets}
-		if len(schemes) == 0 || len(schemes) > maxSecuritySchemes {
-			continue
-		}
-		var failure error
-		for _, name := range slices.Sorted(maps.Keys(schemes)) {
-			// If the scheme is missing, [credentials.addScheme] reports the error.
-			scheme, _ := dereference(r.root, defined[name])
-			failure = cmp.Or(failure, c.addScheme(name, scheme))
-		}
-		if err = cmp.Or(err, failure); failure == nil && (best == nil || len(c.secrets) < len(best.secrets)) {
-			best = c
-		}
-	}
-	if best != nil {
-		r.headers, r.auth, r.secrets, err = best.headers, best.auth, best.secrets, nil
-	}
-	if len(r.Secrets) > len(r.secrets) {
-		r.note("the document gives this endpoint no use for " + strings.Join(r.Secrets[len(r.secrets):], ", ") + ", which is therefore not sent")
-	}
-	return err
-}
-
-// credentials holds the adapter settings that satisfy one security requirement.
-type credentials struct {
-	host    string
-	names   []string // user-supplied secret names
-	headers orderedObject
-	auth    orderedObject
-	secrets []string
-}
-
-// declareSecret declares a secret and returns its name. The name is derived from the host that the
-// secret is sent to, so that a document cannot request a secret that belongs to another service
-// (invariant I3).
-func (c *credentials) declareSecret(kind string) string {
-	name := "API_" + strings.TrimPrefix(invalidSecretNameChars.ReplaceAllString(strings.ToUpper(c.host), "_"), "API_")
-	// Hosts such as api-pay.com and api.pay.com must get different secret names.
-	if len(name) > 48 || strings.ContainsAny(c.host, "-_") {
-		name = name[:min(len(name), 39)] + "_" + strings.ToUpper(digestPrefix(c.host))
-	}
-	if "https://"+c.host == PlaceholderOrigin {
-		name = "API"
-	}
-	if name += "_" + kind; slices.Contains(c.secrets, name) {
-		name += fmt.Sprint("_", len(c.secrets)+1)
-	}
-	if len(c.secrets) < len(c.names) {
-		name = c.names[len(c.secrets)]
-	}
-	c.secrets = append(c.secrets, name)
-	return name
-}
-
-func (c *credentials) addScheme(name string, scheme object) error {
-	kind := stringValue(scheme["type"])
-	isHTTP := func(want string) bool {
-		return kind == "http" && strings.EqualFold(stringValue(scheme["scheme"]), want)
-	}
-	switch {
-	case isHTTP("bearer"), kind == "oauth2", kind == "openIdConnect":
-		c.headers = append(c.headers, member{"Authorization", "Bearer ${secret." + c.declareSecret("SECRET") + "}"})
-	case isHTTP("basic"):
-		c.auth = orderedObject{{"kind", "basic"}, {"user", c.declareSecret("USER")}, {"password", c.declareSecret("PASSWORD")}}
-	case kind == "apiKey" && scheme["in"] == "header":
-		c.headers = append(c.headers, member{truncate(stringValue(scheme["name"]), maxPathBytes), "${secret." + c.declareSecret("SECRET") + "}"})
-	case kind == "apiKey" && scheme["in"] == "query":
-		return errors.New("the endpoint requires an API key in the URL, but effectd never puts secrets in URLs")
-	default:
-		return fmt.Errorf("the security scheme %.100q is either undefined or unsupported", name)
-	}
-	return nil
 }

@@ -33,7 +33,7 @@ type operationImportCmd struct {
 	ReadOnly   []string      `placeholder:"NAME" help:"Mark these tools or endpoints as read-only."`
 	ErrorsFail []string      `placeholder:"NAME" help:"Record an error from these MCP tools as the outcome \"failed\" instead of leaving it unknown. Use this only for a tool that changes nothing when it returns an error."`
 	Prefix     string        `placeholder:"TEXT" help:"Prefix to add to each operation name."`
-	Secret     []string      `placeholder:"NAME" help:"Names of the secrets that the service requires. They are passed as environment variables with --mcp-command, as a bearer token with --mcp-url, and as API credentials with --openapi."`
+	Secret     []string      `placeholder:"NAME" help:"Names of the secrets that the service requires. They are passed as environment variables with --mcp-command, as a bearer token with --mcp-url, and as API credentials with --openapi. For OAuth, one name is a fixed token, and two are the client's ID and secret."`
 	BaseURL    string        `name:"base-url" placeholder:"URL" help:"Base URL of the API. Overrides the servers in the OpenAPI document."`
 	Timeout    time.Duration `default:"1m" help:"Timeout for listing an MCP server's tools (default: ${default})."`
 	secretSource
