@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// defaultKeyHeader carries the key of every request that has a body.
+const defaultKeyHeader = "Idempotency-Key"
+
 // A keyHeader is a header in which an endpoint takes an idempotency key.
 type keyHeader struct {
 	name       string
@@ -32,6 +35,7 @@ var keyFormats = []keyFormat{
 const (
 	maxKeyPatternBytes = 1000
 	maxKeySchemas      = 16
+	maxSearchedBytes   = 64 << 10 // of each description (invariant I4)
 )
 
 // addKeyHeaders sends the idempotency key in the headers that the endpoint declares, in a format that
@@ -39,21 +43,49 @@ const (
 // gets that header only if it is required.
 func (r *requestBuilder) addKeyHeaders(hasBody bool) {
 	sent := slices.DeleteFunc(r.keyHeaders, func(h keyHeader) bool {
-		isConventional := strings.EqualFold(h.name, "Idempotency-Key") || strings.EqualFold(h.name, "X-Idempotency-Key")
+		isConventional := strings.EqualFold(h.name, defaultKeyHeader) || strings.EqualFold(h.name, "X-"+defaultKeyHeader)
 		return isConventional && !hasBody && !h.isRequired
 	})
-	if format := r.selectKeyFormat(sent); format != keyFormats[0] {
+	switch format := r.selectKeyFormat(sent); {
+	case format != keyFormats[0]:
 		r.idempotency = orderedObject{{"header", sent[0].name}, {"format", format.name}}
-		r.note(fmt.Sprintf("the header %.100q does not allow the ledger's key of %d characters, so the service receives %d bits of it, as %s",
-			sent[0].name, len(keyFormats[0].shape), format.bits, format.name))
+		r.note(fmt.Sprintf("the header %.100q does not allow the ledger's key of %d characters, so the service receives %d bits of it, as %s "+
+			"(%d characters); to change that, edit idempotency.format", sent[0].name, len(keyFormats[0].shape), format.bits, format.name, len(format.shape)))
 		sent = sent[1:]
+	case len(sent) > 0:
+		r.noteWholeKey(sent[0].name, hasBody)
+	case hasBody && r.mentionsIdempotency():
+		r.noteWholeKey(defaultKeyHeader, hasBody)
 	}
 	for _, h := range sent {
-		isSentByAdapter := hasBody && r.idempotency == nil && strings.EqualFold(h.name, "Idempotency-Key")
-		if !isSentByAdapter {
+		if !r.isSentByAdapter(h.name, hasBody) {
 			r.headers = append(r.headers, member{h.name, "${idempotency_key}"})
 		}
 	}
+}
+
+// isSentByAdapter reports whether a request has the key in a header that the file does not mention.
+func (r *requestBuilder) isSentByAdapter(header string, hasBody bool) bool {
+	return hasBody && r.idempotency == nil && strings.EqualFold(header, defaultKeyHeader)
+}
+
+// noteWholeKey tells the owner which key a header gets. A document can limit the key in words, in any
+// place and language, so the importer does not try to recognize a limit.
+func (r *requestBuilder) noteWholeKey(header string, hasBody bool) {
+	remedy := fmt.Sprintf(`add idempotency: {header: %.100q, format: "${uuid4}"}`, header)
+	if !r.isSentByAdapter(header, hasBody) {
+		remedy = "remove the header from adapter.headers, and " + remedy
+	}
+	r.note(fmt.Sprintf(`the header %.100q gets the ledger's key of %d characters, "ek_" and hexadecimal digits. If the service needs a UUID or `+
+		"a shorter key, %s before the first request; ${hex32} and ${hex40} are other formats", header, len(keyFormats[0].shape), remedy))
+}
+
+// mentionsIdempotency reports whether a description may be about a key header that is not declared.
+func (e endpoint) mentionsIdempotency() bool {
+	info, _ := e.root["info"].(object)
+	return slices.ContainsFunc([]any{e.op["summary"], e.op["description"], e.item["description"], info["description"]}, func(text any) bool {
+		return strings.Contains(strings.ToLower(truncate(stringValue(text), maxSearchedBytes)), "idempoten")
+	})
 }
 
 // selectKeyFormat returns the strongest format that all the headers allow. Without one, it adds a note,

@@ -14,8 +14,8 @@ func TestImportedKeyFitsItsHeader(t *testing.T) {
 	const body, whole = `requestBody: {content: {application/json: {schema: {type: object}}}, required: true},`, `ek_[0-9a-f]{64}`
 	const uuid = `[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}`
 	for _, c := range []struct{ schema, key, note string }{
-		{`{type: string}`, whole, ""},
-		{`{maxLength: 67, pattern: '^\w+$'}`, whole, ""},
+		{`{type: string}`, whole, "gets the ledger's key of 67 characters"},
+		{`{maxLength: 67, pattern: '^\w+$'}`, whole, "gets the ledger's key of 67 characters"},
 		{`{maxLength: 64}`, `[0-9a-f]{40}`, "160 bits"},
 		{`{$ref: '#/x/key'}`, `[0-9a-f]{32}`, "128 bits"},
 		{`{anyOf: [{$ref: '#/x/loop'}, {type: 'null'}]}`, `[0-9a-f]{40}`, "160 bits"},
@@ -47,7 +47,7 @@ func TestImportedKeyFitsItsHeader(t *testing.T) {
 				}
 				file, _ := all[0].File()
 				notes := strings.Join(file.Notes, "\n")
-				if !strings.Contains(notes, c.note) || strings.Contains(notes, name) != (c.note != "") {
+				if !strings.Contains(notes, c.note) || !strings.Contains(notes, name) {
 					t.Errorf("%s: notes = %q, want %q with the header's name", c.schema, notes, c.note)
 				}
 				if contract.Supports()["key_enforced"] {
@@ -66,5 +66,41 @@ func TestOptionalKeyHeaderWithoutBodyNeedsNoFormat(t *testing.T) {
 	}
 	if c := compile(t, all[0]); c.Idempotency != nil {
 		t.Errorf("idempotency = %+v, want none, because the section would send a header that proxies repeat", c.Idempotency)
+	}
+}
+
+// The test edits each file as its note says.
+func TestKeyThatIsLimitedInWordsHasANoteWithARemedy(t *testing.T) {
+	const body = `requestBody: {content: {application/json: {schema: {type: object}}}}`
+	section := regexp.MustCompile(`add (idempotency: \{.*"\})`)
+	for _, c := range []struct{ definition, rest, header string }{
+		{body + `, parameters: [{in: header, name: Idempotency-Key, description: up to 64 characters}]`, "", "Idempotency-Key"},
+		{body + `, parameters: [{in: header, name: X-Idempotency-Key, schema: {description: a UUID}}]`, "", "X-Idempotency-Key"},
+		{`description: höchstens 40 Zeichen, parameters: [{in: header, name: Idempotency-Key, required: true}]`, "", "Idempotency-Key"},
+		{body + `, description: Send a UUID as Idempotency-Key.`, "", "Idempotency-Key"},
+		{body, "info: {description: An idempotency key has up to 64 characters.}", "Idempotency-Key"},
+		{body, "", ""},
+		{`description: This request is idempotent.`, "", ""},
+	} {
+		file, err := importEndpoint(t, API{}, "/x", "{"+c.definition+"}", c.rest).File()
+		notes, text := strings.Join(file.Notes, "\n"), string(file.Text)
+		if err != nil || strings.Contains(notes, "67 characters") != (c.header != "") {
+			t.Fatalf("%+v: notes = %q, error = %v; want the key's length only with a header", c, notes, err)
+		}
+		if c.header == "" {
+			continue
+		}
+		if strings.Contains(notes, "remove the header") {
+			text = regexp.MustCompile(`(?m)^  headers: .*\n`).ReplaceAllString(text, "")
+		}
+		contract, err := operation.Propose("x.yaml", []byte(text+section.FindStringSubmatch(notes)[1]+"\n"))
+		if err != nil {
+			t.Fatalf("%+v: the edited file does not load: %v", c, err)
+		}
+		call, err := contract.HTTPSend(operation.Input{Payload: mustParsePayload(t, `{"body":{}}`), IdempotencyKey: events.IdempotencyKey("ek_" + events.DigestOf("step"))})
+		headers := fmt.Sprint(call.Header)
+		if err != nil || strings.Contains(headers, "ek_") || !regexp.MustCompile(`\[`+c.header+` [0-9a-f-]{36}\]`).MatchString(headers) {
+			t.Errorf("%+v: headers = %s, error = %v; want only a UUID", c, headers, err)
+		}
 	}
 }
