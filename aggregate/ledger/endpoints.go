@@ -32,7 +32,7 @@ type payloadStore interface {
 	// Seal performs the next step of encrypting and storing a protected payload. See
 	// [aggregate.Sealing] for the steps.
 	Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealing, *wire.Error)
-	// Shred overwrites an effect's payload, and reports whether the payload still existed.
+	// Shred erases an effect's payload, and reports whether the payload still existed.
 	Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (bool, error)
 }
 

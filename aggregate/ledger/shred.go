@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// shred overwrites an effect's stored responses and, if the effect is terminal, its protected
+// shred erases an effect's stored responses and, if the effect is terminal, its protected
 // payload. The log can still be verified.
 func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (_ any, refusal *wire.Error) {
 	state := e.currentState(ctx).Reading()

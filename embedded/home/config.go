@@ -93,8 +93,8 @@ type Config struct {
 	// PayloadKeep is how long a protected payload is kept after its effect ends.
 	// Values: duration, at least 1ms.
 	PayloadKeep Duration `yaml:"payload_keep"`
-	// PayloadOverwrite is whether an expired payload is overwritten, for which an external server
-	// writes up to 8 MiB. See docs/operations/users.md#overwriting.
+	// PayloadOverwrite is whether the server rewrites an expired payload's file, for which an external
+	// server writes up to 8 MiB. See docs/operations/users.md#overwriting.
 	// Values: boolean.
 	// Default: `true`.
 	PayloadOverwrite *bool `yaml:"payload_overwrite"`

@@ -73,7 +73,7 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # queued_per_principal:
 # How long a protected payload is kept after its effect has ended.
 # payload_keep: 720h
-# Whether an expired payload is overwritten. An external server writes up to 8 MiB for each.
+# Whether the server rewrites an expired payload's file. An external server writes up to 8 MiB for each.
 # payload_overwrite: true
 # How long responses from services are kept, and how much space they can use. You can read them
 # with the "effectd response" command.

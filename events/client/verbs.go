@@ -148,9 +148,10 @@ func (c *Client) Usage(ctx context.Context) (wire.UsageReply, error) {
 	return Call[wire.EmptyRequest, wire.UsageReply](ctx, c, wire.LedgerUsage, wire.EmptyRequest{})
 }
 
-// Shred permanently erases the service responses that are stored for an effect. If the effect is
+// Shred erases the service responses that are stored for an effect. If the effect is
 // terminal, Shred also erases its protected payload. For an effect with a protected payload, the
-// reply's Repeat field is true if there was nothing left to erase.
+// reply's Repeat field is true if there was nothing left to erase. Copies can remain, for example
+// in backups and in a disk's freed sectors.
 func (c *Client) Shred(ctx context.Context, r wire.EffectReasonRequest) (wire.Effect, error) {
 	return Call[wire.EffectReasonRequest, wire.Effect](ctx, c, wire.PayloadShred, r)
 }

@@ -19,8 +19,8 @@
 //	I5  A denial never contains values from the payload.
 //	I6  The caller's identity comes from the NATS subject.
 //	I7  An endpoint never waits for a denial to be stored. Dropped denials are counted.
-//	I8  If a request may contain a protected payload, it is overwritten on disk once it
-//	    has been decided.
+//	I8  If a request may contain a protected payload, it is erased from the stream's files once it
+//	    has been decided. Package sealed describes the limits of an erasure.
 //	I9  An idle principal uses no resources. Any number of principals can have waiting
 //	    requests, because the queue does not use JetStream consumers.
 //	I10 A step is reported as denied only if none of its requests is in the queue. A node

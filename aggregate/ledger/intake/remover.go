@@ -93,7 +93,7 @@ func (w *worker) removeGroup(ctx, removal context.Context, group []decidedReques
 		return
 	}
 	w.removeEach(ctx, removal, slices.DeleteFunc(group, func(d decidedRequest) bool { return !d.isProtected }))
-	// A shutdown may have left a protected request, which a purge would not overwrite (invariant I8).
+	// A shutdown may have left a protected request, which a purge would not erase (invariant I8).
 	if ctx.Err() != nil || w.config.Purger.PurgeThrough(wire.RequestStream, w.subject(), plain[len(plain)-1].seq) != nil {
 		w.removeEach(ctx, removal, plain)
 	}
@@ -129,7 +129,7 @@ func (w *worker) removeUntilGone(ctx, removal context.Context, d decidedRequest)
 }
 
 // remove deletes a request from the queue. If the request may contain a protected payload, remove
-// also overwrites it, because a deleted message otherwise remains in the stream's file for some
+// also erases it, because a deleted message otherwise remains in the stream's file for some
 // time (invariant I8).
 func (w *worker) remove(ctx context.Context, d decidedRequest) error {
 	if d.isProtected {
@@ -137,7 +137,7 @@ func (w *worker) remove(ctx context.Context, d decidedRequest) error {
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		w.log.Warn("cannot securely erase a request with a protected payload; deleting it without overwriting", "principal", w.caller.Actor(), "error", err)
+		w.log.Warn("cannot erase a request with a protected payload; deleting it, which leaves it in the server's files", "principal", w.caller.Actor(), "error", err)
 	}
 	return w.requests.DeleteMsg(ctx, d.seq)
 }

@@ -19,13 +19,17 @@
 //	S5  A payload is never removed while an unfinished effect may still need it, and does
 //	    not expire while a request that has stored or read it is being decided.
 //	S6  The result of a protected effect is logged only as ciphertext, and cannot be decrypted
-//	    after the payload has been shredded.
+//	    without a copy of the stored payload.
 //	S7  Storing a response never blocks the caller. A response that cannot be stored is dropped.
 //	S8  Once an effect has been shredded, none of the responses received before then can be
-//	    read, including a response that another node is still writing.
+//	    read from the stream, including a response that another node is still writing.
 //	S9  The exception of an unknown call does not expire while the call is unknown.
 //	S10 Before an expired payload is removed, the time at which its effect ended is recorded. The
 //	    effects that had ended by then have expired, even if the time to keep payloads is raised.
+//
+// To erase a message, the server writes its block to a new file without it, and renames that file.
+// The old file's sectors are only freed. A server with JetStream's encryption, and a replica that
+// catches up from a snapshot, merely delete the message, which leaves it in the block's file.
 //
 // A single X25519 key is used for both encryption and digests. Every node has a copy of this key in
 // a file.

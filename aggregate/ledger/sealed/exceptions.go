@@ -111,5 +111,5 @@ func (r *Responses) expireException(ctx context.Context, id events.EffectID, wal
 	if err != nil {
 		return err
 	}
-	return stream.DeleteMsg(ctx, m.Sequence) // a marker has nothing to overwrite
+	return stream.DeleteMsg(ctx, m.Sequence) // a marker has nothing to erase
 }

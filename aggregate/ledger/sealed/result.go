@@ -75,9 +75,8 @@ func (s *Store) OpenResult(ctx context.Context, e *aggregate.Effect, sealed stri
 // newResultCipher returns the cipher that is used to encrypt an effect's results.
 //
 // The cipher's key is derived from the payload's stored ciphertext, which starts with a random
-// nonce and is not stored anywhere else in the ledger. As a result, once the ciphertext has been
-// overwritten, the key cannot be derived again, even by someone who has the payload key and can
-// guess the payload.
+// nonce and is not stored anywhere else in the ledger. Without a copy of the ciphertext, the key
+// cannot be derived again, even by someone who has the payload key and can guess the payload.
 func (p unsealedPayload) newResultCipher() (cipher.AEAD, error) {
 	key, err := hkdf.Key(sha256.New, p.ciphertext, p.key.salt, "effectd result", 32)
 	if err != nil {

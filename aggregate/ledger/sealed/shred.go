@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Shred overwrites an effect's stored responses and protected payload, if any. It reports whether
-// there was anything to overwrite. The caller must first check that the payload is no longer needed
+// Shred erases an effect's stored responses and protected payload, if any. It reports whether
+// there was anything to erase. The caller must first check that the payload is no longer needed
 // (invariant S5).
 func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)

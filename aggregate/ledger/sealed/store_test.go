@@ -48,8 +48,14 @@ type fixture struct {
 
 func newFixture(t *testing.T, c Config) *fixture {
 	t.Helper()
+	return newFixtureWithServerKey(t, c, "")
+}
+
+// newFixtureWithServerKey turns on JetStream's encryption, unless the key is empty.
+func newFixtureWithServerKey(t *testing.T, c Config, serverKey string) *fixture {
+	t.Helper()
 	dir := t.TempDir()
-	srv := testkit.StartNATS(t, &server.Options{JetStream: true, StoreDir: dir, MaxPayload: 2 << 20})
+	srv := testkit.StartNATS(t, &server.Options{JetStream: true, StoreDir: dir, MaxPayload: 2 << 20, JetStreamKey: serverKey})
 	js := srv.ConnectJetStream()
 	key := newKey(t)
 	if err := Create(t.Context(), js, c, key); err != nil {

@@ -24,8 +24,8 @@ type Config struct {
 	// The default is 7 days.
 	ResponseKeep time.Duration
 
-	// NoOverwrite makes the store delete expired ciphertext without overwriting it. [Store.Shred]
-	// overwrites regardless.
+	// NoOverwrite makes the store delete expired ciphertext without erasing it. [Store.Shred]
+	// erases regardless.
 	NoOverwrite bool
 	// Embedded, if not nil, is the embedded server that has the streams.
 	Embedded blockStore

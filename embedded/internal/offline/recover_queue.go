@@ -170,7 +170,7 @@ func (rec *recovery) recoverQueue(ctx context.Context, js jetstream.JetStream, k
 	}
 	rec.deniedRequests = len(outdated)
 	for _, m := range queued {
-		// Overwrite the request if possible, because it may contain a protected payload.
+		// Erase the request if possible, because it may contain a protected payload.
 		if stream.SecureDeleteMsg(ctx, m.Seq) != nil {
 			if err := stream.DeleteMsg(ctx, m.Seq); err != nil {
 				return err

@@ -22,11 +22,12 @@ func describeErasing(ctx context.Context, h *home.Home) []Diagnosis {
 			return nil
 		}
 	}
-	const cost = "an external NATS server rewrites a block of up to 8 MiB to overwrite "
+	const cost = "an external NATS server rewrites a block of up to 8 MiB to erase "
+	const advice = "; erasing does not overwrite the disk's sectors, so use encrypted disks"
 	if *cfg.PayloadOverwrite {
 		return []Diagnosis{newOKDiagnosis("erasing", cost+"each protected payload that expires, is shredded or leaves the queue; "+
-			"with payload_overwrite: false in effectd.yaml, expired ones are deleted without that, and their ciphertext can remain on its disk")}
+			"with payload_overwrite: false in effectd.yaml, expired ones are deleted without that, and their ciphertext can remain in its files"+advice)}
 	}
-	return []Diagnosis{newOKDiagnosis("erasing", "payload_overwrite is false, so the ciphertext of expired payloads can remain on the servers' disks; "+
-		cost+"each protected payload that is shredded or leaves the queue")}
+	return []Diagnosis{newOKDiagnosis("erasing", "payload_overwrite is false, so the ciphertext of expired payloads can remain in the servers' files; "+
+		cost+"each protected payload that is shredded or leaves the queue"+advice)}
 }

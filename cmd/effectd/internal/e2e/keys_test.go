@@ -222,7 +222,7 @@ func TestPayloadShred(t *testing.T) {
 	do("task", "open", "shop", "--budget", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	e := decodeJSON[wire.Effect](t, do("submit", "-t", "shop", "-o", "charge", `{"account":"alice","amount":5}`, "--wait", "terminal", "--json").want(t, 0))
 	for _, says := range []string{"Shredded the data", "already been erased"} {
-		if r := do("payload", "shred", string(e.EffectID), "--reason", "test").want(t, 0); !strings.Contains(r.out, says) {
+		if r := do("payload", "shred", string(e.EffectID), "--reason", "test").want(t, 0).wantStdout(t, "sectors", "encrypted", "versions"); !strings.Contains(r.out, says) {
 			t.Errorf("%s, want %q", r.out, says)
 		}
 	}

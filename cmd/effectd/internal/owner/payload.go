@@ -15,8 +15,12 @@ type PayloadCmd struct {
 	Shred payloadShredCmd `cmd:"" help:"Erase an effect's stored responses. If the effect is terminal, also erase its protected payload. The log records who erased it."`
 }
 
-// payloadShredCmd permanently erases an effect's protected payload and stored responses. The name
-// of a step selects all of its attempts.
+// remainingCopiesNotice names the places that an erasure does not reach.
+const remainingCopiesNotice = "The disk's sectors are not overwritten, so use an encrypted disk. Copies can remain in freed sectors, in snapshots and " +
+	"replication logs, on a replica that was down, in files under JetStream's encryption, in backups, and in the object versions that a bucket keeps."
+
+// payloadShredCmd erases an effect's protected payload and stored responses. The name of a step
+// selects all of its attempts.
 type payloadShredCmd struct {
 	cli.Target
 	cli.EffectRef
@@ -33,7 +37,7 @@ func (c *payloadShredCmd) Run(e *cli.Env) error {
 		}
 		if err := c.Ask(e, "Erase the data?", func(p *cli.Page) {
 			for _, id := range attempts {
-				p.Field("erases", "the stored responses and the protected payload of effect "+string(id)+", permanently")
+				p.Field("erases", "the stored responses and the protected payload of effect "+string(id)+", which the ledger loses permanently")
 			}
 		}); err != nil {
 			return err
@@ -58,13 +62,17 @@ func (c *payloadShredCmd) shred(ctx context.Context, e *cli.Env, l *client.Clien
 	}
 	e.Show(x, func(p *cli.Page) {
 		if x.Repeat {
-			p.Line("The payload of " + string(x.EffectID) + " has already been erased or deleted, so nothing was overwritten now.")
+			p.Line("The payload of " + string(x.EffectID) + " has already been erased or deleted, so nothing was erased now.")
 			p.Line("If it expired with payload_overwrite: false, its ciphertext may remain in the NATS server's files.")
-			return
+		} else {
+			p.Line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and its protected payload, if it had one.")
+			p.Line("If the payload was not protected, it remains in the log. The log can still be verified.")
 		}
-		p.Line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and its protected payload, if it had one.")
-		p.Line("If the payload was not protected, it remains in the log. The log can still be verified.")
+		p.Line(remainingCopiesNotice)
 	})
+	if e.JSON {
+		e.Note("%s", remainingCopiesNotice)
+	}
 	warnIfShredIsUnrecorded(ctx, e, l, x)
 	return nil
 }
