@@ -133,7 +133,7 @@ func describeDoubt(err error, isDecline bool) string {
 // isRejection reports whether an HTTP status shows that the service did not act. A decline must also be final.
 func isRejection(status int, isDecline bool) bool {
 	switch status {
-	case http.StatusRequestTimeout, http.StatusConflict:
+	case 408, 409, 424, 444, 460, 499: // a timeout, a conflict, a failed dependency or a cancellation
 		return false
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusTooManyRequests:
 		return !isDecline

@@ -410,8 +410,8 @@ export interface OnceOptions<T> {
   /** Looks for the action at the service if an earlier call left the outcome unknown. */
   check?: (attempt: Attempt) => Found<T> | NotFound | null | void | PromiseLike<Found<T> | NotFound | null | void>;
   /**
-   * The classes of errors that prove that nothing was done. A timeout, a lost connection, an unreadable response, 408, 409
-   * and a status outside 4xx never do. List {@link NotConnected} to get through an outage of the service.
+   * The classes of errors that prove that nothing was done. A timeout, a lost connection, an unreadable response, a status
+   * outside 4xx, 408, 409, 424, 444, 460 and 499 never do. List {@link NotConnected} to get through an outage of the service.
    */
   nothingDone?: readonly (abstract new (...args: any[]) => unknown)[];
   /**

@@ -167,7 +167,7 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     });
     t.after(() => executor.stop());
     assert.equal((await users.producer.do(ship("200-429"))).outcome, "no_effect");
-    for (const order of ["timeout", "500-429", "303"]) assert.equal((await users.producer.do(ship(order))).kind, "unknown", order);
+    for (const order of ["timeout", "499-429", "500-429", "303"]) assert.equal((await users.producer.do(ship(order))).kind, "unknown", order);
   });
 
   test("rejects a copied data directory", async (t) => {

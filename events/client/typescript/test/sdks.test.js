@@ -23,7 +23,7 @@ const faults = {
   "a gateway's page": (response) => response.writeHead(504).end("<p>Gateway"),
   "a redirect to nothing": (response, { method }) => (method === "POST" ? response.writeHead(303, { location: "/receipt" }).end() : refuse(404)(response)),
   "a redirect loop": (response) => response.writeHead(303, { location: "/receipt" }).end(),
-  ...Object.fromEntries([408, 409, 500, 504].map((status) => [status, refuse(status)])),
+  ...Object.fromEntries([408, 409, 499, 500, 504].map((status) => [status, refuse(status)])),
 };
 
 /** These are visible only to a library that reads the body of an error. */

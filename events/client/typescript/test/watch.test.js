@@ -85,7 +85,7 @@ for (const [name, create] of Object.entries(clients)) {
     };
     const { url } = await httpService(t, (response, { url }) => (faults[url] ? faults[url](response) : response.writeHead(Number(url.slice(1))).end()));
     const post = create({});
-    for (const [first, want] of Object.entries({ lost: "unknown", cut: "unknown", chunk: "unknown", 409: "unknown", 502: "unknown", 429: "no_effect" })) {
+    for (const [first, want] of Object.entries({ lost: "unknown", cut: "unknown", chunk: "unknown", 409: "unknown", 499: "unknown", 502: "unknown", 429: "no_effect" })) {
       const fn = async () => {
         await post(url + first).catch(() => {});
         await post(url + 429);

@@ -112,7 +112,7 @@ LIBRARIES = [
     *(with_requests, with_httpx, with_async_httpx, with_urllib, with_urllib3),
     *(with_aiohttp, with_stripe, with_botocore),
 ]
-FAULTS = ["timeout", "stalled body", "reset", *RAW, 302, 408, 409, 500, 504]
+FAULTS = ["timeout", "stalled body", "reset", *RAW, 302, 408, 409, 499, 500, 504]
 
 
 class AppError(Exception):

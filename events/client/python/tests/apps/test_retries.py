@@ -24,7 +24,7 @@ from test_outage import offline, use_async_stripe, use_stripe  # noqa: F401
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*the outcome is unknown, because:RuntimeWarning")
 
-LOSSES = ["close", "reset", "cut off", "cut chunk", 500]
+LOSSES = ["close", "reset", "cut off", "cut chunk", 499, 500]
 IS_MONITORED = sys.version_info >= (3, 12)
 
 

@@ -5,6 +5,7 @@
 const { executionAsyncId } = require("node:async_hooks");
 const { errorMonitor } = require("node:events");
 const { chainOf, isConnectFailure } = require("../causes.cjs");
+const { isRejection } = require("./protocols.cjs");
 const { traceOf } = require("./socket.cjs");
 
 /** @typedef {import("./socket.cjs").SocketTrace} SocketTrace */
@@ -215,7 +216,7 @@ class Activity {
     this.lastStatus = status;
     if (this.#refusedByProxy.has(request)) {
       this.proxyStatus = status;
-    } else if (status >= 500 || status === 408 || status === 409) {
+    } else if (!isRejection(status)) {
       this.hasOpenRequest = true;
     } else {
       this.hasRejection = true;

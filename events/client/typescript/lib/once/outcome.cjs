@@ -5,7 +5,7 @@
 
 const { causesOf, chainOf, isConnectFailure } = require("../causes.cjs");
 const { Declined, InvalidRequest, NotConnected, NothingDone } = require("../errors.cjs");
-const { isGreeting, smtpReplyOf, verdictOf } = require("./protocols.cjs");
+const { isGreeting, isRejection, smtpReplyOf, verdictOf } = require("./protocols.cjs");
 
 /** @typedef {import("./once.cjs").Call} Call */
 
@@ -158,11 +158,6 @@ function mayHaveActed(link) {
 /** @param {string} label */
 function isInconclusive(label) {
   return interruption.test(label) || inconclusive.some((pattern) => pattern.test(label));
-}
-
-/** @param {number} status */
-function isRejection(status) {
-  return status >= 400 && status < 500 && status !== 408 && status !== 409;
 }
 
 /**

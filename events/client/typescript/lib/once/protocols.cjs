@@ -1,6 +1,6 @@
 "use strict";
 
-// Reads the codes of gRPC, SMTP and curl from the properties of an error.
+// Judges HTTP statuses, and reads the codes of gRPC, SMTP and curl from the properties of an error.
 
 const { isConnectFailure } = require("../causes.cjs");
 
@@ -25,6 +25,14 @@ const grpcVerdicts = {
 };
 
 const nodemailerCodes = new Set(["EAUTH", "EENVELOPE", "EMESSAGE", "EPROTOCOL", "ESTREAM", "ETLS"]);
+
+/** A timeout, a conflict, a failed dependency or a cancellation can follow the action. */
+const inconclusiveStatuses = new Set([408, 409, 424, 444, 460, 499]);
+
+/** Reports whether an HTTP status shows that the service did not act. @param {number} status */
+function isRejection(status) {
+  return status >= 400 && status < 500 && !inconclusiveStatuses.has(status);
+}
 
 /**
  * Returns nothing for an error of another protocol.
@@ -81,4 +89,4 @@ function smtpReplyOf(link) {
   return isSmtp(link) && /^[2-5]\d\d$/.test(link.responseCode) ? link.responseCode : undefined;
 }
 
-module.exports = { isGreeting, smtpReplyOf, verdictOf };
+module.exports = { isGreeting, isRejection, smtpReplyOf, verdictOf };

@@ -44,6 +44,8 @@ _DOUBTFUL_CODES = (
     *("ETIMEDOUT", "ECONNABORTED", "ECONNRESET", "EPIPE", "request-timeout", "invalid-json"),
     *("approval_required", "idempotency_error"),  # Stripe may yet perform, or has performed, it
 )
+# A timeout, a conflict, a failed dependency, or a cancellation can follow the action.
+_DOUBTFUL_STATUSES = (408, 409, 424, 444, 460, 499)
 _STATUS_NAMES = ("status", "status_code", "http_status", "statusCode", "HTTPStatusCode")
 _CAUSE_NAMES = ("__cause__", "args", "cause", "reason", "detail", "errors", "exceptions")
 _SOCKET_LAYER = ("builtins", "ssl", "socket", "asyncio", "anyio", "trio", "exceptiongroup")
@@ -142,7 +144,7 @@ def _is_doubtful(link: object) -> bool:
 
 
 def is_refusal(status: int) -> bool:
-    return 400 <= status < 500 and status not in (408, 409)
+    return 400 <= status < 500 and status not in _DOUBTFUL_STATUSES
 
 
 def _follows_doubtful_try(link: object) -> bool:
