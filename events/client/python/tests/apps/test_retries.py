@@ -70,7 +70,7 @@ def test_retry_by_stripe(plain, certificate, monkeypatch, use, is_monitored, fir
         use(url, certificate, PATIENCE)("pay")
 
     if not is_monitored:  # as before Python 3.12
-        monkeypatch.setattr(responses, "_PACKAGES", ())
+        monkeypatch.setattr(responses, "_reads_response", lambda _: False)
     assert judge(plain, [first, 429], send) == "unknown"
     assert judge(plain, [first, 402], send, declined=AppError) == "unknown"
     assert judge(plain, [429], send) == "no_effect"
@@ -93,7 +93,7 @@ def test_stripe_retries_a_refused_connection(plain, certificate, monkeypatch, do
     "library", [libraries.with_requests, libraries.with_urllib3, libraries.with_botocore]
 )
 def test_error_shows_the_retry_without_observers(plain, monkeypatch, library, first):
-    monkeypatch.setattr(responses, "_PACKAGES", ())
+    monkeypatch.setattr(responses, "_reads_response", lambda _: False)
     assert judge(plain, [first, 429], lambda url: library(url, PATIENCE, retries=1)) == "unknown"
 
 

@@ -7,7 +7,15 @@ from collections.abc import Iterator
 from typing import TypeAlias
 
 from .connections import connection_of
-from .evidence import NOT_CONNECTED, Evidence, find_wrapped, frames_of, is_cancellation, package_of
+from .evidence import (
+    NOT_CONNECTED,
+    Evidence,
+    find_wrapped,
+    frames_of,
+    is_cancellation,
+    is_method,
+    package_of,
+)
 from .scope import Scope
 
 _Chain: TypeAlias = list[BaseException]  # from the outermost wrapper to a root cause
@@ -17,6 +25,10 @@ _NETWORK_PACKAGES = ("http", "urllib3", "httpcore", "h11", "anyio", "trio")
 _CONNECTION_ERRORS = (
     *("URLError", "MaxRetryError", "ProxyError", "SSLError", "SMTPConnectError"),
     *("ClientConnectorCertificateError", "ClientConnectorSSLError"),
+)
+# These also find the connections of an untested fork, which may have sent without being seen.
+_CONNECTORS = frozenset(
+    {"HTTPConnection._connect", "AsyncHTTPConnection._connect", "HTTPConnection._new_conn"}
 )
 
 
@@ -43,7 +55,9 @@ class Causes:
     def has_unwatched_connection(self, scope: Scope) -> bool:
         if any(type(link).__name__.endswith("RemoteTraceback") for link in self._links):
             return True  # the error comes from another process, without its frames
-        return any(id(c) not in scope.watched for c in _find_connections(self._links))
+        frames = [frame for link in self._links for frame in frames_of(link)]
+        connections = [f.f_locals["self"] for f in frames if is_method(f, _CONNECTORS)]
+        return any(id(c) not in scope.watched for c in connections + _find_connections(self._links))
 
     def are_watched_failures(self, scope: Scope) -> bool:
         """Report whether each root cause is a failure to connect that `scope` has watched."""

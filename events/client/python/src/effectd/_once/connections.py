@@ -18,7 +18,12 @@ from .scope import Attempt, Scope, current_scope, find_callers
 # The connections whose sends raise an audit event.
 AUDITED = frozenset({"http.client.HTTPConnection", "smtplib.SMTP"})
 # Those whose sends only `sys.monitoring` shows, which needs Python 3.12.
-_MONITORED = frozenset({"httpcore.HTTPConnection", "httpcore.AsyncHTTPConnection"})
+_MONITORED = frozenset(
+    {
+        *("httpcore.HTTPConnection", "httpcore.AsyncHTTPConnection"),
+        *("httpcore2.HTTPConnection", "httpcore2.AsyncHTTPConnection"),
+    }
+)
 OBSERVED = AUDITED | _MONITORED
 _TUNNELS = ("TunnelHTTPConnection", "AsyncTunnelHTTPConnection")  # of httpcore
 

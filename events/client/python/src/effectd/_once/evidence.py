@@ -1,6 +1,7 @@
 """Reads what an exception, and the errors behind it, show about a request (invariant O2).
 
-Other libraries are never imported, so their errors are recognized by names and attributes.
+Other libraries are never imported, so their errors are recognized by names and attributes. Signs of
+an earlier try count in any package, because a fork or a vendored copy has another name.
 """
 
 import json
@@ -49,7 +50,8 @@ _DOUBTFUL_STATUSES = (408, 409, 424, 444, 460, 499)
 _STATUS_NAMES = ("status", "status_code", "http_status", "statusCode", "HTTPStatusCode")
 _CAUSE_NAMES = ("__cause__", "args", "cause", "reason", "detail", "errors", "exceptions")
 _SOCKET_LAYER = ("builtins", "ssl", "socket", "asyncio", "anyio", "trio", "exceptiongroup")
-_HTTP_CLIENTS = ("requests", "httpx", "aiohttp")  # whose responses have a `history`
+_TESTED_FORKS = {"httpx2": "httpx", "httpcore2": "httpcore"}
+_HISTORY_KEEPERS = ("_send_handling_redirects", "urlopen", "_request")  # httpx, urllib3, aiohttp
 _MAX_BODY = 64 * 1024  # bytes
 
 
@@ -88,9 +90,16 @@ class Evidence:
 
 
 def package_of(source: type | FrameType) -> str:
-    """Return the top-level package that defines a class, or the code of a frame."""
+    """Return the top-level package of a class or a frame, or the original of a tested fork."""
     module = source.__module__ if isinstance(source, type) else source.f_globals.get("__name__")
-    return str(module).partition(".")[0]
+    package = str(module).partition(".")[0]
+    return _TESTED_FORKS.get(package, package)
+
+
+def is_method(frame: FrameType, methods: frozenset[str]) -> bool:
+    """Report whether `frame` runs one of `methods`, each named "Class.method", in any package."""
+    bases = type(frame.f_locals.get("self")).__mro__
+    return any(f"{base.__name__}.{frame.f_code.co_name}" in methods for base in bases)
 
 
 def frames_of(link: object) -> list[FrameType]:
@@ -157,16 +166,17 @@ def _follows_doubtful_try(link: object) -> bool:
 
 
 def _is_later_try(frame: FrameType) -> bool:
-    if (package_of(frame), frame.f_code.co_name) == ("botocore", "_send_request"):
-        return bool(frame.f_locals.get("attempts", 1) != 1)
+    if frame.f_code.co_name == "_send_request":  # botocore
+        attempts = frame.f_locals.get("attempts")
+        return isinstance(attempts, int) and attempts > 1
     return follows_redirect(frame)
 
 
 def follows_redirect(frame: FrameType) -> bool:
-    match package_of(frame), frame.f_code.co_name:
-        case ("requests", "resolve_redirects") | ("urllib", "http_error_302"):
+    match frame.f_code.co_name:
+        case "resolve_redirects" | "http_error_302":  # requests and urllib
             return True
-        case "urllib3", "urlopen":
+        case "urlopen":  # urllib3
             history = _read(frame.f_locals.get("retries"), "history") or ()
             return any(_read(earlier, "redirect_location") for earlier in history)
     return False
@@ -180,7 +190,7 @@ def _find_earlier_tries(link: object) -> list[object]:
     response = _read(link, "response")
     holders = [link, response, *(_read(r, "retries") for r in (response, _read(response, "raw")))]
     for frame in frames_of(link):
-        if package_of(frame) in ("httpx", "aiohttp", "urllib3"):
+        if frame.f_code.co_name in _HISTORY_KEEPERS:
             holders += [frame.f_locals, frame.f_locals.get("retries")]
         # A function that raises its own error for a status usually still has the response.
         holders += [v for v in list(frame.f_locals.values()) if _is_response(v)]
@@ -189,8 +199,7 @@ def _find_earlier_tries(link: object) -> list[object]:
 
 
 def _is_response(value: object) -> bool:
-    kind = type(value)
-    return kind.__name__.endswith("Response") and package_of(kind) in _HTTP_CLIENTS
+    return type(value).__name__.endswith("Response")
 
 
 def _find_parts(link: object) -> list[object]:

@@ -13,7 +13,7 @@ import httpx
 from .._errors import Declined, InvalidType, NotConnected, NothingDone
 from . import observers, responses
 from .causes import Causes, covers_connection_error, may_wrap_connection_error
-from .evidence import INTERRUPTED, NOT_CONNECTED, Evidence
+from .evidence import INTERRUPTED, NOT_CONNECTED, Evidence, package_of
 from .scope import Scope
 
 ErrorTypes: TypeAlias = type[Exception] | Iterable[type[Exception]]
@@ -127,13 +127,19 @@ def _check_classes(option: str, given: ErrorTypes) -> tuple[type[Exception], ...
             raise InvalidType(option, f"{kind!r} is not a subclass of Exception")
         if NOT_CONNECTED.fullmatch(kind.__name__):
             continue
-        if INTERRUPTED.search(kind.__name__) or any(issubclass(e, kind) for e in _INCONCLUSIVE):
+        if INTERRUPTED.search(kind.__name__) or _covers_inconclusive(kind):
             raise InvalidType(
                 option,
                 f"{kind.__name__} can be raised after the service has acted; "
                 "list only errors that prove that it has not",
             )
     return kinds
+
+
+def _covers_inconclusive(kind: type) -> bool:
+    if package_of(kind) == "httpx":  # a fork has its own classes
+        kind = getattr(httpx, kind.__name__, kind)
+    return any(issubclass(error, kind) for error in _INCONCLUSIVE)
 
 
 def find_pending(value: object) -> list[object]:

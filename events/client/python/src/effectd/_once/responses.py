@@ -10,10 +10,26 @@ from types import CodeType, FrameType
 from typing import Any
 
 from . import connections
-from .evidence import NOT_CONNECTED, Evidence, follows_redirect, frames_of, is_refusal, package_of
+from .evidence import (
+    NOT_CONNECTED,
+    Evidence,
+    follows_redirect,
+    frames_of,
+    is_method,
+    is_refusal,
+    package_of,
+)
 from .scope import Scope, current_scope, find_callers
 
 _PACKAGES = ("http", "urllib3", "httpcore", "aiohttp", "smtplib")
+# These identify httpcore and aiohttp under another name.
+_TRANSPORTS = frozenset(
+    {
+        *("ConnectionPool.handle_request", "AsyncConnectionPool.handle_async_request"),
+        "TCPConnector._create_connection",
+    }
+)
+_NAMESAKES = ("asyncio", "codecs")  # whose `StreamReader.read` reads no response
 
 # These return a response, or its status line.
 STATUS_READERS = frozenset(
@@ -37,12 +53,13 @@ _HARMLESS = ("GeneratorExit", "ConnectionNotAvailable", "SMTPDataError")
 
 def hides_retries(kind: type) -> bool:
     """Report whether `kind` belongs to an SDK whose errors do not show its earlier tries."""
-    return any(package_of(base) == "stripe" for base in kind.__mro__)
+    return any(base.__name__ == "StripeError" for base in kind.__mro__)
 
 
 def comes_from_transport(evidence: Evidence) -> bool:
     """Report whether an error has passed through a library whose sends can be observed."""
-    return any(package_of(f) in _PACKAGES for link in evidence.links for f in frames_of(link))
+    frames = [frame for link in evidence.links for frame in frames_of(link)]
+    return any(package_of(f) in _PACKAGES or is_method(f, _TRANSPORTS) for f in frames)
 
 
 def has_other_request(evidence: Evidence, scope: Scope) -> bool:
@@ -66,12 +83,13 @@ def _has_reused_connection(error: Any) -> bool:
 
 
 def on_return(_code: CodeType, _offset: int, value: object) -> None:
-    if not _reads_response(sys._getframe(1)):
+    reader = sys._getframe(1)
+    if not _reads_response(reader):
         return
     if _is_inconclusive(value):
         _mark_open_request()
-    # Without the context, the response may belong to a request that was not counted.
-    elif is_refusal(_read_status(value)) and current_scope():
+    # In another package, or without the context, the request may not have been counted.
+    elif is_refusal(_read_status(value)) and package_of(reader) in _PACKAGES and current_scope():
         for scope in find_callers():
             scope.refusals += 1
 
@@ -82,7 +100,8 @@ def on_failure(reader: FrameType, error: BaseException) -> None:
 
 
 def _reads_response(reader: FrameType) -> bool:
-    return package_of(reader) in _PACKAGES and not connections.is_tunneling(reader)
+    """A reader in an unknown package counts, because it may be a fork or a vendored copy."""
+    return package_of(reader) not in _NAMESAKES and not connections.is_tunneling(reader)
 
 
 def inspect_previous_try() -> None:
@@ -92,10 +111,7 @@ def inspect_previous_try() -> None:
     for frame, _ in traceback.walk_stack(sys._getframe()):
         if follows_redirect(frame):
             _mark_open_request()
-        if (package_of(frame), frame.f_code.co_name) == (
-            "stripe",
-            "_request_with_retries_internal",
-        ):
+        if frame.f_code.co_name == "_request_with_retries_internal":
             response, error = map(frame.f_locals.get, ("response", "connection_error"))
             if _is_inconclusive(response) or _is_loss(error):
                 _mark_open_request()
