@@ -18,7 +18,7 @@ import (
 // checkAmbiguousStatuses warns if a rule records `no_effect` for an ambiguous HTTP status, such as
 // 500. A service can return such a status even if it has already started or finished the action.
 func (x *examiner) checkAmbiguousStatuses(s sample) {
-	for _, status := range []int64{408, 409, 500, 502, 503, 504} {
+	for _, status := range []int64{408, 409, 424, 444, 460, 499, 500, 501, 502, 503, 504} {
 		if rule := x.findNoEffectRule(status, s); rule != "" {
 			x.reportProblem(rule+".when", fmt.Sprintf("the rule matches status %d, but a service can return this status even "+
 				"if the action is in progress or has finished; recording no_effect would then allow the action to be repeated", status),
