@@ -46,10 +46,10 @@ func (a attempt) providerRef() string {
 }
 
 // isRefused reports whether the service rejected the request because of the request's content.
-// Authentication errors, timeouts and rate limits do not count.
+// Authentication errors, timeouts, cancellations, failed dependencies and rate limits do not count.
 func (a attempt) isRefused() bool {
 	status := a.response.Status
-	if a.err != nil || a.succeeded() || a.verdict.Retry || slices.Contains([]int64{401, 403, 407, 408, 429}, status) {
+	if a.err != nil || a.succeeded() || a.verdict.Retry || slices.Contains([]int64{401, 403, 407, 408, 424, 429, 444, 460, 499}, status) {
 		return false
 	}
 	return status >= 400 && status < 500 || a.verdict.Outcome == events.OutcomeNoEffect

@@ -181,6 +181,7 @@ func TestVerdictsMatchServiceBehavior(t *testing.T) {
 		{name: "refuses repeats", service: &fakeService{repeatStatus: 409}, want: "hhhhhh?"},
 		{name: "repeat looks like a failure", service: &fakeService{repeatStatus: 402}, want: "hhhNhh?"},
 		{name: "limits repeats", service: &fakeService{repeatStatus: 429}, want: "hhh????"},
+		{name: "cancels repeats", service: &fakeService{repeatStatus: 499}, want: "hhh????"},
 		{name: "ignores the precondition", service: &fakeService{ignoresPrecondition: true}, want: "Nhhhhh?"},
 		{name: "ignores the current precondition", service: &fakeService{ignoresPrecondition: true}, precondition: current, want: "Nhhhhh?"},
 		{name: "refusal without a reason", service: &fakeService{staleStatus: 400}, want: "?hhhhh?"},
