@@ -26,11 +26,11 @@ import (
 // the OAuth tokens, TLS sessions and idle connections that were obtained with those secrets.
 type endpoint struct {
 	client  *httpcall.Client
-	auth    *operation.Auth     // nil without authentication
-	secrets operation.Held      // the secrets that the transport uses
-	tokens  *auth.TokenSource   // nil without OAuth
-	role    *auth.RoleSource    // nil without a web identity
-	chain   []*x509.Certificate // the client certificate and its intermediates, if any
+	auth    *operation.Auth   // nil without authentication
+	secrets operation.Held    // the secrets that the transport uses
+	tokens  *auth.TokenSource // nil without OAuth
+	role    *auth.RoleSource  // nil without a web identity
+	bundle  bundle            // empty without a client certificate
 }
 
 // maxEndpoints limits the number of cached endpoints and token sources, which accumulate as secrets
@@ -118,7 +118,7 @@ func newEndpoint(serviceURL string, t *operation.Transport, secrets operation.He
 		}
 		client.Certificate = &pair
 	}
-	e := &endpoint{client: client, auth: t.Auth, secrets: secrets, chain: parseChain(secrets[t.TLS.Cert])}
+	e := &endpoint{client: client, auth: t.Auth, secrets: secrets, bundle: newBundle(secrets[t.TLS.Cert], string(ca), roots)}
 	newTokenClient := func(tokenURL string) *httpcall.Client {
 		tokenClient := &httpcall.Client{RootCAs: client.RootCAs, Certificate: client.Certificate, Proxy: client.Proxy, ProxyAuth: client.ProxyAuth}
 		if t.TLS.CA != "" && urlOrigin(tokenURL) != urlOrigin(serviceURL) {

@@ -62,8 +62,8 @@ func (h HTTP) newRequest(call operation.Call) (*httpRequest, error) {
 	if err == nil {
 		r.endpoint, err = h.endpoints.get(call, h.RootCAs)
 	}
-	if err == nil && r.endpoint.chain != nil {
-		err = checkChain(call.Transport.TLS.Cert, r.endpoint.chain, h.Now())
+	if err == nil && r.endpoint.bundle.chain != nil {
+		err = r.endpoint.bundle.check(call.Transport.TLS.Cert, h.Now())
 	}
 	return r, err
 }

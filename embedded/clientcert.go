@@ -14,7 +14,8 @@ import (
 func (n *Node) describeInvalidCertificate(c *operation.Contract) string {
 	for _, t := range c.ClientCertificates() {
 		value, _ := n.secret(t.Cert)
-		if err := dispatcher.CheckCertificate(t.Cert, value, time.Now()); err != nil {
+		ca := readCA(n.secret, t, "")
+		if err := dispatcher.CheckCertificateWithCA(t.Cert, value, ca, time.Now()); err != nil {
 			return err.Error()
 		}
 	}
@@ -28,18 +29,41 @@ func hideExpiredPrevious(read func(string) (string, bool), state func() *aggrega
 	return func(name string) (string, bool) {
 		value, ok := read(name)
 		current := strings.TrimSuffix(strings.TrimSuffix(name, ".previous"), "_PREVIOUS")
-		if !ok || current == name || state().DeclaresSecret(name) || !isClientCertificate(state(), current) {
+		if !ok || current == name || state().DeclaresSecret(name) {
 			return value, ok
 		}
-		if dispatcher.CheckCertificate(name, value, time.Now()) != nil {
+		uses := listCertificateUses(state(), current)
+		isUsable := func(t operation.TLS) bool {
+			ca := readCA(read, t, strings.TrimPrefix(name, current))
+			return dispatcher.CheckCertificateWithCA(name, value, ca, time.Now()) == nil
+		}
+		if len(uses) > 0 && !slices.ContainsFunc(uses, isUsable) {
 			return "", false
 		}
 		return value, true
 	}
 }
 
-func isClientCertificate(s *aggregate.State, secret string) bool {
-	return slices.ContainsFunc(s.Operations(), func(o *aggregate.Operation) bool {
-		return slices.ContainsFunc(o.Contract.ClientCertificates(), func(t operation.TLS) bool { return t.Cert == secret })
-	})
+// readCA returns the value of `tls.ca`, or "". It prefers the previous value with the given suffix.
+func readCA(read func(string) (string, bool), t operation.TLS, suffix string) string {
+	if t.CA == "" {
+		return ""
+	}
+	ca, ok := read(t.CA + suffix)
+	if !ok {
+		ca, _ = read(t.CA)
+	}
+	return ca
+}
+
+// listCertificateUses returns the different settings that have a secret as their client certificate.
+func listCertificateUses(s *aggregate.State, secret string) (uses []operation.TLS) {
+	for _, o := range s.Operations() {
+		for _, t := range o.Contract.ClientCertificates() {
+			if t.Cert == secret && !slices.Contains(uses, t) {
+				uses = append(uses, t)
+			}
+		}
+	}
+	return uses
 }

@@ -4,7 +4,10 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"time"
 
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 )
 
@@ -36,9 +39,38 @@ func (n *Node) readClientCertificates() (all []monitor.Certificate) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(bySecret)) {
-		if text, err := n.dir.Config.Secret(n.dir.Home.SecretsDir(), name); err == nil {
-			all = append(all, monitor.ParseChain(bySecret[name], []byte(text))...)
+		text, _ := n.peekSecret(name)
+		for _, c := range monitor.ParseChain(bySecret[name], []byte(text)) {
+			c.IsSpare = c.Issuer != "" && n.isSpareIssuer(c, text)
+			all = append(all, c)
 		}
 	}
 	return all
+}
+
+// peekSecret reads a secret without logging a failure.
+func (n *Node) peekSecret(name string) (string, bool) {
+	text, err := n.dir.Config.Secret(n.dir.Home.SecretsDir(), name)
+	return text, err == nil
+}
+
+// isSpareIssuer reports whether every operation still presents a chain while the given member of it is invalid.
+func (n *Node) isSpareIssuer(issuer monitor.Certificate, chain string) bool {
+	at := time.Now()
+	if at.After(issuer.NotBefore) && at.Before(issuer.NotAfter) {
+		at = issuer.NotAfter
+	}
+	isChecked := map[operation.TLS]bool{}
+	for _, contract := range issuer.Contracts {
+		for _, t := range contract.ClientCertificates() {
+			if t.Cert != issuer.Source || isChecked[t] {
+				continue
+			}
+			isChecked[t] = true
+			if dispatcher.CheckCertificateWithCA(t.Cert, chain, readCA(n.peekSecret, t, ""), at) != nil {
+				return false
+			}
+		}
+	}
+	return true
 }

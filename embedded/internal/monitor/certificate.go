@@ -26,6 +26,7 @@ type Certificate struct {
 	// These fields are set for a [ClientCertificate].
 	KeySecret string
 	Contracts []*operation.Contract // the versions that present it
+	IsSpare   bool                  // it is an issuer without which the certificate verifies
 }
 
 // maxValidity excludes the dates that stand for "never", which an instant cannot hold.
@@ -46,12 +47,20 @@ func (v *View) certificateEnds() (all []end) {
 		if c.Kind == ServedChain {
 			notice = maxNotice
 		}
+		if v.isPremature(c) { // the warning is due now
+			notice = c.NotAfter.Sub(v.wallTime(v.Now))
+		}
 		add(end{kind: c.Kind, name: c.Source, notice: notice, describe: func() (string, *Finding) { return v.describeCertificate(c) }}, c.NotAfter)
 	}
 	return all
 }
 
 func (v *View) hasExpired(notAfter time.Time) bool { return !notAfter.After(v.wallTime(v.Now)) }
+
+// isPremature reports whether c is a spare issuer that is not valid yet, which no blocked send reveals.
+func (v *View) isPremature(c Certificate) bool {
+	return c.IsSpare && c.NotBefore.After(v.wallTime(v.Now))
+}
 
 func (v *View) describeExpiry(notAfter time.Time) string {
 	if v.hasExpired(notAfter) {
@@ -71,26 +80,40 @@ func (v *View) describeServedCertificate() (string, *Finding) {
 }
 
 func (v *View) describeCertificate(c Certificate) (string, *Finding) {
-	const replaceFiles = "renew it, and replace the files, which the node then loads automatically"
-	title, advice := "A client certificate expires soon", replaceFiles
+	action := "renew it"
+	if c.Issuer != "" {
+		action = "renew it, or remove it if no peer needs it"
+	}
+	title, advice := "A client certificate expires soon", action+", and replace the files, which the node then loads automatically"
 	var subject, consequence string
 	switch c.Kind {
 	case ServedChain:
 		title = "A node's certificate expires soon"
-		subject, consequence = "this node's certificate", "clients that rely on this chain cannot connect"
+		subject, consequence = "this node's certificate", "clients that need this issuer cannot connect"
 	case NATSCertificate:
 		subject, consequence = "the client certificate for NATS in "+c.Source, "the node cannot open connections to the NATS servers"
+		if c.Issuer != "" {
+			consequence = "NATS servers that need this issuer refuse the node's connections"
+		}
 	case NATSJWT:
 		title, advice = "A node's JWT expires soon", "issue it again with nsc, and replace the file, which the node then loads automatically"
 		subject, consequence = "a JWT for NATS in "+c.Source, "the NATS servers disconnect the node"
 	default:
 		subject, consequence = "the client certificate in secret "+c.Source, "no request that needs it is sent for "+listOperations(c.Contracts)
-		advice = v.adviseOnClientCertificate(c)
+		advice = v.adviseOnClientCertificate(c, action)
 	}
 	if c.Issuer != "" {
 		subject = "the issuer " + words.ShellWord(c.Issuer) + " in the chain of " + subject
 	}
 	summary := subject + v.describeExpiry(c.NotAfter)
+	if v.isPremature(c) {
+		summary = subject + " is not valid before " + formatTime(c.NotBefore)
+	}
+	if c.IsSpare {
+		summary += ", but the certificate verifies without it"
+		return summary, newEndWarning("A client certificate has an issuer to renew or remove",
+			summary+", so requests continue, and only a service that needs this issuer refuses them", advice, "")
+	}
 	return summary, newEndWarning(title, summary+", and from then on "+consequence, advice, "")
 }
 
@@ -114,7 +137,7 @@ func listOperations(all []*operation.Contract) string {
 	return "operations " + strings.Join(names, ", ")
 }
 
-func (v *View) adviseOnClientCertificate(c Certificate) string {
+func (v *View) adviseOnClientCertificate(c Certificate, action string) string {
 	var newest, bound []*operation.Contract
 	for _, contract := range c.Contracts {
 		if o := v.State.Operation(contract.Name, 0); o == nil || o.Contract.Version != contract.Version {
@@ -126,7 +149,7 @@ func (v *View) adviseOnClientCertificate(c Certificate) string {
 		}
 	}
 	consequence := "waiting effects then end unsent as credential_changed, and " + attentionCommand.String() + " shows how to retry them"
-	advice := "renew it, and replace the secrets " + c.Source + " and " + c.KeySecret
+	advice := action + ", and replace the secrets " + c.Source + " and " + c.KeySecret
 	switch {
 	case len(newest) == 0:
 		return "only older versions use it, so retire them, or " + advice + "; without credential_identity, " + consequence
@@ -135,7 +158,7 @@ func (v *View) adviseOnClientCertificate(c Certificate) string {
 	}
 	advice += ". Permits are bound to the old values, so " + consequence
 	register := "register a new version of " + listOperations(bound) + " with credential_identity"
-	if v.hasExpired(c.NotAfter) { // the earlier effects can no longer finish
+	if v.hasExpired(c.NotAfter) && !c.IsSpare { // the earlier effects can no longer finish
 		return advice + ". To avoid that at the next renewal, " + register
 	}
 	return advice + ". To avoid that, first " + register + ", and let the earlier effects finish"

@@ -160,6 +160,8 @@ func TestCertificateWarnings(t *testing.T) {
 	client := func(c *operation.Contract) monitor.Certificate {
 		return monitor.Certificate{Kind: monitor.ClientCertificate, Source: "CERT", KeySecret: "KEY", Contracts: []*operation.Contract{c}}
 	}
+	spare := client(charge)
+	spare.Issuer, spare.IsSpare = "X1", true
 	for _, c := range []struct {
 		monitor.Certificate
 		age, left time.Duration
@@ -170,6 +172,10 @@ func TestCertificateWarnings(t *testing.T) {
 		{client(charge), 82 * day, -day, "in secret CERT expired at"},
 		{client(charge), 82 * day, -day, "To avoid that at the next renewal, register"},
 		{client(charge), 3000 * day, 15 * day, ""},
+		{spare, 3000 * day, 15 * day, ""},
+		{spare, 3000 * day, day, "verifies without it, so requests continue"},
+		{spare, 3000 * day, -day, "verifies without it, so requests continue"},
+		{spare, -day, 3000 * day, "is not valid before"},
 		{client(&named), 3000 * day, 13 * day, "the permits of versions with credential_identity stay valid"},
 		{client(rehearsal.Charge(7)), 82 * day, day, "only older versions use it, so retire them"},
 		{monitor.Certificate{Kind: monitor.NATSCertificate, Source: "a.pem"}, 16 * time.Hour, 8 * time.Hour, ""},

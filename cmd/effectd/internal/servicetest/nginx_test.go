@@ -5,6 +5,7 @@ package servicetest
 import (
 	"context"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"fmt"
 	"net/http"
 	"strings"
@@ -148,6 +149,52 @@ func TestNothingIsSentToNginxWithAnExpiredCertificate(t *testing.T) {
 	}
 	eventually(t, "three charges", func() bool { return g.cards.chargeCount() == 3 })
 	n.mustRun("attention")
+}
+
+// nginx ignores an expired cross-signature of the root that it trusts, but would answer 400 to an expired issuer that
+// it needs.
+func TestNginxGetsOnlyCertificatesWithAValidPath(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	g := newGateway(t)
+	g.start(t, "")
+	authority := func(name string, life time.Duration) x509.Certificate {
+		return x509.Certificate{Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(life), IsCA: true,
+			BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
+	}
+	oldRoot := issueCertificate(t, nil, authority("old", time.Hour))
+	cross := certifyKey(t, g.pki.ca.key, &oldRoot, authority("authority", -time.Minute))
+	issuer := issueCertificate(t, &g.pki.ca, authority("issuer", 48*time.Hour))
+	expired := certifyKey(t, issuer.key, &g.pki.ca, authority("issuer", -time.Minute))
+	leaf := issueCertificate(t, &issuer, x509.Certificate{Subject: g.pki.client.cert.Subject})
+	secrets, contract := g.secrets(), g.buildContract(t, g.address, "")
+	secrets["CERT"], secrets["BROKEN"], secrets["KEY"] = leaf.certPEM+issuer.certPEM+cross.certPEM, leaf.certPEM+expired.certPEM, leaf.keyPEM
+	n := startNode(t, secrets, contract,
+		editContract(t, contract, "name: card-payment", "name: broken", "keep_trying: true\n", "", "cert: CERT", "cert: BROKEN", "CA, CERT,", "CA, BROKEN,"))
+
+	n.submit("card-payment", cardPayload).wantSummary("completed")
+	var status string
+	eventually(t, "the warnings about both issuers", func() bool {
+		status = n.run("ledger", "status").stdout
+		return strings.Contains(status, "secret CERT expired at") && strings.Contains(status, "secret BROKEN expired at")
+	})
+	for _, want := range []string{"verifies without it, so requests continue", "no request that needs it is sent for operation broken"} {
+		if !strings.Contains(status, want) {
+			t.Errorf("status = %s, want %q", status, want)
+		}
+	}
+	if strings.Contains(status, "is sent for operation card-payment") {
+		t.Errorf("status = %s, want no forecast that card-payment stops", status)
+	}
+	n.mustRun("attention")
+
+	ended := n.submit("broken", cardPayload).wantSummary("no_effect")
+	if ended.Reason != events.ReasonUnsendable || !strings.Contains(ended.Evidence.Detail, "renew it, or remove it") {
+		t.Errorf("effect = %s, want it unsendable, with the advice to renew or remove the issuer", ended.text)
+	}
+	if got := g.cards.chargeCount(); got != 1 {
+		t.Errorf("charges = %d, want 1", got)
+	}
 }
 
 // When the contract declares the service's rate limit, each of 100 concurrently submitted payments

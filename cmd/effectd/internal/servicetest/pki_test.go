@@ -41,7 +41,10 @@ func newPKI(t *testing.T) pki {
 
 // issueCertificate signs a certificate. If issuer is nil, the certificate is self-signed.
 func issueCertificate(t *testing.T, issuer *identity, template x509.Certificate) identity {
-	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
+	return certifyKey(t, must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t), issuer, template)
+}
+
+func certifyKey(t *testing.T, key *ecdsa.PrivateKey, issuer *identity, template x509.Certificate) identity {
 	template.NotBefore, template.NotAfter = time.Now().Add(-time.Hour), cmp.Or(template.NotAfter, time.Now().Add(24*time.Hour))
 	if issuer == nil {
 		issuer = &identity{cert: &template, key: key}
