@@ -16,4 +16,6 @@
 //	S5  A connection that does not reconnect is never moved, because it carries a send.
 //	S6  A connection on another server than the ledger connection, as behind a load balancer, is
 //	    moved only if it is cut off.
+//	S7  URLs are tried in order, but the addresses of one host take turns, beginning with a random
+//	    one. A frozen server accepts a dial, so it would otherwise hide the others.
 package serverpool

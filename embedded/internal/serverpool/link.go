@@ -1,7 +1,6 @@
 package serverpool
 
 import (
-	"cmp"
 	"context"
 	"net"
 	"slices"
@@ -19,12 +18,14 @@ type link struct {
 	pool     *Pool
 	isLedger bool
 	conn     *nats.Conn
+	history  dialHistory
 
 	mu       sync.Mutex
 	dialer   net.Dialer
 	pause    time.Duration // between two rounds of reconnect attempts
 	address  string        // the address for the next dial, if any
 	socket   net.Conn
+	dialErr  error // of the last dial
 	first    route // the ledger connection's server at the last attempt
 	attempts int   // since the connection was lost, or first changed
 	redials  int   // consecutive reconnects to an avoided server
@@ -32,35 +33,58 @@ type link struct {
 
 // open connects to the first URL that works. The address, if any, belongs to the first URL.
 func (l *link) open(ctx context.Context, dial Dialer, urls, address string, opts ...nats.Option) (err error) {
+	l.address = address
 	install := func(o *nats.Options) error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.dialer.Timeout, l.pause, l.address = min(o.Timeout, maxDialTime), o.ReconnectWait, address
-		o.CustomDialer, o.ReconnectToServerCB, o.NoRandomize = l, l.chooseServer, true
+		if l.isLedger { // it has no known server yet, so a frozen one must not use up the caller's deadline
+			o.Timeout = min(o.Timeout, l.pool.cfg.timers.dial)
+		}
+		l.dialer.Timeout, l.pause = min(o.Timeout, maxDialTime), o.ReconnectWait
+		o.CustomDialer, o.ReconnectToServerCB, o.NoRandomize, o.SkipHostLookup = l, l.chooseServer, true, true
 		return nil
 	}
 	// The caller's options may wrap the dialer, but must not replace the handler.
-	l.conn, err = dial(ctx, urls, slices.Concat([]nats.Option{install}, opts, []nats.Option{nats.ReconnectHandler(l.onReconnect)})...)
-	return err
+	opts = slices.Concat([]nats.Option{install}, opts, []nats.Option{nats.ReconnectHandler(l.onReconnect)})
+	// The client gives up on a URL after one failed handshake, although its host may have other addresses.
+	for tried := 0; ; tried = l.history.count() {
+		l.conn, err = dial(ctx, urls, opts...)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		if l.history.count() == tried || !l.history.hasUntried() {
+			return err
+		}
+	}
 }
 
 // Dial implements [nats.CustomDialer].
-func (l *link) Dial(network, address string) (net.Conn, error) {
+func (l *link) Dial(network, host string) (socket net.Conn, err error) {
 	l.mu.Lock()
 	dialer, preferred := l.dialer, l.address
 	l.address = ""
 	l.mu.Unlock()
-	socket, err := dialer.Dial(network, cmp.Or(preferred, address))
-	if err != nil && preferred != "" && preferred != address {
-		socket, err = dialer.Dial(network, address)
+	defer func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.socket, l.dialErr = socket, err
+	}()
+	if preferred != "" {
+		l.history.record(preferred)
+		if socket, err = dialer.Dial(network, preferred); err == nil {
+			return socket, nil
+		}
 	}
-	if err != nil {
-		return nil, err
+	for _, address := range l.history.order(l.pool.cfg.resolve(host)) {
+		if address == preferred {
+			continue
+		}
+		l.history.record(address)
+		if socket, err = dialer.Dial(network, address); err == nil {
+			break
+		}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.socket = socket
-	return socket, nil
+	return socket, err
 }
 
 // chooseServer implements [nats.ReconnectToServerHandler].

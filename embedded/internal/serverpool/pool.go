@@ -26,7 +26,8 @@ type Config struct {
 	DialLedger Dialer
 	Logger     *slog.Logger
 
-	timers timers // the zero value selects defaultTimers
+	timers  timers                         // the zero value selects defaultTimers
+	resolve func(hostPort string) []string // nil selects the system's resolver
 }
 
 // A Pool opens connections to the same server. It is safe for concurrent use.
@@ -54,6 +55,9 @@ type Pool struct {
 func Open(ctx context.Context, cfg Config) (*Pool, error) {
 	if cfg.timers == (timers{}) {
 		cfg.timers = defaultTimers
+	}
+	if cfg.resolve == nil {
+		cfg.resolve = resolve
 	}
 	p := &Pool{cfg: cfg, discovered: map[route]time.Time{}}
 	p.ledger = &link{pool: p, isLedger: true}

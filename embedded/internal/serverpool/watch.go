@@ -135,10 +135,9 @@ func (p *Pool) tryRoute(ctx context.Context, r route, ownID string) *candidate {
 func (p *Pool) dialOtherServer(ctx context.Context, r route, ownID string) *nats.Conn {
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.timers.dial)
 	defer cancel()
-	shuffleAddresses := func(o *nats.Options) error { o.NoRandomize = false; return nil }
 	for range maxRedials / 2 {
 		l := &link{pool: p}
-		if l.open(ctx, p.cfg.DialLedger, r.url, r.address, nats.NoReconnect(), nats.IgnoreDiscoveredServers(), shuffleAddresses) != nil {
+		if l.open(ctx, p.cfg.DialLedger, r.url, r.address, nats.NoReconnect(), nats.IgnoreDiscoveredServers()) != nil {
 			return nil
 		}
 		if l.conn.ConnectedServerId() != ownID {
