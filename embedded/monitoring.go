@@ -175,6 +175,9 @@ func (n *Node) healthSnapshot() monitor.View {
 		v.LogSilent = n.store.health.sinceLastResponse()
 		v.Dispatching = clock && v.Held == "" && n.sending.effects.Active()
 	}
+	if pool := n.connections.Pool; pool != nil {
+		v.ConnectError = pool.ConnectError()
+	}
 	if size := n.capacity.logSize.Load(); size != nil {
 		v.LogBytes = size.used
 	}

@@ -1,6 +1,7 @@
 package monitor_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -194,6 +195,15 @@ func TestCertificateWarnings(t *testing.T) {
 	v.Certificate = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 	if got := v.Ends(monitor.Owner()); slices.ContainsFunc(got, func(e wire.End) bool { return e.Kind == "certificate" }) {
 		t.Errorf("ends = %+v, want none for a certificate that never expires", got)
+	}
+}
+
+func TestSilentLogNamesTheConnectError(t *testing.T) {
+	v := newMonitoredLedger(t).view()
+	v.LogSilent, v.ConnectError = time.Hour, errors.New("certificate has expired")
+	troubles, _ := monitor.Lines(v.LocalFindings(), func(monitor.Finding) bool { return true })
+	if got, want := strings.Join(troubles, "\n"), "the last attempt to connect failed (certificate has expired)"; !strings.Contains(got, want) {
+		t.Errorf("troubles = %q, want %q", got, want)
 	}
 }
 

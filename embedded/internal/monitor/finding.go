@@ -255,8 +255,12 @@ func (v *View) nodeFindings() (all []Finding) {
 			Message: "the clock is not trusted; correct the system time, or confirm that it is correct by running " + confirm})
 	}
 	if v.LogSilent > maxLogSilence {
+		advice := "check that a majority of the log's NATS servers are running"
+		if v.ConnectError != nil {
+			advice = "the last attempt to connect failed (" + v.ConnectError.Error() + "); repair that, and " + advice
+		}
 		all = append(all, Finding{Alert: "EffectdLogSilent", Unready: true,
-			Message: "the log has not responded for " + formatDuration(v.LogSilent) + ", so the ledger cannot process requests or send effects; check that a majority of the log's NATS servers are running"})
+			Message: "the log has not responded for " + formatDuration(v.LogSilent) + ", so the ledger cannot process requests or send effects; " + advice})
 	}
 	if v.Leaderless && v.Distrusted == "" && v.ClockTrusted {
 		all = append(all, Finding{Alert: "EffectdNoLeader", Unready: true, Message: "the ledger has no leader, so no commands are being " +

@@ -34,6 +34,7 @@ type View struct {
 	Held         string // why sends are blocked even though the log and clock are trusted
 	LogBytes     int64
 	LogSilent    time.Duration // time since the log's last reply
+	ConnectError error         // of the last attempt to reconnect to an external server
 	Feed         wire.Feed
 	FeedLate     time.Duration // how long the oldest unpublished event has been waiting
 	Limits       []Limit

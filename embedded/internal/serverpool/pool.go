@@ -36,6 +36,7 @@ type Pool struct {
 	ledger *link
 	// isClustered is false for a standalone server, which cannot be cut off from anything.
 	isClustered bool
+	loggedAt    time.Time // when [Pool.Run] last logged connectErr
 
 	// The NATS client calls the pool with its own lock held, so no method of a connection may be
 	// called while mu is held.
@@ -49,6 +50,7 @@ type Pool struct {
 	isCutOff   bool                // the last check failed
 	recovered  time.Time           // when a failure last ended
 	moves      uint64
+	connectErr error
 }
 
 // Open opens the ledger connection. The caller must close every connection of the pool.

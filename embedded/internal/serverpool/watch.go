@@ -27,12 +27,12 @@ var defaultTimers = timers{interval: time.Second, reply: time.Second, dial: 3 * 
 
 // Run keeps the connections on a server that reaches the log, until ctx is canceled.
 func (p *Pool) Run(ctx context.Context) {
-	if !p.isClustered {
-		return
-	}
 	var w watch
 	for wait.For(ctx, wait.UntilTick(p.cfg.timers.interval)) {
-		p.setCutOff(!p.check(ctx, &w) || !p.regroup(ctx))
+		p.noteConnectError()
+		if p.isClustered {
+			p.setCutOff(!p.check(ctx, &w) || !p.regroup(ctx))
+		}
 	}
 }
 
