@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -206,6 +207,34 @@ func TestCopySucceedsOnlyWithItsResult(t *testing.T) {
 		})
 		if err := b.Copy(t.Context(), "old/a b+ü", "new"); !errors.Is(err, c.want) {
 			t.Errorf("%s: error = %v, want %v", name, err, c.want)
+		}
+	}
+}
+
+// A refused deletion is taken for a locked bucket, so a passing failure must not look like one.
+func TestTransientFailuresAreRetriedAndAreNoRefusals(t *testing.T) {
+	for _, c := range []struct {
+		status    int
+		code      string
+		isRefusal bool
+	}{
+		{400, "RequestTimeout", false}, {409, "OperationAborted", false}, {409, "ConditionalRequestConflict", false},
+		{400, "IncompleteBody", false}, {400, "BadDigest", false}, {403, "RequestTimeTooSkewed", false},
+		{400, "ExpiredToken", false}, {400, "ThrottlingException", false}, {503, "SlowDown", false}, {408, "", false},
+		{403, "AccessDenied", true}, {400, "InvalidRequest", true}, {409, "InvalidBucketState", true},
+	} {
+		var requests atomic.Int64
+		b := openServedBy(t, func(w http.ResponseWriter, _ *http.Request) {
+			requests.Add(1)
+			http.Error(w, "<Error><Code>"+c.code+"</Code></Error>", c.status)
+		})
+		want := int64(maxAttempts)
+		if c.isRefusal {
+			want = 1
+		}
+		err := b.Delete(t.Context(), "a")
+		if !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrRefused) != c.isRefusal || requests.Load() != want {
+			t.Errorf("%d %s: error = %v after %d requests, want refusal = %t after %d", c.status, c.code, err, requests.Load(), c.isRefusal, want)
 		}
 	}
 }

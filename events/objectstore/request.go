@@ -61,8 +61,30 @@ type response struct {
 	body   []byte
 }
 
-// do sends a request, and retries it after a broken connection or a server error. It does not retry
-// after a timeout, so that a silent store delays the caller only once.
+// statusClientClosed is a proxy's status for a request that it takes for canceled.
+const statusClientClosed = 499
+
+// isTransient reports whether a failure concerns only this attempt, and not the object or the
+// permissions. S3 reports several such failures with the status 400, 403 or 409.
+func (r response) isTransient() bool {
+	switch r.status {
+	case http.StatusRequestTimeout, http.StatusTooManyRequests, statusClientClosed:
+		return true
+	}
+	var refused refusal
+	_ = xml.Unmarshal(r.body, &refused) // without a code, the status decides
+	switch refused.Code {
+	case "OperationAborted", "ConditionalRequestConflict", // another request was in progress
+		"RequestTimeout", "IncompleteBody", "BadDigest", "XAmzContentSHA256Mismatch", // the body did not arrive intact
+		"RequestTimeTooSkewed", "ExpiredToken", "TokenRefreshRequired", // each attempt is signed anew
+		"SlowDown", "Throttling", "ThrottlingException", "RequestThrottled", "RequestLimitExceeded":
+		return true
+	}
+	return r.status >= http.StatusInternalServerError
+}
+
+// do sends a request, and retries it after a broken connection or a transient failure. It does not
+// retry after its own timeout, so that a silent store delays the caller only once.
 func (b *Bucket) do(ctx context.Context, r request) (response, error) {
 	for attempt := 1; ; attempt++ {
 		got, err := b.send(ctx, r)
@@ -70,8 +92,8 @@ func (b *Bucket) do(ctx context.Context, r request) (response, error) {
 			return got, nil
 		}
 		var network net.Error
-		transient := errors.As(err, &network) && !network.Timeout() || errors.Is(err, io.ErrUnexpectedEOF) ||
-			got.status >= http.StatusInternalServerError || got.status == http.StatusTooManyRequests
+		isBroken := errors.As(err, &network) && !network.Timeout()
+		transient := isBroken || errors.Is(err, io.ErrUnexpectedEOF) || got.isTransient()
 		if transient && attempt < maxAttempts && wait.For(ctx, time.Duration(attempt*attempt)*retryDelay) {
 			continue
 		}
