@@ -57,10 +57,11 @@ func (sc *ServerCert) Renew(t home.TLSConfig, now time.Time) (bool, error) {
 		return false, err
 	}
 	c, err := t.LoadCertificate()
+	begun := bytes.Count(text, []byte("-----BEGIN CERTIFICATE")) - bytes.Count(text, []byte("-----BEGIN CERTIFICATE REQUEST"))
 	switch {
 	case err != nil:
 		return false, err
-	case bytes.Count(text, []byte("-----BEGIN CERTIFICATE")) != len(c.Certificate.Certificate): // a truncated one is skipped
+	case begun != len(c.Certificate.Certificate): // a truncated one is skipped
 		return false, fmt.Errorf("%s has an incomplete certificate", t.Cert)
 	case now.Before(c.Leaf.NotBefore), now.After(c.NotAfter):
 		return false, fmt.Errorf("the certificate in %s is valid only from %s to %s", t.Cert,

@@ -21,6 +21,7 @@ func TestCertificateIsRenewedOnlyWhenCompleteAndValid(t *testing.T) {
 		t.Fatal(err)
 	}
 	cert, _ := os.ReadFile(filepath.Join(next, "server.pem"))
+	cert = append(cert, "-----BEGIN CERTIFICATE REQUEST-----\nAAAA\n-----END CERTIFICATE REQUEST-----\n"...)
 	key, _ := os.ReadFile(filepath.Join(next, "server.key"))
 	for _, step := range []struct {
 		name, file string
