@@ -102,8 +102,8 @@ func (p *Projection) endedConcerns(ctx context.Context, reader aggregate.Caller)
 			if err = errors.Join(err, s.state.Unread()); err != nil {
 				return err
 			}
-			hasAbsent := slices.ContainsFunc(x.groups, func(g ConcernGroup) bool { return g.Absent })
-			if x.records > 0 || hasAbsent { // collection can hide or regroup such an effect without changing its row
+			needsRecords := slices.ContainsFunc(x.groups, func(g ConcernGroup) bool { return g.Absent || g.Cause == wire.AttentionCharged })
+			if x.records > 0 || needsRecords { // collection can hide or regroup such an effect without changing its row
 				until = min(until, now.Add(aggregate.AttentionGrace))
 			}
 			count = cachedCount[ConcernGroup]{totals: x.groups, basis: basis, from: now, until: until}
@@ -256,7 +256,10 @@ func (x *concernCounter) add(cause wire.AttentionCause, n *aggregate.NotDone, id
 	step := *n
 	step.EffectID = events.EffectID(id) // a row has it in its key
 	g := x.group(ConcernGroup{Tenant: n.Tenant, Operation: n.Operation, Cause: cause, Absent: x.state.IsProvenAbsent(&step, cause), Since: n.Since})
-	g.addTotals(n, 1)
+	if cause == wire.AttentionCharged {
+		step.Requested = x.chargeOf(step.EffectID)
+	}
+	g.addTotals(&step, 1)
 	limit := maxConcernSamples
 	if cause == causeSuperseded {
 		limit = maxSupersededSamples
@@ -267,6 +270,17 @@ func (x *concernCounter) add(cause wire.AttentionCause, n *aggregate.NotDone, id
 	}
 	g.Samples = append(g.Samples, step.EffectID)
 	return g
+}
+
+// chargeOf returns the present cost of an effect. The state keeps none for a collected one.
+func (x *concernCounter) chargeOf(id events.EffectID) events.Amounts {
+	e := x.state.Effect(id)
+	if e == nil {
+		return nil
+	}
+	charge := maps.Clone(x.state.View(e, e.UpdatedAt).CurrentCost())
+	delete(charge, aggregate.UnitEffects)
+	return charge
 }
 
 func (x *concernCounter) findGroup(like ConcernGroup) (i int, found bool) {

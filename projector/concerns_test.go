@@ -169,3 +169,16 @@ func forceCollection(w *rehearsal.World, id events.EffectID) events.Stored {
 	w.State.Apply(&stored)
 	return stored
 }
+
+func TestChargedGroupHasTheCharge(t *testing.T) {
+	w, p := rehearsal.New(), newTestProjection(t)
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":9}`, "run", "s")).EffectID
+	w.Do(w.Claim(id))
+	w.Do(w.Report(id, events.OutcomeFailed, nil))
+	w.Do(w.Correct(rehearsal.Operator, id, events.Amounts{"usd_cents": 2}, false))
+	mustApply(t, p, w.Entries...)
+	groups, _, err := p.Concerns(t.Context(), &rehearsal.Operator, nil)
+	if err != nil || len(groups) != 1 || groups[0].Cause != wire.AttentionCharged || !maps.Equal(groups[0].Amounts, events.Amounts{"usd_cents": 2}) {
+		t.Errorf("groups = %+v, %v, want one that is charged 2 cents", groups, err)
+	}
+}

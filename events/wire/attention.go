@@ -66,7 +66,7 @@ type AttentionItem struct {
 	// same operation and cause. It is not set if there are only such others.
 	Absent  *bool          `json:"absent,omitzero"`
 	Count   int64          `json:"count"`
-	Amounts events.Amounts `json:"amounts,omitempty"` // the sum of the maximum costs
+	Amounts events.Amounts `json:"amounts,omitempty"` // the sum of the maximum costs or, for `charged`, of the charges
 	// Corrected is the sum of the corrections' maximum costs, if the cause is "superseded". It is absent
 	// unless every one of them is known.
 	Corrected events.Amounts `json:"corrected,omitempty"`

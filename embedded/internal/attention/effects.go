@@ -96,6 +96,10 @@ func (b *builder) describeDetails(a groupAdvice) []string {
 		return b.describeOldRequests(g, a.samples)
 	case wire.AttentionUnknown:
 		return append(describeLastQueries(a.samples), b.describeRunningCalls(a.samples)...)
+	case wire.AttentionCharged:
+		if slices.ContainsFunc(a.samples, func(x sample) bool { return x.effect == nil }) {
+			return []string{"the amount omits collected effects, whose history has their charges"}
+		}
 	case wire.AttentionRejected:
 		return describeAbsences(a.samples)
 	case wire.AttentionExpiring:
