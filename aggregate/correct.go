@@ -100,7 +100,8 @@ func (c Correct) checkCost(e *Effect) *wire.Error {
 		return wire.FieldError(wire.IllegalTransition, "cost", "the effect was never sent, so it cannot have a cost")
 	case c.ReleaseKey && !isZeroCost(total):
 		return wire.FieldError(wire.InvalidRequest, "release_key", "the business key can be released only at a cost of zero in every "+
-			"unit, because the action could otherwise be paid for twice")
+			"unit, because the action could otherwise be paid for twice; if the whole payment came back less a fee, release it at a cost of "+
+			"zero, and then pay it again; a cost above zero means that it is paid")
 	case c.ReleaseKey && e.Accepted():
 		return wire.FieldError(wire.IllegalTransition, "release_key", "the service has accepted a job that has not finished, so the "+
 			"action can still happen; reconcile or settle the job first")

@@ -104,8 +104,32 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 		return err
 	}
 	r.Statement, r.Signature, r.PublicKey = signed.Statement, signed.Signature, signed.PublicKey
-	x, err = client.Call[wire.CorrectRequest, wire.Effect](e.Ctx, l, wire.EffectCorrect, r)
-	return showEffect(e, &x, explainCorrection(cli.MarkOutcomeUnknown(err), r.EffectID), false)
+	corrected, err := client.Call[wire.CorrectRequest, wire.Effect](e.Ctx, l, wire.EffectCorrect, r)
+	if corrected.Fate == wire.FateDone && isPartlyTakenBack(words.ForecastCorrectRequest(&x, r)) {
+		defer e.Note("  → the step still counts as paid; "+onlyIfReturned, suggestReturn(&x))
+	}
+	return showEffect(e, &corrected, explainCorrection(cli.MarkOutcomeUnknown(err), &x), false)
+}
+
+// isPartlyTakenBack reports whether a correction lowers a cost, but not to zero.
+func isPartlyTakenBack(f words.Forecast) bool {
+	for u, n := range f.After {
+		if n < f.Before[u] {
+			return !words.IsFree(f.After)
+		}
+	}
+	return false
+}
+
+const onlyIfReturned = "only if the whole payment came back, less any fee, run this and then pay it again: %s"
+
+// suggestReturn returns the command that records the return of x.
+func suggestReturn(x *wire.Effect) hint.Command {
+	c := hint.New("correct", "%s", x.EffectID)
+	for _, u := range slices.Sorted(maps.Keys(words.Charged(x))) {
+		c = c.With("--cost %s", string(u)+"=0")
+	}
+	return c.With("--release-key --source TEXT --reference TEXT")
 }
 
 // explainUncorrectable adds the next step to an error of [words.CheckCorrection].
@@ -124,17 +148,20 @@ func explainUncorrectable(refusal *wire.Error, x *wire.Effect) error {
 }
 
 // explainCorrection adds the next step to the errors whose usual hint does not fit a correction.
-func explainCorrection(err error, id events.EffectID) error {
+func explainCorrection(err error, x *wire.Effect) error {
 	var refusal *wire.Error
 	if !errors.As(err, &refusal) {
 		return err
+	}
+	if refusal.Code == wire.InvalidRequest && refusal.Field == "release_key" {
+		return clierr.Hint(err, onlyIfReturned, suggestReturn(x))
 	}
 	switch refusal.Code {
 	case wire.PolicyDenied:
 		return clierr.Hint(err, `a policy that was created before 0.4.0 lacks this action; the owner can add Action::"correct" to the `+
 			`actions of "operators-oversee" in policy.cedar, and then run: %s`, hint.New("policy apply", ""))
 	case wire.RevisionMismatch:
-		return clierr.Hint(err, "review the effect with %s, and run this command again if the correction is still right", hint.New("get", "%s", id))
+		return clierr.Hint(err, "review the effect with %s, and run this command again if the correction is still right", hint.New("get", "%s", x.EffectID))
 	case wire.ApprovalInvalid:
 		return clierr.Hint(err, "check that the key belongs to this operator and that this machine's clock is right")
 	}

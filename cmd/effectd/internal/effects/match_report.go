@@ -96,7 +96,7 @@ func (c *MatchCmd) report(e *cli.Env, result *match.Result, settled int) error {
 		return nil
 	}
 	if !e.JSON {
-		c.printHints(e, summary.Counts, slices.ContainsFunc(result.Findings, isUnknownCall))
+		c.printHints(e, summary.Counts, result.Findings)
 	}
 	return cli.ExitRefused
 }
@@ -162,7 +162,7 @@ func printMatchSummary(p *cli.Page, s match.Summary) {
 
 func isUnknownCall(f match.Finding) bool { return f.Class == match.StillUnknown && f.Entries[0].IsCall }
 
-func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int, hasUnknownCall bool) {
+func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int, findings []match.Finding) {
 	if counts[match.Resolvable] > 0 && !c.Settle {
 		e.Note("  → to record the resolvable effects as succeeded, add --settle")
 	}
@@ -173,14 +173,14 @@ func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int, hasUnknown
 		e.Note("  → a missing row proves nothing; only if the service confirms that they did not happen, run: %s",
 			hint.New("settle", "--from %s --outcome no_effect --source TEXT --reference TEXT", cmp.Or(c.WriteUnknown, "FILE")))
 	}
-	if hasUnknownCall {
+	if slices.ContainsFunc(findings, isUnknownCall) {
 		e.Note("  → %s", words.ConfirmCallEnded)
 	}
 	if counts[match.Differs]+counts[match.Duplicated]+counts[match.Ambiguous] > 0 {
 		e.Note("  → check each difference with the service; effectd settle records an unknown outcome, and effectd correct changes a cost")
 	}
-	if counts[match.Differs] > 0 {
-		e.Note("  → if a payment with a business key was returned in full, run: %s",
+	if slices.ContainsFunc(findings, match.Finding.MayLackReturn) {
+		e.Note("  → if a payment with a business key was returned in full, less any fee, run: %s",
 			hint.New("correct", "EFFECT --cost UNIT=0 --release-key --source TEXT --reference TEXT"))
 	}
 	if counts[match.OnlyInLedger] > 0 && c.Since+c.Until == "" {

@@ -55,7 +55,7 @@ func (r *Result) classify(g *group) Finding {
 	if len(candidates) == 0 {
 		f.Entries = g.entries
 	}
-	switch split := r.describeSplitReturn(candidates, m); {
+	switch split, fee := r.describeSplitReturn(candidates, m), r.findFee(candidates, m); {
 	case g.isShared:
 		f.Class, f.Detail = Ambiguous, "another row names this key together with other keys"
 	case len(candidates) > 1 && isRepayment(candidates, m):
@@ -65,12 +65,16 @@ func (r *Result) classify(g *group) Finding {
 		}
 	case split != "":
 		f.Class, f.Detail = Agrees, split
+	case fee > 0:
+		f.Class, f.Detail = Differs, "the return is recorded, with a difference of "+r.Units.FormatCost(events.Amounts{r.Unit: fee})+" that may be a fee"
 	case len(candidates) > 1:
 		f.Class, f.Detail = Ambiguous, fmt.Sprintf("%d effects with this key were or may have been performed", len(candidates))
 	case len(m.unclear) > 0:
 		f.Class, f.Detail = Differs, m.unclear[0].remark
 	case len(candidates) == 0 && len(m.void) == len(g.rows):
 		f.Class, f.Detail = Agrees, "not paid according to both"
+	case len(candidates) == 0 && wasSentInGap(g.entries) && len(m.returns) > 0:
+		f.Class, f.Detail = Differs, "recorded with --already-sent, but returned, so it may be unpaid; see effectd get "+string(g.entries[len(g.entries)-1].ID)
 	case len(candidates) == 0 && wasSentInGap(g.entries):
 		f.Class, f.Detail = Differs, "recorded with --already-sent, so the ledger has no charge for it"
 	case len(candidates) == 0:

@@ -57,6 +57,9 @@ func newEffect(fate, invoice string, cents int64) wire.Effect {
 	case "undone":
 		settle(events.OutcomeSucceeded, nil)
 		x.Undone = true
+	case "returned":
+		settle(events.OutcomeSucceeded, nil)
+		x.Undone, x.Cost, x.Corrections = true, cost, []wire.Correction{{Cost: events.Amounts{"eur_cents": 0}, ReleaseKey: true, At: sent}}
 	case "failed":
 		settle(events.OutcomeFailed, cost)
 	case "declined":

@@ -1,5 +1,10 @@
 package match
 
+import (
+	"cmp"
+	"slices"
+)
+
 // describeSplitReturn recognizes a recorded return whose payment is on an earlier statement, and a
 // payment whose return was recorded after the period. It returns "" for anything else.
 func (r *Result) describeSplitReturn(candidates []*Entry, m movements) string {
@@ -37,4 +42,46 @@ func (r *Result) describeSplitReturn(candidates []*Entry, m movements) string {
 		}
 	}
 	return ""
+}
+
+// findFee returns the amount that the service has kept of the payments whose whole return is recorded. It
+// returns zero unless each such payment has one return, and at most one other payment stands.
+func (r *Result) findFee(candidates []*Entry, m movements) int64 {
+	var returned, paid int64
+	var returns, payments int
+	for _, e := range candidates {
+		switch {
+		case e.isReturned():
+			returned, returns = addAmounts(returned, e.returned), returns+1
+		case e.standing == charged:
+			paid, payments = e.Amount, payments+1
+		case !e.mayBeAbsent:
+			return 0
+		}
+	}
+	if payments > 1 || returns != len(m.returns) || len(m.unclear) > 0 {
+		return 0
+	}
+	fee := m.net - paid
+	if len(m.payments) < returns+payments { // a payment is on another statement
+		fee = returned
+		for _, row := range m.returns {
+			fee = addAmounts(fee, -cmp.Or(row.refunded, row.credit, -r.netOf(row)))
+		}
+	}
+	if fee >= min(returned, cmp.Or(paid, returned)) { // that much may be a duplicate
+		return 0
+	}
+	return max(fee, 0)
+}
+
+// isReturned reports whether the ledger records that the whole payment came back.
+func (e *Entry) isReturned() bool {
+	return e.standing == reversed && e.returned > 0 && e.returnedAt != 0
+}
+
+// MayLackReturn reports whether f is a difference that the recording of a return could explain. With a return
+// already recorded, another would release the payment that has followed it.
+func (f Finding) MayLackReturn() bool {
+	return f.Class == Differs && !slices.ContainsFunc(f.Entries, (*Entry).isReturned)
 }
