@@ -346,7 +346,25 @@ func (s *State) EndedConcern(id events.EffectID) *Concern {
 // IsTakenOver reports whether another step has performed the action of a step that is not done, is
 // performing it, or was denied. Unlike in [State.IsSuperseded], a step that came to nothing does not count.
 func (s *State) IsTakenOver(c *Concern) bool {
-	return c.canBeTakenOver() && s.hasRivalOfStep(c.Step, forAttention)
+	switch {
+	case !c.canBeTakenOver():
+		return false
+	case s.hasSentKeys(c.Step.Operation) && s.hasOwnSend(c.Step):
+		return s.hasLoggedRival(c.Step, forAttention)
+	}
+	return s.hasRivalOfStep(c.Step, forAttention)
+}
+
+// hasOwnSend reports whether the service has performed or accepted an attempt of n's step, which no longer
+// stands. The service's records then have its keys, so their listing as already sent proves no other action.
+func (s *State) hasOwnSend(n *NotDone) bool {
+	own := s.Causal(n.Tenant, n.RunID, n.CausalID)
+	return own != nil && slices.ContainsFunc(s.step(own), func(c *Causal) bool {
+		if e := s.Effect(c.EffectID); e != nil {
+			return e.isUndone() || e.status().Outcome == events.OutcomeSucceeded
+		}
+		return c.Undone || c.Outcome == events.OutcomeSucceeded
+	})
 }
 
 // canBeTakenOver excludes a superseded request, because the other step may have the earlier amount.

@@ -139,6 +139,11 @@ func (s *State) hasRivalOfStep(n *NotDone, q question) bool {
 	if s.hasSentKeys(n.Operation) && s.isAnySent(n.sentKeyIDs(), n.CreatedAt) {
 		return true
 	}
+	return s.hasLoggedRival(n, q)
+}
+
+// hasLoggedRival is the part of [State.hasRivalOfStep] that ignores the keys that were already sent.
+func (s *State) hasLoggedRival(n *NotDone, q question) bool {
 	e := n.identity()
 	for _, key := range append(n.keys(), n.FormerKeys...) {
 		for _, r := range s.rivalsUnder(key, e, q, n.Since) {

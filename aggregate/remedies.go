@@ -377,7 +377,11 @@ func (r *review) addClosings(v *wire.StepVerdict) {
 	if why := r.dismissalObstacle(); why != "" {
 		v.Obstacles = append(v.Obstacles, wire.Obstacle{Verb: wire.EffectDismiss, Why: why})
 	} else {
-		v.Remedies = append(v.Remedies, r.about(wire.EffectDismiss))
+		dismiss := r.about(wire.EffectDismiss)
+		if v.Fate == wire.FateDone && v.Superseded != nil && r.s.precedesGap(r.concern.Step.identity()) {
+			dismiss.Risks = []wire.Risk{wire.RiskGap} // the action may have been that of a lost correction
+		}
+		v.Remedies = append(v.Remedies, dismiss)
 	}
 	isOpen := canContinue || v.Fate != wire.FateStopped
 	if isOpen && r.isRevocable() {

@@ -32,7 +32,9 @@ func Fate(x *wire.Effect) string {
 	if v == nil {
 		return text
 	}
-	if v.Superseded != nil && x.Fate != wire.FateSuperseded {
+	if LostCorrection(v) != "" {
+		text += ", but a gap in the history may hide that its correction was applied"
+	} else if v.Superseded != nil && x.Fate != wire.FateSuperseded {
 		text += ", but its correction came too late"
 	}
 	switch {
@@ -47,6 +49,16 @@ func Fate(x *wire.Effect) string {
 // LateCorrection tells an operator what is left to do if a request was performed before its correction came.
 const LateCorrection = "pay or recover any difference separately (with a refund, or under another operation or business key), " +
 	"and then dismiss the item"
+
+// LostCorrection returns the advice that replaces [LateCorrection] if a gap in the history may hold the
+// correction, and otherwise "". v may be nil.
+func LostCorrection(v *wire.StepVerdict) string {
+	if r := v.Remedy(wire.EffectDismiss, false); r == nil || !slices.Contains(r.Risks, wire.RiskGap) {
+		return ""
+	}
+	return "the step is older than a gap in the ledger's history, so a lost correction may have been paid or performed instead of " +
+		"this request; first check the values in the service's records"
+}
 
 // SupersededAmounts formats the costs of a request and of a correction that has not been applied.
 func SupersededAmounts(requested, corrected string) string {

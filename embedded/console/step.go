@@ -59,7 +59,7 @@ var fateKinds = map[wire.Fate]string{wire.FateUnknown: "unknown", wire.FateNotDo
 func (v *userRequest) summarizeStep(x *wire.Effect) stepSummary {
 	verdict := v.verdictOf(x)
 	s := stepSummary{StepVerdict: verdict, Kind: fateKinds[verdict.Fate], Number: max(x.RetryNumber, 1),
-		Words: words.Fate(&wire.Effect{Fate: verdict.Fate, Verdict: &wire.StepVerdict{Superseded: verdict.Superseded}})}
+		Words: words.Fate(&wire.Effect{Fate: verdict.Fate, Verdict: &wire.StepVerdict{Superseded: verdict.Superseded, Remedies: verdict.Remedies}})}
 	if verdict.Latest != x.EffectID {
 		s.Last, _ = v.getEffect(verdict.Latest) // the page still links to it
 	}

@@ -17,7 +17,10 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-const causeSuperseded = wire.AttentionCause(events.ReasonSuperseded)
+const (
+	causeSuperseded     = wire.AttentionCause(events.ReasonSuperseded)
+	causeHistoryMissing = wire.AttentionCause(events.ReasonHistoryMissing)
+)
 
 // A sample is one effect of a group, with the verdict on its step.
 type sample struct {
@@ -64,7 +67,7 @@ func (b *builder) describeEffects(advice groupAdvice) Item {
 		Summary: words.Count(int(g.Count), "effect", "effects") + " " + describeCause(g),
 		Details: slices.Concat([]string{b.nameOrigin(g), item.resources}, b.describeDetails(advice), []string{describeGap(advice), b.describeExpiry(g)}),
 		Choices: slices.Concat(b.adviseOnQueries(advice), adviseOnCorrections(g, samples), b.adviseOnPace(g), b.adviseOnDelays(g, samples),
-			advice.adviseOnStall(), advice.adviseOnRefusedRequests(), advice.adviseOnOtherStep(), advice.room,
+			advice.adviseOnStall(), advice.adviseOnRefusedRequests(), advice.adviseOnOtherStep(), adviseOnGap(advice), advice.room,
 			b.addMatch(advice, b.addResubmission(advice, advice.continuations())), advice.closings(), []choice{list})}
 	if g.Uncosted == 0 {
 		item.Corrected = g.Corrected
@@ -120,10 +123,18 @@ const checkAfterGap = "check what the service did during the log's gap before an
 
 // describeGap states the only risk that cannot wait for a prompt, because a producer can take it too.
 func describeGap(a groupAdvice) string {
-	if a.recommends(func(r wire.Remedy) bool { return slices.Contains(r.Risks, wire.RiskGap) }) {
+	if a.group.Cause == causeHistoryMissing || a.recommends(func(r wire.Remedy) bool { return slices.Contains(r.Risks, wire.RiskGap) }) {
 		return checkAfterGap
 	}
 	return ""
+}
+
+// adviseOnGap points to the way past a gap for the steps that have no remedy, such as those with a listed key.
+func adviseOnGap(a groupAdvice) []choice {
+	if a.group.Cause != causeHistoryMissing || !slices.ContainsFunc(a.samples, func(x sample) bool { return recommended(x.StepVerdict) == nil }) {
+		return nil
+	}
+	return []choice{suggest("only if the service's records show that the work is not done, see how to request it again", hint.New("get", "EFFECT"))}
 }
 
 // describePace names the shared pace for which the samples wait, or returns "".
@@ -169,6 +180,8 @@ func (b *builder) findFile(name events.OperationName) string {
 
 func (x sample) isCall() bool { return x.effect != nil && x.effect.IsCall() }
 
+func (x sample) mayHaveLostCorrection() bool { return words.LostCorrection(x.StepVerdict) != "" }
+
 // maxRunningCalls limits the length of a message. The list has the process of each call.
 const maxRunningCalls = 3
 
@@ -203,6 +216,7 @@ const (
 	wasPerformed = "was already paid or performed"
 	wasAccepted  = "was already accepted by the service"
 	mayBeDone    = "may have been paid or performed"
+	mayBeLost    = "or a correction that was lost in the log's gap was paid or performed"
 	wasTakenBack = "was taken back by an operator"
 	wasNotDone   = "was not paid or performed"
 )
@@ -213,7 +227,7 @@ func (b *builder) describeOldRequests(g projector.ConcernGroup, samples []sample
 	for _, x := range samples {
 		counts[b.describeOldRequest(x)]++
 	}
-	for _, text := range []string{wasPerformed, wasAccepted, mayBeDone, wasTakenBack, wasNotDone} {
+	for _, text := range []string{wasPerformed, mayBeLost, wasAccepted, mayBeDone, wasTakenBack, wasNotDone} {
 		if counts[text] == g.Count {
 			return []string{"the old request " + text}
 		}
@@ -230,6 +244,10 @@ func adviseOnCorrections(g projector.ConcernGroup, samples []sample) []choice {
 		return nil
 	}
 	confirm := choice{Text: inflect(g.Count, "first confirm the right amount with its producer")}
+	if slices.ContainsFunc(samples, sample.mayHaveLostCorrection) {
+		return []choice{{Text: "first check the amount in the service's records, because a lost correction may have been paid"},
+			suggest("then see what is left to do", hint.New("get", "EFFECT"))}
+	}
 	paid := slices.DeleteFunc(slices.Clone(samples), func(x sample) bool { return x.Fate != wire.FateDone })
 	switch int64(len(paid)) {
 	case 0:
@@ -242,6 +260,8 @@ func adviseOnCorrections(g projector.ConcernGroup, samples []sample) []choice {
 
 func (b *builder) describeOldRequest(x sample) string {
 	switch {
+	case x.mayHaveLostCorrection():
+		return mayBeLost
 	case x.Fate == wire.FateDone:
 		return wasPerformed
 	case x.Fate == wire.FateAccepted:

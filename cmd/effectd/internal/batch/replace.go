@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -148,6 +149,9 @@ func (p *Plan) correct(ctx context.Context, r *row, request wire.SubmitRequest) 
 	r.replaces, r.skipped = false, p.describeChange(r)+"; the correction is recorded, and the step needs attention"
 	if m.Replaceable {
 		r.skipped += "; to apply it, run the command again"
+	}
+	if lost := words.LostCorrection(x.Verdict); lost != "" {
+		r.skipped += "; " + lost
 	}
 	return x, nil
 }

@@ -114,6 +114,8 @@ func (r Return) describeWayBack() string {
 		return "; to go back to these values, run: " + r.Command
 	case x.Fate == wire.FateStopped, r.Format < 7:
 		return ""
+	case words.LostCorrection(x.Verdict) != "":
+		return "; " + words.LostCorrection(x.Verdict) + ", and then run: effectd get " + string(x.EffectID)
 	case isStoppedPayload(r.Refusal) && x.Fate == wire.FateDone:
 		return "; these values were paid or sent; to withdraw the correction, which sends nothing, run: " + r.Command
 	case isStoppedPayload(r.Refusal) && x.State.Terminal() && x.AdviceOrFallback() != wire.AdviceAccepted:

@@ -62,7 +62,13 @@ func (e *Env) PrintRemedies(x *wire.Effect) {
 }
 
 func (e *Env) describeRemedies(x *wire.Effect) (lines []string) {
-	if isCorrectedTooLate(x) && x.Verdict.Remedy(wire.EffectDismiss, false) != nil {
+	if lost := words.LostCorrection(x.Verdict); lost != "" {
+		lines = append(lines, lost)
+		if x.Operation != "" { // a collected effect cannot be corrected
+			lines = append(lines, "if they show another amount than the ledger's, record it, and then dismiss the item: "+
+				e.Suggest(hint.New("correct", "%s --cost UNIT=N --source TEXT --reference TEXT", x.Verdict.Latest)))
+		}
+	} else if isCorrectedTooLate(x) && x.Verdict.Remedy(wire.EffectDismiss, false) != nil {
 		lines = append(lines, "the old request was paid or performed with its old values; confirm the right values with its producer, "+words.LateCorrection)
 	}
 	if x.Verdict != nil && x.Verdict.Instead != "" {

@@ -20,7 +20,7 @@ func printWayPastGap(e *cli.Env, l *client.Client, x *wire.Effect) {
 		e.Note("  → the step is older than a gap in the ledger's history, and cannot be continued; " + condition)
 		e.Note("    an operator closes the step: %s", hint.New("revoke", "%s", x.EffectID))
 	case x.AlreadySent && x.Fate == wire.FateStopped && x.LatestAttempt == "":
-		e.Note("  → if the key was listed by mistake, such as that of a declined request, " + condition)
+		e.Note("  → if the payment was returned, or the key was listed by mistake, such as that of a declined request, " + condition)
 	default:
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/batch"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -222,10 +223,13 @@ func explainUnapplied(e *cli.Env, l *client.Client, named events.EffectID, err e
 	if !m.Stopped || m.Superseded {
 		return err
 	}
+	x, lookupErr := l.Get(e.Ctx, wire.GetRequest{EffectID: m.LatestAttempt})
 	text := "the correction was not applied, and the step needs attention; "
 	switch {
+	case m.Advice == wire.AdviceDone && lookupErr == nil:
+		text += cmp.Or(words.LostCorrection(x.Verdict), "the earlier request was performed with its old values")
 	case m.Advice == wire.AdviceDone:
-		text += "the earlier request was performed with its old values"
+		text += "the step was performed"
 	case slices.Contains(m.Members, "operation"):
 		text += "check --operation"
 	case named != m.LatestAttempt && (m.Replaceable || m.Advice == wire.AdviceWait):
@@ -235,8 +239,6 @@ func explainUnapplied(e *cli.Env, l *client.Client, named events.EffectID, err e
 	default:
 		text += "for the earlier request, " + m.Advice.Meaning()
 	}
-	// If the lookup fails, only the amounts are missing.
-	x, _ := l.Get(e.Ctx, wire.GetRequest{EffectID: m.LatestAttempt})
 	if amounts := describeSuperseded(e.NewPage(e.Err), &x); amounts != "" {
 		text += " (" + amounts + ")"
 	}
