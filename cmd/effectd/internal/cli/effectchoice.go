@@ -60,6 +60,7 @@ type EffectChoice struct {
 
 	isInCopy    bool
 	isFound     bool                     // see [EffectChoice.isMissing]
+	escapedStep string                   // a step of the run that differs from the named one only by its escapes
 	otherTenant events.Tenant            // one that has a run of the same name
 	lookalikes  map[events.EffectID]bool // steps of their own that are named like an attempt of this one
 }
@@ -93,6 +94,9 @@ func (c *EffectChoice) matches(ev *events.Event) bool {
 		return true
 	case !c.isInRun(ev):
 		return false
+	}
+	if step := string(ev.CausalID); strings.Contains(step, "%") && slices.Contains(escapedSteps(c.CausalID), step) {
+		c.escapedStep = step
 	}
 	return c.IsRun() || string(ev.CausalID) == c.CausalID || c.isOfLaterAttempt(ev)
 }
@@ -131,6 +135,8 @@ func (c *EffectChoice) NotFound(end *aggregate.State, isTrusted bool) error {
 	}
 	err = end.ExplainAbsence(err, isTrusted)
 	switch {
+	case c.escapedStep != "":
+		return withEscapedStep(err, c.escapedStep)
 	case err.DueTo == wire.CauseGap, c.otherTenant == "" && c.isInCopy:
 		return err
 	case c.otherTenant == "":
@@ -169,7 +175,7 @@ func (c *EffectChoice) Narrow(part replay.Part, m replay.Moment) ([]replay.Part,
 	}
 	x, refusal := m.Find(c.Tenant, c.BuildGetRequest())
 	if refusal != nil {
-		return nil, MissingAt(refusal, m)
+		return nil, SuggestEscapedStepAt(m, c.Tenant, c.BuildGetRequest(), MissingAt(refusal, m))
 	}
 	part.Effect = x.EffectID
 	parts := []replay.Part{part}

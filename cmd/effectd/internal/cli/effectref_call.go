@@ -41,5 +41,6 @@ func GetUnambiguous(ctx context.Context, l *client.Client, r wire.GetRequest) (w
 			return wire.Effect{}, NewAmbiguousStepError(r, cmp.Or(x.LatestAttempt, x.EffectID))
 		}
 	}
-	return l.Get(ctx, r)
+	x, err := l.Get(ctx, r)
+	return x, suggestEscapedStep(ctx, l, r, err)
 }

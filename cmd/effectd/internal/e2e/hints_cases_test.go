@@ -168,7 +168,12 @@ func TestWithdrawalOfAnEndedStepTellsThatItIsRecorded(t *testing.T) {
 	const recorded = "the withdrawal is recorded"
 	b := openBooks(t, "", "")
 	declined, paid := b.pay("a", "A", http.StatusPaymentRequired), b.pay("b", "B", http.StatusCreated)
-	b.do("withdraw", declined).want(t, 1).wantStderr(t, "too_late", recorded)
+	for range 2 {
+		r := b.do("withdraw", declined).want(t, 0)
+		if !strings.Contains(r.err, recorded) || strings.Contains(r.err, "--replace") {
+			t.Errorf("hint = %q, want %q, and no way to pay the step", r.err, recorded)
+		}
+	}
 	b.do("retry", declined, "--replace", "--yes").want(t, 1)
 	if r := b.do("withdraw", paid).want(t, 1); strings.Contains(r.err, recorded) {
 		t.Errorf("hint for a paid step = %q, want no %q", r.err, recorded)
@@ -184,5 +189,15 @@ func TestGetAndAttentionPutTheCorrectionOfARefusedRequestFirst(t *testing.T) {
 		if correction < 0 || retry < correction {
 			t.Errorf("output = %q, want the correction, and then the retry", text)
 		}
+	}
+}
+
+func TestUnknownStepIsNamedWithItsEscapes(t *testing.T) {
+	t.Parallel()
+	const typed, escaped = "Weber A/S/RE-3", "Weber A%2FS/RE-3"
+	b := openBooks(t, "", "")
+	b.pay(escaped, "A", http.StatusCreated)
+	for _, command := range []string{"get", "history", "replay", "withdraw", "correct --release-key --source bank --reference 1"} {
+		b.do(append(strings.Fields(command), "--run-id", "r", "--step", typed)...).want(t, 1).wantStderr(t, escaped)
 	}
 }

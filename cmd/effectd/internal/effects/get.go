@@ -150,7 +150,7 @@ func (c *GetCmd) findInPast(e *cli.Env, then replay.Moment) (*wire.Effect, error
 		x, refusal = then.Find(c.Tenant(), wire.GetRequest{EffectID: x.LatestAttempt})
 	}
 	if refusal != nil {
-		return nil, c.explainMissingInPast(refusal, then.Position())
+		return nil, cli.SuggestEscapedStepAt(then, c.Tenant(), c.BuildGetRequest(), c.explainMissingInPast(refusal, then.Position()))
 	}
 	return x, nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -26,20 +25,24 @@ func (c *WithdrawCmd) Run(e *cli.Env) error {
 			return err
 		}
 		x, err := l.Withdraw(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
-		return showEffect(e, &x, explainLateWithdrawal(e, cli.MarkOutcomeUnknown(err)), false)
+		refusal, isRefusal := errors.AsType[*wire.Error](err)
+		if isRefusal && refusal.Code == wire.TooLate && isWithdrawnAfterEnd(refusal.Effect) {
+			x, err = *refusal.Effect, nil
+		}
+		if err != nil || !isWithdrawnAfterEnd(&x) {
+			return showEffect(e, &x, cli.MarkOutcomeUnknown(err), false)
+		}
+		e.Show(&x, func(p *cli.Page) { Print(p, &x, e.Now()) })
+		e.Note("  → the attempt had already ended, and the withdrawal is recorded, so no retry can send its request again")
+		return nil
 	})
 }
 
-// explainLateWithdrawal adds a hint if a withdrawal came after its attempt had ended, but was recorded.
-func explainLateWithdrawal(e *cli.Env, err error) error {
-	refusal, isRefusal := errors.AsType[*wire.Error](err)
-	if !isRefusal || refusal.Code != wire.TooLate || refusal.Effect == nil {
-		return err
+// isWithdrawnAfterEnd reports whether a withdrawal has ended the step of x, whose action does not stand.
+// x may be nil.
+func isWithdrawnAfterEnd(x *wire.Effect) bool {
+	if x == nil || x.StepEnded == nil || x.StepEnded.Reason != events.ReasonWithdrawn || x.LatestAttempt != "" {
+		return false
 	}
-	x := refusal.Effect
-	isWithdrawn := x.StepEnded != nil && x.StepEnded.Reason == events.ReasonWithdrawn
-	if !isWithdrawn || !x.State.Terminal() || x.LatestAttempt != "" {
-		return err
-	}
-	return clierr.Hint(err, "the attempt had already ended, but the withdrawal is recorded, so no retry can send its request again\n  → %s", e.EffectHint(x))
+	return x.Fate == wire.FateStopped || x.Fate == wire.FateUndone
 }
