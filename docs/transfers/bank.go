@@ -44,9 +44,10 @@ type bank struct {
 
 func (b *bank) transfer(w http.ResponseWriter, r *http.Request) {
 	var t struct {
-		Invoice  string  `json:"invoice"`
-		Supplier string  `json:"supplier"`
-		Amount   float64 `json:"amount"`
+		Invoice    string  `json:"invoice"`
+		SupplierNo string  `json:"supplier_no"`
+		Supplier   string  `json:"supplier"`
+		Amount     float64 `json:"amount"`
 	}
 	if err := json.NewDecoder(r.Body).Decode(&t); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -58,9 +59,10 @@ func (b *bank) transfer(w http.ResponseWriter, r *http.Request) {
 	if !again && n%90 == 0 {
 		panic(http.ErrAbortHandler) // fail before the transfer
 	}
-	b.book(t.Supplier, "Transfer "+t.Invoice, -t.Amount)
+	reference := t.SupplierNo + "/" + t.Invoice
+	b.book(t.Supplier, "Transfer "+reference, -t.Amount)
 	if !again && n%150 == 7 {
-		b.book(t.Supplier, "Return of "+t.Invoice, t.Amount)
+		b.book(t.Supplier, "Return of "+reference, t.Amount)
 	}
 	if !again && n%6 == 0 {
 		panic(http.ErrAbortHandler) // lose the response
