@@ -67,10 +67,11 @@ func formatIBAN(supplier, kind int) string { return fmt.Sprintf("DE%d%018d", kin
 
 // A transfer is a row of a file, and the payload of a payment.
 type transfer struct {
-	Invoice  string `json:"invoice"`
-	Supplier string `json:"supplier"`
-	IBAN     string `json:"iban"`
-	Amount   int64  `json:"amount"`
+	Invoice    string `json:"invoice"`
+	SupplierNo string `json:"supplier_no"`
+	Supplier   string `json:"supplier"`
+	IBAN       string `json:"iban"`
+	Amount     int64  `json:"amount"`
 }
 
 // A bill is an invoice on paper. Its transfer has the values that are right, as far as the clerk knows by now.
@@ -99,12 +100,14 @@ type transferBank struct {
 	random *rand.Rand
 	quota  int // the transfers that it makes before it throttles, or -1
 	booked []transfer
+	// fees has what the bank has kept of each returned transfer, by its index.
+	fees map[int]int64
 	// areAccountsOpen makes the closed accounts work again.
 	areAccountsOpen bool
 }
 
 func startTransferBank(t *testing.T, seed uint64, seen *tally) *transferBank {
-	b := &transferBank{seen: seen, random: rand.New(rand.NewPCG(seed, 0)), quota: -1}
+	b := &transferBank{seen: seen, random: rand.New(rand.NewPCG(seed, 0)), quota: -1, fees: map[int]int64{}}
 	server := httptest.NewServer(b)
 	t.Cleanup(server.Close)
 	b.url = server.URL
@@ -117,21 +120,25 @@ func (b *transferBank) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
+	w.Header().Set("Content-Type", "application/json")
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
 	case strings.HasPrefix(t.IBAN, fmt.Sprint("DE", closedAccount)) && !b.areAccountsOpen:
 		b.seen.add("bank: declined")
 		w.WriteHeader(http.StatusUnprocessableEntity)
+		fmt.Fprint(w, `{"code":"invalid_account"}`)
 	case b.quota == 0:
 		b.seen.add("bank: throttled")
 		w.WriteHeader(http.StatusTooManyRequests)
+		fmt.Fprint(w, `{"code":"rate_limit"}`)
 	default:
 		b.booked, b.quota = append(b.booked, t), max(-1, b.quota-1)
 		if b.random.IntN(100) < 2 || len(b.booked) == 3 {
 			b.seen.add("bank: lost response")
 			panic(http.ErrAbortHandler)
 		}
+		fmt.Fprintf(w, `{"status":"booked","id":"T%d"}`, len(b.booked))
 	}
 }
 
@@ -155,16 +162,36 @@ func (b *transferBank) statement() []transfer {
 	return slices.Clone(b.booked)
 }
 
-func (b *transferBank) paymentsOf(x *bill) []transfer {
-	return slices.DeleteFunc(b.statement(), func(t transfer) bool { return !x.owns(t) })
+// returnPayment returns the only payment of a bill, less a fee.
+func (b *transferBank) returnPayment(x *bill, fee int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.fees[slices.IndexFunc(b.booked, x.owns)] = fee
+}
+
+// paymentsOf omits the payments that were returned.
+func (b *transferBank) paymentsOf(x *bill) (all []transfer) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i, t := range b.booked {
+		if _, isReturned := b.fees[i]; x.owns(t) && !isReturned {
+			all = append(all, t)
+		}
+	}
+	return all
 }
 
 func (b *transferBank) hasPaid(x *bill) bool { return len(b.paymentsOf(x)) > 0 }
 
 func (b *transferBank) formatStatement() string {
-	rows := [][]string{{"Date", "Payee", "Reference", "Amount"}}
-	for _, t := range b.statement() {
-		rows = append(rows, []string{time.Now().UTC().Format(time.DateOnly), t.Supplier, "Transfer " + t.Invoice, "-" + formatEuros(t.Amount)})
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	rows, today := [][]string{{"Date", "Payee", "Number", "Reference", "Amount"}}, time.Now().UTC().Format(time.DateOnly)
+	for i, t := range b.booked {
+		rows = append(rows, []string{today, t.Supplier, t.SupplierNo, "Transfer " + t.Invoice, "-" + formatEuros(t.Amount)})
+		if fee, isReturned := b.fees[i]; isReturned {
+			rows = append(rows, []string{today, t.Supplier, t.SupplierNo, "Return of " + t.Invoice, formatEuros(t.Amount - fee)})
+		}
 	}
 	return formatCSV(rows)
 }

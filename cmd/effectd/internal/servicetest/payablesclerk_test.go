@@ -28,6 +28,17 @@ type clerk struct {
 	bank       *transferBank
 	seen       *tally
 	transcript strings.Builder
+	// supplierColumn identifies a supplier in steps and business keys.
+	supplierColumn string
+}
+
+const byNumber, byName = "supplier_no", "supplier"
+
+func (c *clerk) supplierOf(t transfer) string {
+	if c.supplierColumn == byName {
+		return t.Supplier
+	}
+	return t.SupplierNo
 }
 
 // An output is what a command has printed on both streams.
@@ -129,12 +140,13 @@ const submitFlags = "--task bills --operation pay --run-id suppliers --wait none
 
 // submitRows submits a file once, and notes the new steps.
 func (c *clerk) submitRows(rows []row, flags string) output {
-	lines := [][]string{{"invoice", "supplier", "iban", "amount"}}
+	lines := [][]string{{"invoice", "supplier_no", "supplier", "iban", "amount"}}
 	for _, r := range rows {
-		lines = append(lines, []string{r.Invoice, r.Supplier, r.IBAN, formatEuros(r.Amount)})
+		lines = append(lines, []string{r.Invoice, r.SupplierNo, r.Supplier, r.IBAN, formatEuros(r.Amount)})
 	}
 	writeFile(c.t, c.desk, "invoices.csv", formatCSV(lines))
-	out := c.shell("rm -f results.csv; effectd submit --from invoices.csv %s --step-column supplier,invoice --money amount=EUR --out results.csv --yes %s", submitFlags, flags)
+	out := c.shell("rm -f results.csv; effectd submit --from invoices.csv %s --step-column %s,invoice --money amount=EUR --out results.csv --yes %s",
+		submitFlags, c.supplierColumn, flags)
 	if results, err := os.ReadFile(filepath.Join(c.desk, "results.csv")); err == nil {
 		for i, result := range c.table(string(results)) {
 			if b := rows[i].bill; b.step == "" || result["existing"] == "false" {
@@ -231,7 +243,8 @@ func (c *clerk) awaitBank() {
 
 func (c *clerk) match(flags string) output {
 	writeFile(c.t, c.desk, "statement.csv", c.bank.formatStatement())
-	return c.shell("effectd match statement.csv --operation pay --by business-key --key-column Payee,Reference --amount-column Amount --sign negative %s", flags)
+	return c.shell("effectd match statement.csv --operation pay --by business-key --key-column %s,Reference --amount-column Amount --sign negative %s",
+		map[string]string{byNumber: "Number", byName: "Payee"}[c.supplierColumn], flags)
 }
 
 // settleUnknown matches the statement, and asks the bank about the rest.

@@ -18,31 +18,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// paymentRunContract is that of the guide to a payment run.
-const paymentRunContract = `name: pay
-version: 1
-input:
-  type: object
-  required: [invoice, supplier, iban, amount]
-  additionalProperties: false
-  properties:
-    invoice: {type: string}
-    supplier: {type: string}
-    iban: {type: string, pattern: "^[A-Z]{2}[0-9]{2}[A-Z0-9]{11,30}$"}
-    amount: {type: integer, minimum: 1}
-resource: supplier/${payload.supplier}
-exposes: [invoice, supplier, iban, amount]
-unique: {key: "${payload.supplier}/${payload.invoice}"}
-cost: {eur_cents: payload.amount}
-expires: 72h
-timeout: 60s
-keep_trying: true
-adapter: {kind: http, method: POST, url: "%s", body: payload}
-outcomes:
-  - {when: response.status == 200, outcome: succeeded}
-  - {when: response.status == 422, outcome: no_effect}
-  - {when: response.status == 429, outcome: no_effect, retry: true}
-`
+// readPaymentRunContract returns the operation of the guide to a payment run, for another bank and key.
+func readPaymentRunContract(t *testing.T, url, supplierColumn string) string {
+	guide := string(must(os.ReadFile("../../../../docs/guides/payment-run.md"))(t))
+	_, text, _ := strings.Cut(guide, "pay.yaml <<'YAML'\n")
+	text, _, _ = strings.Cut(text, "YAML\n")
+	text = editContract(t, text, "http://127.0.0.1:8099", url)
+	return editContract(t, text, `key: "${payload.`+byNumber+"}/", `key: "${payload.`+supplierColumn+"}/")
+}
 
 const (
 	largePaymentsPolicy = `
@@ -64,35 +47,43 @@ type fileQuarter struct {
 	monthSize, perStory int
 }
 
-// 900 invoices are paid from files that are mistyped, outdated or respelled, and across a restore. By the bank's
-// record, each is paid once with its right values, although the clerk only follows what is printed.
+// 900 invoices are paid with the guide's operation from files that are mistyped, outdated or respelled, and across a
+// restore. Some come back. By the bank's record, each is paid once with its right values, although the clerk only
+// follows what is printed.
 func TestQuarterFromFiles(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	q := startFileQuarter(t)
+	q := startFileQuarter(t, byNumber)
+
+	q.payAfterBadFile()
+	q.payRenamedSuppliers()
+	q.payAcrossRestore()
+
+	q.judge("repeated: a renamed supplier")
+}
+
+// An operation whose key has the supplier's name depends on the questions about respelled rows.
+func TestQuarterFromFilesByName(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	q := startFileQuarter(t, byName)
 
 	q.payAfterBadFile()
 	q.payRespelledSuppliers()
 	q.payAcrossRestore()
 
-	q.mustRun("verify")
-	q.judge()
-	q.seen.report(t, "bank: throttled", "bank: declined", "bank: lost response",
-		"bad file: stopped a throttled row", "bad file: came too late for a row", "printed: --replace --revert",
-		"questioned: apostrophe", "questioned: accent", "questioned: legal form", "questioned: punctuation", "questioned: a namesake",
+	q.judge("questioned: apostrophe", "questioned: accent", "questioned: legal form", "questioned: punctuation", "questioned: a namesake",
 		"questioned: a bill that is awaiting approval", "questioned: a bill that is listed twice", "questioned: a bill that is paid in the gap",
 		"questioned: a bill that is revoked after the bad file", "questioned: a bill that is dismissed after the bad file",
 		"wrong step: refused with the right name", "wrong step: refused with the right name --queue",
-		"gap: paid in the gap", "gap: approved in the gap", "gap: declined before the gap, and corrected in it", "gap: stopped before the gap, and paid in it",
-		"restore: listed a name with /", "restore: listed a name with %", "restore: listed a name with ü",
-		"printed: retry", "printed: --not-sent", "printed: a new step")
+		"restore: listed a name with /", "restore: listed a name with %", "restore: listed a name with ü")
 }
 
-func startFileQuarter(t *testing.T) *fileQuarter {
+func startFileQuarter(t *testing.T, supplierColumn string) *fileQuarter {
 	seen := &tally{}
 	bank := startTransferBank(t, tiertest.Seed(t), seen)
-	n := newNode(t, nil, fmt.Sprintf(paymentRunContract, bank.url))
-	q := &fileQuarter{clerk: &clerk{testNode: n, desk: t.TempDir(), bank: bank, seen: seen}, backup: filepath.Join(t.TempDir(), "backup"),
+	n := newNode(t, nil, readPaymentRunContract(t, bank.url, supplierColumn))
+	q := &fileQuarter{clerk: &clerk{testNode: n, desk: t.TempDir(), bank: bank, seen: seen, supplierColumn: supplierColumn}, backup: filepath.Join(t.TempDir(), "backup"),
 		monthSize: tiertest.Pick(0, 40, quarterInvoices/3), perStory: tiertest.Pick(0, 1, ordinarySuppliers)}
 	n.env = []string{"EFFECTD_ROOT_KEY=" + strings.Repeat("a", 32)}
 	writeFile(t, n.dir, "effectd.yaml", "backup: "+q.backup+"\nbackup_every: 200ms\n")
@@ -108,7 +99,7 @@ func startFileQuarter(t *testing.T) *fileQuarter {
 }
 
 func (q *fileQuarter) addBill(story string, supplier int, number string, amount int64) *bill {
-	b := &bill{transfer: transfer{number, suppliers[supplier].name, formatIBAN(supplier, usualAccount), amount}, supplier: supplier, story: story}
+	b := &bill{transfer: transfer{number, fmt.Sprint("S", supplier), suppliers[supplier].name, formatIBAN(supplier, usualAccount), amount}, supplier: supplier, story: story}
 	q.bills, q.month = append(q.bills, b), append(q.month, b)
 	return b
 }
@@ -289,6 +280,19 @@ func (q *fileQuarter) payRespelledSuppliers() {
 	q.closeBooks()
 }
 
+// payRenamedSuppliers is February if the key has a number. No comparison of names could relate these to January's.
+func (q *fileQuarter) payRenamedSuppliers() {
+	repeated := export(slices.DeleteFunc(slices.Clone(q.month), func(b *bill) bool { return b.story != "ordinary" }))
+	for i := range repeated {
+		repeated[i].Supplier = []string{"The " + repeated[i].Supplier, strings.Replace(repeated[i].Supplier, "e", "a", 1)}[i%2]
+		q.seen.add("repeated: a renamed supplier")
+	}
+	q.beginMonth(2)
+	q.fillMonth()
+	q.submitFile(slices.Concat(repeated, export(q.month)))
+	q.closeBooks()
+}
+
 // submitRespelled counts the questions about a file, which are wanted only for its doubtful rows.
 func (q *fileQuarter) submitRespelled(rows []row) {
 	for _, r := range q.submitFile(rows) {
@@ -355,8 +359,15 @@ func (q *fileQuarter) payAcrossRestore() {
 	q.addDeclined("declined before the gap, until its account is reopened")
 	listed := q.addDeclined("declined before the gap, and listed as sent")
 	correctedInGap := q.addDeclined("declined before the gap, and corrected in it")
+	returnedLater := q.addBills("returned after the restore", q.perStory, 0)
+	returnedLessFee := q.addBills("returned less a fee after the restore", q.perStory, 0)
+	returnedBefore := q.addBills("returned before the gap", q.perStory, 0)
+	repaidInGap := q.addBills("returned before the gap, and paid again in it", q.perStory, 0)
 	q.submitUnquestioned(q.month)
 	q.awaitBank()
+	q.settleUnknown(q.month)
+	q.recordReturns(slices.Concat(returnedBefore, repaidInGap), 0)
+	loweredInGap := q.addBills("corrected and paid in the gap", q.perStory, largeAmount)
 	approvedInGap := q.addBills("approved in the gap", q.perStory, largeAmount)
 	lowered := q.addBills("awaits approval, and is corrected after the restore", q.perStory, largeAmount)
 	q.addBills("awaits approval until after the restore", q.perStory, largeAmount)
@@ -375,11 +386,18 @@ func (q *fileQuarter) payAcrossRestore() {
 	}
 	declined = append(declined, q.addDeclined("declined in the gap")...)
 	listed = append(listed, q.addDeclined("declined in the gap, and listed as sent")...)
-	lost := q.addBills("paid in the gap", q.monthSize/3, 0)
+	lost := q.addBills("paid in the gap", q.monthSize/4, 0)
+	lostAndReturned := q.addBills("paid in the gap, and returned", q.perStory, 0)
+	for _, b := range loweredInGap {
+		b.Amount -= 10_000
+	}
 	setAccounts(correctedInGap, newAccount)
-	q.submitRows(export(q.month), "--replace")
+	q.submitRows(export(without(q.month, returnedBefore)), "--replace")
+	for _, b := range loweredInGap {
+		q.shell("effectd approve --yes --run-id suppliers --step %s", words.ShellWord(b.step))
+	}
 	q.awaitBank()
-	for _, b := range slices.Concat(lost, approvedInGap, correctedInGap, revertedInGap) {
+	for _, b := range slices.Concat(lost, approvedInGap, correctedInGap, revertedInGap, loweredInGap, repaidInGap) {
 		if q.bank.hasPaid(b) {
 			q.seen.add("gap: " + b.story)
 		}
@@ -391,9 +409,20 @@ func (q *fileQuarter) payAcrossRestore() {
 	for _, b := range lowered {
 		b.Amount -= 900
 	}
+	lessFee := q.addBills("returned less a fee", q.perStory, 0)
 	q.fillMonth()
 	q.submitRepairedFile(export(q.month))
+	q.settleUnknown(q.month)
+	q.checkLostCorrections(loweredInGap)
+	q.wantReported(returnedBefore)
 	q.finish(q.month)
+
+	q.recordReturns(returnedLater, 0)
+	q.recordReturns(slices.Concat(lessFee, returnedLessFee), returnFee)
+	q.returnUnlogged(lostAndReturned)
+	q.wantReported(without(q.listUnpaid(), lostAndReturned))
+	q.finish(q.month)
+	q.wantFees(len(lessFee) + len(returnedLessFee))
 
 	// Once everything is paid, no file may pay anything.
 	q.submitRespelled(respell(slices.Concat(lost, declined, listed)))
@@ -443,11 +472,14 @@ func (q *fileQuarter) restore(backup string, listedByMistake []*bill) {
 
 	booked := q.bank.statement()
 	for _, b := range listedByMistake {
-		booked, b.isListedAsSent = append(booked, b.transfer), true
+		booked = append(booked, b.transfer)
+	}
+	for _, b := range q.bills {
+		b.isListedAsSent = slices.ContainsFunc(booked, b.owns)
 	}
 	var keys [][]string
 	for _, t := range booked {
-		keys = append(keys, []string{t.Supplier + "/" + t.Invoice})
+		keys = append(keys, []string{q.supplierOf(t) + "/" + t.Invoice})
 	}
 	for _, b := range q.month {
 		for _, sign := range []string{"/", "%", "ü"} {
@@ -461,8 +493,9 @@ func (q *fileQuarter) restore(backup string, listedByMistake []*bill) {
 	q.kill = q.serve()
 }
 
-// judge compares the bank's record with the bills.
-func (q *fileQuarter) judge() {
+// judge compares the bank's record with the bills. The situations must have occurred, besides the usual ones.
+func (q *fileQuarter) judge(situations ...string) {
+	q.mustRun("verify")
 	for _, b := range q.bills {
 		switch paid := q.bank.paymentsOf(b); {
 		case b.isCancelled && len(paid) > 0:
@@ -481,4 +514,11 @@ func (q *fileQuarter) judge() {
 	if len(q.bills) != 3*q.monthSize {
 		q.t.Errorf("the quarter has %d bills, want %d", len(q.bills), 3*q.monthSize)
 	}
+	q.seen.report(q.t, append(situations, "bank: throttled", "bank: declined", "bank: lost response",
+		"bad file: stopped a throttled row", "bad file: came too late for a row", "printed: --replace --revert",
+		"gap: paid in the gap", "gap: approved in the gap", "gap: declined before the gap, and corrected in it", "gap: stopped before the gap, and paid in it",
+		"gap: corrected and paid in the gap", "gap: returned before the gap, and paid again in it",
+		"reported: returned less a fee", "reported: returned after the restore", "reported: returned less a fee after the restore",
+		"reported: returned before the gap", "reported: paid in the gap, and returned", "printed: the return less a fee", "printed: a lost correction",
+		"printed: retry", "printed: --not-sent", "printed: a new step")...)
 }

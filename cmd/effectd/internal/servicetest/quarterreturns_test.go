@@ -1,0 +1,87 @@
+//go:build system || soak
+
+package servicetest
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/words"
+)
+
+// This file has the payments of a [fileQuarter] that come back, or whose corrections a restore loses.
+
+// returnFee is what the bank keeps of some returns.
+const returnFee = 500
+
+func without(all, some []*bill) []*bill {
+	return slices.DeleteFunc(slices.Clone(all), func(b *bill) bool { return slices.Contains(some, b) })
+}
+
+// listUnpaid asks the bank, and not the ledger.
+func (q *fileQuarter) listUnpaid() []*bill {
+	return slices.DeleteFunc(slices.Clone(q.bills), func(b *bill) bool { return b.isCancelled || q.bank.hasPaid(b) })
+}
+
+// recordReturns lets the bank return payments. The clerk takes a fee for the payment's remaining cost.
+func (q *fileQuarter) recordReturns(bills []*bill, fee int64) {
+	for _, b := range bills {
+		q.bank.returnPayment(b, fee)
+		out := q.shell("effectd correct --run-id suppliers --step %s --cost EUR=%s --release-key --source statement --reference return --yes",
+			words.ShellWord(b.step), formatEuros(fee))
+		switch command := out.command("--release-key"); {
+		case out.code == 0:
+		case command == "":
+			q.t.Fatalf("the return of %s is refused, want a command that records it:\n%s", b, out.text)
+		default:
+			q.follow(command)
+			q.seen.add("printed: the return less a fee")
+		}
+	}
+}
+
+// returnUnlogged lets the bank return payments that the log lacks, so that only a match can report them.
+func (q *fileQuarter) returnUnlogged(bills []*bill) {
+	for _, b := range bills {
+		q.bank.returnPayment(b, 0)
+		q.seen.add("reported: " + b.story)
+	}
+	if out := q.match("--json"); strings.Count(out.text, "may be unpaid") != len(bills) {
+		q.t.Errorf("match reports:\n%s\nwant %d payments that may be unpaid", out.text, len(bills))
+	}
+}
+
+func (q *fileQuarter) wantReported(unpaid []*bill) {
+	listed := q.list("--attention")
+	for _, b := range unpaid {
+		if !slices.ContainsFunc(listed, func(e map[string]string) bool { return stepOf(e) == b.step }) {
+			q.t.Errorf("%s is unpaid, want it to need attention", b)
+		}
+		q.seen.add("reported: " + b.story)
+	}
+	if out := q.shell("effectd attention"); !out.has("history_missing") || !out.has("check what the service did") {
+		q.t.Errorf("attention = %s, want history_missing, with a check at the service", out.text)
+	}
+}
+
+func (q *fileQuarter) wantFees(count int) {
+	out := q.match("--json")
+	if got := strings.Count(out.text, "a difference of EUR "+formatEuros(returnFee)); got != count {
+		q.t.Errorf("match reports %d fees, want %d:\n%s", got, count, out.text)
+	}
+}
+
+// checkLostCorrections looks at bills that were paid with their right amounts, although the log has the old ones.
+// A clerk who recovered the difference would leave them underpaid.
+func (q *fileQuarter) checkLostCorrections(bills []*bill) {
+	for _, b := range bills {
+		shown := q.show(b)
+		for _, out := range []output{shown, q.shell("effectd attention"), q.submitBill(b, b.step, "--replace")} {
+			if !out.has("lost correction") || out.has("recover any difference") || out.has("with its old values") {
+				q.t.Errorf("%s is described with:\n%s\nwant a lost correction, and no difference to recover", b, out.text)
+			}
+		}
+		q.follow(shown.command("correct"), "UNIT=N", "EUR="+formatEuros(b.Amount))
+		q.seen.add("printed: a lost correction")
+	}
+}
