@@ -23,8 +23,8 @@
 //
 //	Core             command.go decide.go evaluation.go evolve.go state.go effect.go clock.go
 //	                 formatrules.go invariant.go trace.go doc.go deprecated.go
-//	Storage          records.go snapshot.go indexkey.go ageindex.go sortedmap.go effectcache.go weight.go
-//	                 runhints.go stepmemo.go capacity.go
+//	Storage          records.go snapshot.go selectedscan.go indexkey.go ageindex.go sortedmap.go effectcache.go
+//	                 weight.go runhints.go stepmemo.go capacity.go
 //	Configuration    rules.go ledgerconfig.go configrevision.go unenforced.go policypreview.go
 //	                 policytrial.go
 //	Users            identity.go account.go passkey.go token.go exposed.go
