@@ -64,11 +64,33 @@ func (r *requestBuilder) newOAuthClient(schemes requirement, base *url.URL) (*cr
 	if !slices.Contains(c.auth, member{"kind", "oauth2"}) {
 		return nil, errNoClientFlow
 	}
-	// With fewer names, one of them is a token that the owner already has.
-	if len(c.names) > 0 && len(c.names) < len(c.secrets) {
-		return nil, fmt.Errorf("that needs the client's ID and secret; import with %d names in --secret, or with none", len(c.secrets))
+	// With fewer names, one of them is a token that the owner already has. That holds for every endpoint
+	// alike, or another one's API key would be sent to the token URL.
+	needed := max(len(c.secrets), *r.fixedSecrets+1)
+	if len(c.names) > 0 && len(c.names) < needed {
+		return nil, fmt.Errorf("that needs the client's ID and secret; import with %d names in --secret, or with none", needed)
 	}
 	return c, nil
+}
+
+// countFixedSecrets returns the most schemes that an endpoint or the document requires together, if one
+// of them is OAuth.
+func countFixedSecrets(root, level object) (most int) {
+	components, _ := root["components"].(object)
+	defined, _ := components["securitySchemes"].(object)
+	alternatives, _ := level["security"].([]any)
+	for _, alternative := range alternatives[:min(len(alternatives), maxSecuritySchemes)] {
+		schemes, _ := alternative.(object)
+		if len(schemes) > maxSecuritySchemes {
+			continue
+		}
+		for name := range schemes {
+			if definition, _ := dereference(root, defined[name]); definition["type"] == "oauth2" {
+				most = max(most, len(schemes))
+			}
+		}
+	}
+	return most
 }
 
 func (c *credentials) addOAuthClient(flow object, listedScopes any, base *url.URL) error {

@@ -109,3 +109,21 @@ func TestClientSecretNameDependsOnBothHosts(t *testing.T) {
 		}
 	}
 }
+
+func TestSecretHasOneRoleInAllEndpoints(t *testing.T) {
+	document := `openapi: 3.0.3
+servers: [{url: "https://a.example"}]
+paths: {/a: {post: {security: [{client: []}]}}, /b: {post: {security: [{client: [], key: []}]}}}
+` + formatOAuthSchemes("https://id.example/token")
+	for secrets, wantsClient := range map[string]bool{"TOKEN KEY": false, "ID PW KEY": true} {
+		all, err := FromOpenAPI(API{Secrets: strings.Fields(secrets)}, []byte(document), "")
+		if err != nil || len(all) != 2 {
+			t.Fatalf("got %d endpoints (%v), want 2", len(all), err)
+		}
+		for _, c := range all {
+			if isClient := compileAuth(t, c) != nil; isClient != wantsClient {
+				t.Errorf("%s with %s: uses an OAuth client = %t, want %t", c.Source, secrets, isClient, wantsClient)
+			}
+		}
+	}
+}

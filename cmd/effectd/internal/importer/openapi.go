@@ -30,6 +30,8 @@ type endpoint struct {
 	method, path   string
 	root, item, op object
 	routes         routeIndex // of the whole document
+	// fixedSecrets is the result of [countFixedSecrets] for the whole document, once that has been read.
+	fixedSecrets *int
 }
 
 var httpMethods = strings.Fields("get put post delete patch head options trace query")
@@ -51,7 +53,7 @@ func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
 	}
 	var all []*Candidate
 	paths, _ := root["paths"].(object)
-	routes := routeIndex{}
+	routes, fixedSecrets := routeIndex{}, countFixedSecrets(root, root)
 	for _, path := range slices.Sorted(maps.Keys(paths)) {
 		if strings.HasPrefix(path, "x-") {
 			continue
@@ -63,7 +65,8 @@ func FromOpenAPI(api API, source []byte, prefix string) ([]*Candidate, error) {
 		for _, method := range httpMethods {
 			if item[method] != nil {
 				op, _ := item[method].(object)
-				e := endpoint{API: api, method: strings.ToUpper(method), path: path, root: root, item: item, op: op, routes: routes}
+				e := endpoint{API: api, method: strings.ToUpper(method), path: path, root: root, item: item, op: op, routes: routes, fixedSecrets: &fixedSecrets}
+				fixedSecrets = max(fixedSecrets, countFixedSecrets(root, op))
 				routes.add(e.method, truncate(path, maxPathBytes))
 				all = append(all, &Candidate{Source: e.method + " " + truncate(path, maxPathBytes), id: truncate(stringValue(op["operationId"]), maxPathBytes),
 					LooksReadOnly: method == "get", root: root, draft: e.newDraft})
