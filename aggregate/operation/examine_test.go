@@ -122,9 +122,11 @@ func TestWarnAboutAmbiguousStatuses(t *testing.T) {
 		"response.status > 409 && response.status < 500": "matches status 424", "response.status in [400, 444]": "matches status 444",
 		"response.status in [400, 460]": "matches status 460", "response.status in [400, 499]": "matches status 499", "response.status in [405, 501]": "matches status 501",
 	} {
-		x, _ := examineSource(t, "name: x\nversion: 1\ninput: {type: object}\nresource: x\nadapter: {kind: http, method: POST, url: 'http://localhost/'}\noutcomes:\n  - {when: \""+when+"\", outcome: no_effect}\n")
-		if got := fmt.Sprint(x.Doubts); (len(x.Doubts) > 0) != (want != "") || !strings.Contains(got, want) || want != "" && !x.Doubts[0].Warning {
-			t.Errorf("%s: %s, want %s", when, got, want)
+		for _, outcome := range []string{"no_effect", "failed"} {
+			x, _ := examineSource(t, "name: x\nversion: 1\ninput: {type: object}\nresource: x\nadapter: {kind: http, method: POST, url: 'http://localhost/'}\noutcomes:\n  - {when: \""+when+"\", outcome: "+outcome+"}\n")
+			if got := fmt.Sprint(x.Doubts); (len(x.Doubts) > 0) != (want != "") || !strings.Contains(got, want) || want != "" && !x.Doubts[0].Warning {
+				t.Errorf("%s, %s: %s, want %s", when, outcome, got, want)
+			}
 		}
 	}
 }

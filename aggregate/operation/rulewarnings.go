@@ -15,29 +15,22 @@ import (
 // This file contains the checks that [Examine] uses to warn about rules that could record the wrong
 // outcome.
 
-// checkAmbiguousStatuses warns if a rule records `no_effect` for an ambiguous HTTP status, such as
-// 500. A service can return such a status even if it has already started or finished the action.
+// checkAmbiguousStatuses warns if a rule records `no_effect` or `failed` for an ambiguous HTTP status,
+// such as 500. A service can return such a status even if it has already started or finished the action.
 func (x *examiner) checkAmbiguousStatuses(s sample) {
+	if x.Kind != KindHTTP {
+		return
+	}
 	for _, status := range []int64{408, 409, 424, 444, 460, 499, 500, 501, 502, 503, 504} {
-		if rule := x.findNoEffectRule(status, s); rule != "" {
-			x.reportProblem(rule+".when", fmt.Sprintf("the rule matches status %d, but a service can return this status even "+
-				"if the action is in progress or has finished; recording no_effect would then allow the action to be repeated", status),
+		v, matches := x.Classify(Response{Status: status, Body: []byte("{}")}, x.sampleInput(s))
+		isNotDone := v.Outcome == events.OutcomeNoEffect || v.Outcome == events.OutcomeFailed
+		if matches && isNotDone {
+			x.reportProblem(v.Rule+".when", fmt.Sprintf("the rule matches status %d, but a service can return this status even "+
+				"if the action is in progress or has finished; recording %s would then allow the action to be repeated", status, v.Outcome),
 				"remove this status from the rule unless the service guarantees that the action was not performed; if no "+
 					"rule matches, the effect stays unknown until it is reconciled", true)
 		}
 	}
-}
-
-// findNoEffectRule returns the name of the rule that records `no_effect` based only on the given
-// status code. It returns "" if there is no such rule.
-func (x *examiner) findNoEffectRule(status int64, s sample) string {
-	if x.Kind != KindHTTP {
-		return ""
-	}
-	if v, ok := x.Classify(Response{Status: status, Body: []byte("{}")}, x.sampleInput(s)); ok && v.Outcome == events.OutcomeNoEffect {
-		return v.Rule
-	}
-	return ""
 }
 
 // checkRetryAfter warns if a rule's `retry_after` gives only values that are not delays. The type
