@@ -67,6 +67,7 @@ func (r *Result) classify(g *group) Finding {
 		f.Class, f.Detail = Agrees, split
 	case fee > 0:
 		f.Class, f.Detail = Differs, "the return is recorded, with a difference of "+r.Units.FormatCost(events.Amounts{r.Unit: fee})+" that may be a fee"
+		f.MayBeFee = true
 	case len(candidates) > 1:
 		f.Class, f.Detail = Ambiguous, fmt.Sprintf("%d effects with this key were or may have been performed", len(candidates))
 	case len(m.unclear) > 0:

@@ -60,6 +60,8 @@ type Finding struct {
 	Entries []*Entry
 	Rows    []*Row
 	Detail  string
+	// MayBeFee is set if the only difference is what the service has kept of a recorded return.
+	MayBeFee bool
 
 	mayBeExcluded bool // the payment may be a row that --where leaves out, or that has only a part of the key
 }
@@ -91,6 +93,7 @@ type Result struct {
 	collects            bool   // the operation's payments are incoming
 	paysOut             bool   // the rows of most charged effects are not incoming
 	isSignedByDirection bool
+	lineOrder           int // see [findLineOrder]
 	// unkeyed holds the amounts of the effects that a row may refer to although they lack the key.
 	unkeyed map[int64]bool
 	// respelled has the other effect of each pair in Respellings.
@@ -118,6 +121,7 @@ func Compare(entries []*Entry, s *Statement, o Options) (*Result, error) {
 		}
 	}
 	r.orient(groups, rows)
+	r.lineOrder = findLineOrder(rows)
 	for _, g := range groups {
 		if len(g.rows) > 0 {
 			r.Findings = append(r.Findings, r.classify(g))

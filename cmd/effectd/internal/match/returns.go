@@ -1,9 +1,6 @@
 package match
 
-import (
-	"cmp"
-	"slices"
-)
+import "slices"
 
 // describeSplitReturn recognizes a recorded return whose payment is on an earlier statement, and a
 // payment whose return was recorded after the period. It returns "" for anything else.
@@ -42,37 +39,6 @@ func (r *Result) describeSplitReturn(candidates []*Entry, m movements) string {
 		}
 	}
 	return ""
-}
-
-// findFee returns the amount that the service has kept of the payments whose whole return is recorded. It
-// returns zero unless each such payment has one return, and at most one other payment stands.
-func (r *Result) findFee(candidates []*Entry, m movements) int64 {
-	var returned, paid int64
-	var returns, payments int
-	for _, e := range candidates {
-		switch {
-		case e.isReturned():
-			returned, returns = addAmounts(returned, e.returned), returns+1
-		case e.standing == charged:
-			paid, payments = e.Amount, payments+1
-		case !e.mayBeAbsent:
-			return 0
-		}
-	}
-	if payments > 1 || returns != len(m.returns) || len(m.unclear) > 0 {
-		return 0
-	}
-	fee := m.net - paid
-	if len(m.payments) < returns+payments { // a payment is on another statement
-		fee = returned
-		for _, row := range m.returns {
-			fee = addAmounts(fee, -cmp.Or(row.refunded, row.credit, -r.netOf(row)))
-		}
-	}
-	if fee >= min(returned, cmp.Or(paid, returned)) { // that much may be a duplicate
-		return 0
-	}
-	return max(fee, 0)
 }
 
 // isReturned reports whether the ledger records that the whole payment came back.

@@ -1,44 +1,87 @@
 package match
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events/wire"
 )
 
 func TestReturnLessAFeeIsADifference(t *testing.T) {
+	// A row is AMOUNT or AMOUNT@DAY. A row without an amount is another key's.
 	for name, c := range map[string]struct {
-		fates, rows string
-		isFee       bool
+		fates, rows, fee string
+		otherwise        Class
+		o                Options
 	}{
-		"not paid again yet":         {"returned", "-90 85", true},
-		"paid again":                 {"returned paid", "-90 85 -90", true},
-		"the fee has its own row":    {"returned paid", "-90 90 -5 -90", true},
-		"paid on an earlier one":     {"returned paid", "85 -90", true},
-		"no fee":                     {"returned paid", "-90 90 -90", false},
-		"paid again twice":           {"returned paid", "-90 85 -90 -90", false},
-		"returned twice":             {"returned paid", "-90 85 -90 85", false},
-		"the return is not recorded": {"paid", "-90 85", false},
-		"the repayment is unknown":   {"returned unknown", "-90 85 -90", false},
+		"not paid again yet":                 {fates: "returned", rows: "-90 85", fee: "5.00"},
+		"paid again":                         {rows: "-90 85 -90", fee: "5.00"},
+		"the fee has its own row":            {rows: "-90 90 -5 -90", fee: "5.00"},
+		"the fee's row is the last":          {rows: "-90 90 -90 -5", fee: "5.00"},
+		"its own row, and not paid again":    {fates: "returned", rows: "-90 90 -5", fee: "5.00"},
+		"paid on an earlier one":             {rows: "85 -90", fee: "5.00"},
+		"two fees":                           {fates: "returned returned paid", rows: "-90 85 -90 85 -90", fee: "10.00"},
+		"newest first":                       {rows: "-90@19 85@18", fee: "5.00"},
+		"newest first, on one day":           {rows: "@19 -90@18 85@18", fee: "5.00"},
+		"newest first, not paid again yet":   {fates: "returned", rows: "85@18 -90@17", fee: "5.00"},
+		"unsorted":                           {rows: "85@18 -90@19 -90@17", fee: "5.00"},
+		"no fee":                             {rows: "-90 90 -90", otherwise: Agrees},
+		"paid again twice":                   {rows: "-90 85 -90 -90"},
+		"returned twice":                     {rows: "-90 85 -90 85"},
+		"the return is not recorded":         {fates: "paid", rows: "-90 85", otherwise: Differs},
+		"the repayment is unknown":           {fates: "returned unknown", rows: "-90 85 -90"},
+		"the repayment is missing":           {rows: "-90 85"},
+		"only a larger repayment":            {rows: "85 -900"},
+		"only a smaller repayment":           {rows: "85 -9"},
+		"only two repayments":                {rows: "85 -90 -90"},
+		"a larger repayment":                 {rows: "-90 85 -150"},
+		"a larger one after a whole return":  {rows: "-90 90 -170"},
+		"a smaller one after a whole return": {rows: "-90 90 -9"},
+		"a further payment":                  {rows: "-90 90 -90 -80"},
+		"a debit besides the fee":            {rows: "-90 85 -90 -9"},
+		"a repayment that the ledger lacks":  {fates: "returned", rows: "85 -90", otherwise: Differs},
+		"one return is too large":            {fates: "returned returned paid", rows: "-90 95 -90 75 -90"},
+		"newest first, without a repayment":  {rows: "85@18 -90@17"},
+		"the same on one day":                {rows: "@19 85@18 -90@18"},
+		"newest first, with two repayments":  {rows: "-90@19 -90@19 85@18"},
+		"unsorted, on one day":               {rows: "@19 85@18 -90@18 @20"},
+		"the period lacks a payment":         {rows: "85 -90", o: Options{Since: sent - 1}},
 	} {
 		var effects []wire.Effect
-		for fate := range strings.FieldsSeq(c.fates) {
+		for fate := range strings.FieldsSeq(cmp.Or(c.fates, "returned paid")) {
 			effects = append(effects, newEffect(fate, "INV-1", 9000))
 		}
 		file := "Text,Amount\n"
-		for amount := range strings.FieldsSeq(c.rows) {
-			file += "INV-1," + amount + ".00\n"
+		if strings.Contains(c.rows, "@") {
+			file = "Text,Amount,Date\n"
 		}
-		r, err := compare(effects, file, Options{Sign: -1}, Layout{})
+		for row := range strings.FieldsSeq(c.rows) {
+			if strings.HasPrefix(row, "@") {
+				file += "Rent,-1"
+			} else {
+				file += "INV-1,"
+			}
+			file += strings.Replace(row, "@", ",2026-03-", 1) + "\n"
+		}
+		c.o.Sign, c.o.Units = -1, words.Units{"eur_cents": {Code: "EUR", Exponent: 2}}
+		r, err := compare(effects, file, c.o, Layout{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		f := r.Findings[0]
-		if isFee := f.Class == Differs && strings.Contains(f.Detail, "may be a fee"); isFee != c.isFee {
-			t.Errorf("%s: finding = %s (%s), want a fee = %v", name, f.Class, f.Detail, c.isFee)
+		f := r.Findings[slices.IndexFunc(r.Findings, func(f Finding) bool { return len(f.Entries) > 0 })]
+		if c.fee == "" {
+			if want := cmp.Or(c.otherwise, Ambiguous); f.Class != want || f.MayBeFee {
+				t.Errorf("%s: finding = %s (%s), want %s without a fee", name, f.Class, f.Detail, want)
+			}
+			continue
 		}
-		if c.isFee && f.MayLackReturn() {
+		if f.Class != Differs || !f.MayBeFee || !strings.Contains(f.Detail, " "+c.fee+" that may be a fee") {
+			t.Errorf("%s: finding = %s (%s), want a fee of %s", name, f.Class, f.Detail, c.fee)
+		}
+		if f.MayLackReturn() {
 			t.Errorf("%s: another return is suggested, want none", name)
 		}
 	}

@@ -1,0 +1,112 @@
+package match
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/effectd/effectd/events"
+)
+
+// findFee returns the amount that the service has kept of the payments whose whole return is recorded. It
+// returns zero unless the ledger explains every row, so that no wrong, missing or second payment passes for a fee.
+func (r *Result) findFee(candidates []*Entry, m movements) int64 {
+	var returned, standing []*Entry
+	for _, e := range candidates {
+		switch {
+		case e.isReturned():
+			returned = append(returned, e)
+		case e.standing == charged && !e.isForeign:
+			standing = append(standing, e)
+		case !e.mayBeAbsent:
+			return 0
+		}
+	}
+	if len(returned) == 0 || len(returned) != len(m.returns) || len(standing) > 1 || len(m.unclear) > 0 {
+		return 0
+	}
+	withheld, fits := r.sumWithheld(returned, m.returns)
+	if !fits {
+		return 0
+	}
+	smallest := slices.MinFunc(returned, compareReturned).returned
+	var debited int64
+	var debits int
+	for _, row := range m.payments {
+		amount := r.netOf(row) + row.refunded
+		i := slices.IndexFunc(returned, func(e *Entry) bool { return e.returned == amount })
+		switch {
+		case len(standing) > 0 && amount == standing[0].Amount && !row.isMarked && r.followsAll(row, m.returns):
+			standing = nil
+		case i >= 0 && r.precedesAny(row, m.returns):
+			returned = slices.Delete(returned, i, i+1)
+		case amount < smallest/2: // a larger debit is more likely a payment than a fee
+			debited, debits = addAmounts(debited, amount), debits+1
+		default:
+			return 0
+		}
+	}
+	// Only a returned payment can be on an earlier statement.
+	isExpected := func(e *Entry) bool { return r.Since != 0 && e.At >= r.Since }
+	switch {
+	case len(standing) > 0, slices.ContainsFunc(returned, isExpected):
+		return 0
+	case debits == 0:
+		return withheld
+	case withheld > 0, len(returned) > 0, debits > len(m.returns):
+		return 0
+	}
+	return debited
+}
+
+func compareReturned(a, b *Entry) int { return cmp.Compare(a.returned, b.returned) }
+
+// sumWithheld pairs the returned payments with as many return rows, by size, and adds up what the rows lack.
+func (r *Result) sumWithheld(returned []*Entry, rows []*Row) (sum int64, fits bool) {
+	var amounts []int64
+	for _, row := range rows {
+		amounts = append(amounts, cmp.Or(row.refunded, row.credit, -r.netOf(row)))
+	}
+	slices.Sort(amounts)
+	for i, e := range slices.SortedFunc(slices.Values(returned), compareReturned) {
+		if amounts[i] > e.returned {
+			return 0, false
+		}
+		sum = addAmounts(sum, e.returned-amounts[i])
+	}
+	return sum, true
+}
+
+func (r *Result) followsAll(row *Row, others []*Row) bool {
+	return !slices.ContainsFunc(others, func(other *Row) bool { return r.compareBooking(row, other) <= 0 })
+}
+
+// precedesAny counts a row that shows its own refund as preceding it.
+func (r *Result) precedesAny(row *Row, others []*Row) bool {
+	return slices.ContainsFunc(others, func(other *Row) bool { return row == other || r.compareBooking(row, other) < 0 })
+}
+
+// compareBooking orders two rows by their dates, or else by their lines. It returns zero if neither tells.
+func (r *Result) compareBooking(a, b *Row) int {
+	if a.HasDate() && b.HasDate() && a.date != b.date {
+		return cmp.Compare(a.date.latest, b.date.latest)
+	}
+	return r.lineOrder * cmp.Compare(a.Line, b.Line)
+}
+
+// findLineOrder returns -1 if the dates show that the newest row is first, 0 if they are not sorted, and otherwise 1.
+func findLineOrder(rows []*Row) int {
+	var dates []events.Instant
+	for _, row := range rows {
+		if row.HasDate() {
+			dates = append(dates, row.date.latest)
+		}
+	}
+	if slices.IsSorted(dates) {
+		return 1
+	}
+	slices.Reverse(dates)
+	if slices.IsSorted(dates) {
+		return -1
+	}
+	return 0
+}
