@@ -176,7 +176,16 @@ func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int, findings [
 	if slices.ContainsFunc(findings, isUnknownCall) {
 		e.Note("  → %s", words.ConfirmCallEnded)
 	}
-	if counts[match.Differs]+counts[match.Duplicated]+counts[match.Ambiguous] > 0 {
+	fees := 0
+	for _, f := range findings {
+		if f.MayBeFee {
+			fees++
+		}
+	}
+	if fees > 0 {
+		e.Note("  → a fee belongs in your accounts; do not record it with --cost, which would count the returned payment as paid")
+	}
+	if counts[match.Differs]+counts[match.Duplicated]+counts[match.Ambiguous] > fees {
 		e.Note("  → check each difference with the service; effectd settle records an unknown outcome, and effectd correct changes a cost")
 	}
 	if slices.ContainsFunc(findings, match.Finding.MayLackReturn) {
