@@ -163,6 +163,7 @@ func (r *Result) groupEntries(entries []*Entry) (*index, []*group) {
 			}
 		}
 	}
+	ix.addUnescaped(groups)
 	return ix, groups
 }
 

@@ -40,6 +40,7 @@ type Entry struct {
 
 	running            string   // see [wire.Effect.DescribeRunning]
 	alias              string   // the whole business key, of which Key is the variable part
+	unescaped          string   // Key as a person writes it, or ""
 	parts              []string // the values of Key, if they are searched separately
 	returned           int64    // the part of the payment that the ledger records as returned
 	returnedAt         events.Instant
@@ -94,9 +95,9 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 	case ByKey:
 		e.Key = keySent
 	case ByStep:
-		e.Key = e.Step
+		e.Key, e.unescaped = e.Step, unescapeStep(e.Step)
 		if x.RunID == wire.CallerRun(x.Operation) { // the service has the key, which may differ from its step
-			e.Key = wire.KeyOfStep(x.CausalID)
+			e.Key, e.unescaped = wire.KeyOfStep(x.CausalID), ""
 		}
 		if o.KeyColumns > 1 && strings.Count(e.Key, "/") >= o.KeyColumns-1 {
 			e.parts = table.SplitKey(e.Key, o.KeyColumns)
@@ -108,6 +109,9 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 	case ByBusinessKey:
 		key, fits := variablePart(x.BusinessKey, o.KeyTemplate)
 		e.Key, e.alias, e.lacksCurrentKey = key, x.BusinessKey, !fits
+		if fits {
+			e.unescaped = unescapeBusinessKey(key, o.KeyTemplate)
+		}
 		if o.KeyColumns > 1 && fits {
 			e.parts = spelling.ParseTemplate(o.KeyTemplate).Values(key)
 		}
