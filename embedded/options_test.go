@@ -19,7 +19,7 @@ func TestEveryOptionReachesTheNode(t *testing.T) {
 		NKeyFile: "x", NATS: natsconn.Settings{CA: "x"}, Backup: "x", RootKeys: home.RootKeys{Current: "x"}, Console: "x",
 		ConsoleAnyPort: true, Metrics: "x", API: "x", Logger: slog.Default(), Adapters: map[string]dispatcher.Adapter{},
 		Progress: func(string, uint64, uint64) {}, NoFeed: true, NoMetrics: true, ShutdownBudget: 1, FailoverTimeout: 1,
-		Traces: noop.NewTracerProvider(), Dev: func(string) {}, OnEntry: func(*events.Stored) {}})
+		Traces: noop.NewTracerProvider(), Dev: func(string) {}, OnEntry: func(*events.Stored) {}, Notice: func(string) {}})
 	if got, want := all.NumField(), reflect.TypeFor[site.Options]().NumField(); got != want {
 		t.Errorf("Options has %d fields, want the %d of site.Options", got, want)
 	}
