@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// This file reads the codes of gRPC and SMTP, without importing their libraries (invariant C8).
+// This file reads the codes of gRPC, Connect, Twirp and SMTP, without importing their libraries (invariant C8).
 
 // A refusalCodes lists the codes with which a protocol shows that the service did not act.
 type refusalCodes struct{ final, other []int64 }
@@ -46,6 +46,32 @@ func describeCodeDoubt(err error, isDecline bool) (doubt string, hasCode bool) {
 		return smtpRefusals.describeDoubt("SMTP", code, isDecline), true
 	}
 	return "", false
+}
+
+// twirpCodes has the gRPC numbers of the names that Twirp uses.
+var twirpCodes = map[string]int64{
+	"canceled": 1, "unknown": 2, "invalid_argument": 3, "deadline_exceeded": 4, "not_found": 5, "already_exists": 6,
+	"permission_denied": 7, "resource_exhausted": 8, "failed_precondition": 9, "aborted": 10, "out_of_range": 11,
+	"unimplemented": 12, "internal": 13, "unavailable": 14, "data_loss": 15, "dataloss": 15, "unauthenticated": 16,
+}
+
+// describeRPCDoubt is [describeDoubt] for the Code method of Connect and Twirp. Other libraries have
+// such a method too, so a code that looks like a refusal must not excuse any other doubt.
+func describeRPCDoubt(err error, isDecline bool) string {
+	if !reflect.Indirect(reflect.ValueOf(err)).IsValid() {
+		return "" // the method of a nil pointer may panic
+	}
+	var number int64
+	switch code := callGetter(reflect.ValueOf(err).MethodByName("Code")); {
+	case code.Kind() == reflect.String:
+		number = twirpCodes[code.String()]
+	case code.Kind() == reflect.Uint32 && code.Uint() < 100: // a higher one is a status, or the service's own
+		number = int64(code.Uint())
+	}
+	if number == 0 {
+		return ""
+	}
+	return grpcRefusals.describeDoubt("RPC", number, isDecline)
 }
 
 func smtpCodeOf(err error) (_ int64, isSMTP bool) {

@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"fmt"
 	"net"
+	"net/http"
 	"net/smtp"
 	"net/textproto"
 	"strings"
@@ -108,7 +109,68 @@ func TestOnceSharedCodeCases(t *testing.T) {
 			c.Outcome = "unknown"
 		}
 		wantOutcomeOf(t, c.Name, fmt.Errorf("%w: %w", listedErrors[c.Listed], err), c.Outcome)
+		if c.GRPC == 0 {
+			continue
+		}
+		_, name, _ := strings.Cut(c.Name, "gRPC ")
+		for library, err := range map[string]error{
+			"Connect": &codedError[connectCode]{code: connectCode(c.GRPC)},
+			"Twirp":   &codedError[twirpCode]{code: twirpCode(strings.Replace(strings.ToLower(name), "cancelled", "canceled", 1))},
+		} {
+			t.Run(c.Name+" from "+library, func(t *testing.T) {
+				wantOutcomeOfCallAndJob(t, c.Outcome, func(context.Context) error { return fmt.Errorf("%w: %w", listedErrors[c.Listed], err) })
+			})
+		}
 	}
+}
+
+type (
+	connectCode uint32
+	twirpCode   string
+)
+
+// A codedError has the methods of the errors of connect-go and Twirp.
+type codedError[T any] struct {
+	code       T
+	cause      error
+	StatusCode int
+}
+
+func (e *codedError[T]) Error() string { return "no" }
+func (e *codedError[T]) Code() T       { return e.code }
+func (e *codedError[T]) Unwrap() error { return e.cause }
+
+// Invariant C8.
+func TestCodeMethodOnlyAddsDoubt(t *testing.T) {
+	for name, c := range map[string]struct {
+		err  error
+		want events.Outcome
+	}{
+		"a refusal's number with status 500": {&codedError[uint32]{code: 3, StatusCode: 500}, "unknown"},
+		"a refusal's name with status 500":   {&codedError[string]{code: "not_found", StatusCode: 500}, "unknown"},
+		"a refusal around a cancellation":    {&codedError[string]{code: "not_found", cause: context.Canceled}, "unknown"},
+		"an RPC code with status 429":        {&codedError[string]{code: "resource_exhausted", StatusCode: 429}, "unknown"},
+		"status 429 alone":                   {&codedError[string]{StatusCode: 429}, "no_effect"},
+		"the service's own name":             {&codedError[string]{code: "card_declined"}, "no_effect"},
+		"the service's own number":           {&codedError[uint32]{code: 1062}, "no_effect"},
+		"an exit code":                       {&codedError[int]{code: 1}, "no_effect"},
+	} {
+		wantOutcomeOf(t, name, fmt.Errorf("%w: %w", ErrNothingDone, c.err), c.want)
+	}
+}
+
+// Invariant C8.
+func TestRPCCodeOfAnObservedFailureToConnect(t *testing.T) {
+	l := listenOnLoopback(t)
+	l.Close()
+	wantOutcomeOfCallAndJob(t, "no_effect", func(ctx context.Context) error {
+		request, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+l.Addr().String(), nil)
+		response, err := new(http.Transport).RoundTrip(request)
+		if err == nil {
+			return response.Body.Close()
+		}
+		return fmt.Errorf("%w: %w", ErrNothingDone, &codedError[connectCode]{code: connectCode(codes.Unavailable), cause: err})
+	})
 }
 
 // Invariant C8.

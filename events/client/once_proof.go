@@ -62,6 +62,12 @@ func findDoubt(err error, isDecline bool, sends *sendWatch) string {
 		return "a request that got no response"
 	}
 	doubt := describeDoubt(err, isDecline)
+	if rpcDoubt := describeRPCDoubt(err, isDecline); rpcDoubt != "" {
+		// Connect and Twirp also give a code to a failure to connect, which the loop below judges.
+		if isFailure, _ := judgeConnectFailure(err, sends); !isFailure {
+			return rpcDoubt
+		}
+	}
 	for _, cause := range causesOf(err) {
 		doubt = cmp.Or(doubt, findDoubt(cause, isDecline, sends))
 	}

@@ -79,6 +79,22 @@ test("a protocol's code proves what the shared table says", async (t) => {
   }
 });
 
+test("Twirp's name of a gRPC code proves the same, and hides no status", async (t) => {
+  const node = await setUp(t);
+  class Listed extends Error {}
+  const named = readTable("once_codes.json").cases.filter((c) => c.grpc);
+  const cases = [
+    ...named.map((c) => ({ ...c, code: c.name.split(" ").at(-1).toLowerCase().replace("cancelled", "canceled") })),
+    { name: "a refusal's name with 500", code: "not_found", status: 500, listed: "nothing_done", outcome: "unknown" },
+    { name: "an RPC code with 429", code: "resource_exhausted", status: 429, listed: "nothing_done", outcome: "unknown" },
+    { name: "another code with 429", code: "slow_down", status: 429, listed: "nothing_done", outcome: "no_effect" },
+  ];
+  for (const { code, status, ...c } of cases) {
+    await assert.rejects(node.call(c.name, () => Promise.reject(Object.assign(new Listed(), { code, status })), listing(c, Listed)), Listed);
+    assert.equal(node.reports[c.name].outcome, c.outcome, c.name);
+  }
+});
+
 function kindOf(error) {
   if (error instanceof AlreadyDone && error instanceof Refusal) return "already_sent";
   return Object.keys(kinds).find((name) => error instanceof kinds[name]) ?? error.stack;

@@ -5,7 +5,7 @@
 
 const { causesOf, chainOf, isConnectFailure } = require("../causes.cjs");
 const { Declined, InvalidRequest, NotConnected, NothingDone } = require("../errors.cjs");
-const { isGreeting, isRejection, smtpReplyOf, verdictOf } = require("./protocols.cjs");
+const { isGreeting, isRejection, smtpReplyOf, twirpVerdictOf, verdictOf } = require("./protocols.cjs");
 
 /** @typedef {import("./once.cjs").Call} Call */
 
@@ -152,7 +152,8 @@ function mayHaveActed(link) {
   if (statusesOf(link).some((status) => !isRejection(status))) return true;
   if (labelsOf(link).some(isInconclusive) || matches(link.message, inconclusiveMessage)) return true;
   if (followsAnotherRequest(link) || verdictOf(link) === "open") return true;
-  return isTransportFailure(link) && !chainOf(link).some(isNotConnected);
+  const isOpen = isTransportFailure(link) || twirpVerdictOf(link) === "open";
+  return isOpen && !chainOf(link).some(isNotConnected);
 }
 
 /** @param {string} label */
@@ -166,7 +167,7 @@ function isInconclusive(label) {
  * @param {any} link
  */
 function isUnjudged(link) {
-  if (verdictOf(link) === "unjudged" || isNotConnected(link)) return true;
+  if (verdictOf(link) === "unjudged" || twirpVerdictOf(link) === "unjudged" || isNotConnected(link)) return true;
   return statusesOf(link).some((status) => [401, 403, 429].includes(status)) || link.code === "rate_limit"; // Stripe can send it with 400
 }
 

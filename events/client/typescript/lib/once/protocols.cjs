@@ -1,6 +1,6 @@
 "use strict";
 
-// Judges HTTP statuses, and reads the codes of gRPC, SMTP and curl from the properties of an error.
+// Judges HTTP statuses, and reads the codes of gRPC, Twirp, SMTP and curl from the properties of an error.
 
 const { isConnectFailure } = require("../causes.cjs");
 
@@ -24,6 +24,12 @@ const grpcVerdicts = {
   16: "unjudged", // UNAUTHENTICATED
 };
 
+/** Twirp's names of the gRPC codes, in order from 1. */
+const twirpCodes = [
+  "canceled", "unknown", "invalid_argument", "deadline_exceeded", "not_found", "already_exists", "permission_denied", "resource_exhausted",
+  "failed_precondition", "aborted", "out_of_range", "unimplemented", "internal", "unavailable", "data_loss", "unauthenticated",
+];
+
 const nodemailerCodes = new Set(["EAUTH", "EENVELOPE", "EMESSAGE", "EPROTOCOL", "ESTREAM", "ETLS"]);
 
 /** A timeout, a conflict, a failed dependency or a cancellation can follow the action. */
@@ -44,6 +50,17 @@ function verdictOf(link) {
   if (isCurl(link)) return "open"; // even a failure to connect can follow a resend or a redirect
   if (isGrpc(link)) return grpcVerdicts[link.code] ?? "open";
   return isSmtp(link) && !isConnectFailure(link) ? smtpVerdict(link) : undefined;
+}
+
+/**
+ * Other libraries use these names too, so a refusal here must not excuse any other doubt.
+ *
+ * @param {any} link
+ * @returns {Verdict | undefined}
+ */
+function twirpVerdictOf({ code }) {
+  const number = twirpCodes.indexOf(code === "dataloss" ? "data_loss" : code) + 1;
+  return number === 0 ? undefined : (grpcVerdicts[number] ?? "open");
 }
 
 /** @param {any} link */
@@ -89,4 +106,4 @@ function smtpReplyOf(link) {
   return isSmtp(link) && /^[2-5]\d\d$/.test(link.responseCode) ? link.responseCode : undefined;
 }
 
-module.exports = { isGreeting, isRejection, smtpReplyOf, verdictOf };
+module.exports = { isGreeting, isRejection, smtpReplyOf, twirpVerdictOf, verdictOf };

@@ -1,7 +1,8 @@
-"""Translates the codes of gRPC, SMTP and curl to the HTTP statuses that prove the same."""
+"""Translates the codes of RPCs, SMTP and curl to the HTTP statuses that prove the same."""
 
 import traceback
 from contextlib import suppress
+from enum import Enum
 from itertools import pairwise
 from typing import Any
 
@@ -15,6 +16,13 @@ _GRPC = {
     "OUT_OF_RANGE": _REFUSED,
     "PERMISSION_DENIED": _UNAUTHORIZED,
     "UNAUTHENTICATED": _UNAUTHORIZED,
+}
+# The same codes in any spelling. A final refusal adds no doubt, so those are missing.
+_RPC = {
+    **dict.fromkeys(("canceled", "cancelled", "unknown", "deadlineexceeded"), _DOUBTFUL),
+    **dict.fromkeys(("alreadyexists", "resourceexhausted", "aborted"), _DOUBTFUL),
+    **dict.fromkeys(("unimplemented", "internal", "unavailable", "dataloss"), _DOUBTFUL),
+    **dict.fromkeys(("permissiondenied", "unauthenticated"), _UNAUTHORIZED),
 }
 _SMTP_SESSION = {"SMTPConnectError", "SMTPHeloError", "SMTPAuthenticationError"}
 _SMTP_MESSAGE = {"SMTPSenderRefused", "SMTPRecipientsRefused", "SMTPDataError"}
@@ -37,6 +45,12 @@ def translate_code(error: object) -> int | None:
 
 def _translate_grpc(error: Any) -> int:
     return _GRPC.get(error.code().name, _DOUBTFUL)
+
+
+def translate_rpc_code(code: object) -> int | None:
+    """Return None unless the name of `code` limits what an error proves."""
+    name = code.name if isinstance(code, Enum) else code
+    return _RPC.get(name.lower().replace("_", "")) if isinstance(name, str) else None
 
 
 def read_smtp_replies(error: Any) -> list[int]:

@@ -12,7 +12,7 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any
 
-from .codes import follows_refused_hello, read_smtp_replies, translate_code
+from .codes import follows_refused_hello, read_smtp_replies, translate_code, translate_rpc_code
 
 # `once` refuses a listed class with such a name, so additions belong in _DOUBTFUL.
 INTERRUPTED = re.compile(
@@ -27,6 +27,7 @@ NOT_CONNECTED = re.compile(
 )
 _DOUBTFUL = re.compile(
     f"{INTERRUPTED.pattern}|Timeout|TimedOut|DeadlineExceeded|^(Abort|Cancelled|EOF)Error"
+    "|StreamTerminatedError"
     # The response cannot be read.
     "|Decod(e|ing)Error|ChunkedEncoding|ClientPayload|ContentTypeError|HttpProcessingError"
     "|LineTooLong|UnknownProtocol|HeaderParsing|Response(Parser|Streaming|Validation)|ChecksumError"
@@ -133,6 +134,8 @@ def _find_causes(link: object, is_connecting: bool) -> Iterator[tuple[object, bo
 
 
 def _is_not_connected(link: object) -> bool:
+    if _read_rpc_statuses(link):
+        return False  # every error of connectrpc is a ConnectError
     return isinstance(link, ConnectionRefusedError) or bool(
         NOT_CONNECTED.fullmatch(type(link).__name__)
     )
@@ -226,7 +229,16 @@ def _read_statuses(link: object) -> list[int]:
     if status := translate_code(link):
         return [status]
     # Most numeric codes are the service's own, but some libraries have the status there.
-    return _read_http_statuses(link) or _select_statuses([_read(link, "code")], 400)
+    statuses = _read_http_statuses(link) or _select_statuses([_read(link, "code")], 400)
+    return statuses + _read_rpc_statuses(link)
+
+
+def _read_rpc_statuses(link: object) -> list[int]:
+    if not isinstance(link, BaseException):
+        return []
+    is_grpclib = any(base.__name__ == "GRPCError" for base in type(link).__mro__)
+    status = translate_rpc_code(_read(link, "status" if is_grpclib else "code"))
+    return [status] if status else []
 
 
 def _read_http_statuses(link: object) -> list[int]:
