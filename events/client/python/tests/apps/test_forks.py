@@ -9,7 +9,9 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+import httpx
 import pytest
+import requests
 
 import effectd
 from effectd._once import responses
@@ -124,6 +126,69 @@ def test_failed_read_of_asyncio_is_no_lost_response(plain: Any) -> None:
         raise AppError
 
     _, report = call(plain, send, nothing_done=[effectd.NotConnected, AppError])
+    assert report["outcome"] == "no_effect"
+
+
+def refuse(url: str) -> None:
+    httpx.post(url, verify=False)
+    raise AppError
+
+
+def _send_request(url: str, attempts: int = 3) -> None:
+    refuse(url)
+
+
+def _request(url: str) -> None:
+    history = [{"status": 200}]
+    refuse(url)
+    history.clear()
+
+
+def urlopen(url: str, history: tuple[object, ...] = ({"status": 200},)) -> None:
+    refuse(url)
+
+
+def resolve_redirects(url: str) -> None:
+    refuse(url)
+
+
+class OrderResponse:
+    @property
+    def history(self) -> None:
+        pytest.fail("a property of the application was evaluated")
+
+    status = headers = history
+
+
+def keep_order(url: str) -> None:
+    _order = OrderResponse()
+    refuse(url)
+
+
+class StreamReader:
+    def read(stream) -> None:  # the receiver can have any name
+        raise EOFError
+
+
+def read_to_the_end(url: str) -> None:
+    with contextlib.suppress(EOFError):
+        StreamReader().read()
+    refuse(url)
+
+
+@pytest.mark.parametrize(
+    "send", [_send_request, _request, urlopen, resolve_redirects, keep_order, read_to_the_end]
+)
+def test_namesake_in_an_application_is_no_fork(plain: Any, send: Post) -> None:
+    assert judge(plain, [402], send) == "no_effect"
+
+
+def test_own_connection_class_is_no_fork(plain: Any, down: Any) -> None:
+    class HTTPConnection:
+        def _connect(self) -> None:
+            requests.post(down.url)
+
+    _, report = call(plain, lambda: HTTPConnection()._connect(), nothing_done=effectd.NotConnected)
     assert report["outcome"] == "no_effect"
 
 

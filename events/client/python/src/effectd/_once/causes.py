@@ -30,6 +30,8 @@ _CONNECTION_ERRORS = (
 _CONNECTORS = frozenset(
     {"HTTPConnection._connect", "AsyncHTTPConnection._connect", "HTTPConnection._new_conn"}
 )
+# One of these methods distinguishes such a connection from an application's class of the same name.
+_SENDERS = ("handle_request", "handle_async_request", "putrequest")
 
 
 class Causes:
@@ -56,7 +58,8 @@ class Causes:
         if any(type(link).__name__.endswith("RemoteTraceback") for link in self._links):
             return True  # the error comes from another process, without its frames
         frames = [frame for link in self._links for frame in frames_of(link)]
-        connections = [f.f_locals["self"] for f in frames if is_method(f, _CONNECTORS)]
+        owners = [f.f_locals["self"] for f in frames if is_method(f, _CONNECTORS)]
+        connections = [o for o in owners if any(hasattr(type(o), name) for name in _SENDERS)]
         return any(id(c) not in scope.watched for c in connections + _find_connections(self._links))
 
     def are_watched_failures(self, scope: Scope) -> bool:

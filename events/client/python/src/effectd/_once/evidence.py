@@ -1,7 +1,8 @@
 """Reads what an exception, and the errors behind it, show about a request (invariant O2).
 
 Other libraries are never imported, so their errors are recognized by names and attributes. Signs of
-an earlier try count in any package, because a fork or a vendored copy has another name.
+an earlier try count in any package, because a fork or a vendored copy has another name. An
+application can use the same names, so each sign needs a second one.
 """
 
 import json
@@ -9,6 +10,7 @@ import re
 import traceback
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from inspect import getattr_static
 from types import FrameType
 from typing import Any
 
@@ -52,7 +54,15 @@ _STATUS_NAMES = ("status", "status_code", "http_status", "statusCode", "HTTPStat
 _CAUSE_NAMES = ("__cause__", "args", "cause", "reason", "detail", "errors", "exceptions")
 _SOCKET_LAYER = ("builtins", "ssl", "socket", "asyncio", "anyio", "trio", "exceptiongroup")
 _TESTED_FORKS = {"httpx2": "httpx", "httpcore2": "httpcore"}
-_HISTORY_KEEPERS = ("_send_handling_redirects", "urlopen", "_request")  # httpx, urllib3, aiohttp
+_HISTORY_KEEPERS = frozenset(
+    {
+        *("Client._send_handling_redirects", "AsyncClient._send_handling_redirects"),  # httpx
+        "ClientSession._request",  # aiohttp
+    }
+)
+_REDIRECTORS = frozenset(
+    {"SessionRedirectMixin.resolve_redirects", "HTTPRedirectHandler.http_error_302"}
+)
 _MAX_BODY = 64 * 1024  # bytes
 
 
@@ -169,7 +179,7 @@ def _follows_doubtful_try(link: object) -> bool:
 
 
 def _is_later_try(frame: FrameType) -> bool:
-    if frame.f_code.co_name == "_send_request":  # botocore
+    if frame.f_code.co_name == "_send_request" and "operation_model" in frame.f_locals:  # botocore
         attempts = frame.f_locals.get("attempts")
         return isinstance(attempts, int) and attempts > 1
     return follows_redirect(frame)
@@ -178,7 +188,7 @@ def _is_later_try(frame: FrameType) -> bool:
 def follows_redirect(frame: FrameType) -> bool:
     match frame.f_code.co_name:
         case "resolve_redirects" | "http_error_302":  # requests and urllib
-            return True
+            return is_method(frame, _REDIRECTORS)
         case "urlopen":  # urllib3
             history = _read(frame.f_locals.get("retries"), "history") or ()
             return any(_read(earlier, "redirect_location") for earlier in history)
@@ -193,8 +203,10 @@ def _find_earlier_tries(link: object) -> list[object]:
     response = _read(link, "response")
     holders = [link, response, *(_read(r, "retries") for r in (response, _read(response, "raw")))]
     for frame in frames_of(link):
-        if frame.f_code.co_name in _HISTORY_KEEPERS:
-            holders += [frame.f_locals, frame.f_locals.get("retries")]
+        if is_method(frame, _HISTORY_KEEPERS):
+            holders.append(frame.f_locals)
+        if frame.f_code.co_name == "urlopen":  # urllib3
+            holders.append(frame.f_locals.get("retries"))
         # A function that raises its own error for a status usually still has the response.
         holders += [v for v in list(frame.f_locals.values()) if _is_response(v)]
     histories = [_read(holder, "history") for holder in holders]
@@ -202,7 +214,11 @@ def _find_earlier_tries(link: object) -> list[object]:
 
 
 def _is_response(value: object) -> bool:
-    return type(value).__name__.endswith("Response")
+    """The value may be the application's own, so none of its properties is evaluated."""
+    if not type(value).__name__.endswith("Response"):
+        return False
+    has_status = any(isinstance(getattr_static(value, name, None), int) for name in _STATUS_NAMES)
+    return has_status and getattr_static(value, "headers", None) is not None
 
 
 def _find_parts(link: object) -> list[object]:

@@ -29,7 +29,6 @@ _TRANSPORTS = frozenset(
         "TCPConnector._create_connection",
     }
 )
-_NAMESAKES = ("asyncio", "codecs")  # whose `StreamReader.read` reads no response
 
 # These return a response, or its status line.
 STATUS_READERS = frozenset(
@@ -101,7 +100,9 @@ def on_failure(reader: FrameType, error: BaseException) -> None:
 
 def _reads_response(reader: FrameType) -> bool:
     """A reader in an unknown package counts, because it may be a fork or a vendored copy."""
-    return package_of(reader) not in _NAMESAKES and not connections.is_tunneling(reader)
+    if getattr(reader.f_code, "co_qualname", "") == "StreamReader.read":
+        return hasattr(type(reader.f_locals.get("self")), "readany")  # only aiohttp's has it
+    return not connections.is_tunneling(reader)
 
 
 def inspect_previous_try() -> None:
