@@ -5,8 +5,10 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 func (w *billFixture) collectEverything(id events.EffectID) {
@@ -57,18 +59,46 @@ func TestReturnedPaymentWithAListedKeyNeedsAttention(t *testing.T) {
 }
 
 func TestLateCorrectionMayHaveBeenPaidOnlyAcrossAGap(t *testing.T) {
-	w := newInvoiceFixture(t, billHasNoKey)
-	paid := w.end(w.mustDo(invoiceRequest(9, "")), events.OutcomeSucceeded, 9)
-	wantLost := func(want bool) {
-		t.Helper()
-		if got := words.LostCorrection(w.State.Verdict(paid, aggregate.Conditions{}, w.At)); (got != "") != want {
-			t.Errorf("advice = %q, want a lost correction = %v", got, want)
+	type step func(*billFixture, events.EffectID)
+	var (
+		gap     step = func(w *billFixture, _ events.EffectID) { w.loseHistory(); w.Do(aggregate.LoseTrack{Limit: 10}) }
+		pay     step = func(w *billFixture, id events.EffectID) { w.end(id, events.OutcomeSucceeded, 9) }
+		correct step = func(w *billFixture, id events.EffectID) { w.Do(invoiceRequest(6, id)) }
+		collect step = (*billFixture).collectEverything
+		timeOut step = func(w *billFixture, id events.EffectID) {
+			w.mustDo(w.Report(w.mustDo(w.Claim(id)), events.OutcomeUnknown, nil))
 		}
+		settle step = func(w *billFixture, id events.EffectID) {
+			w.mustDo(w.SettleAt(rehearsal.Operator, id, events.OutcomeSucceeded, usdCents(9)))
+		}
+	)
+	for name, c := range map[string]struct {
+		story []step
+		want  bool
+	}{
+		"no gap":                       {[]step{pay, correct}, false},
+		"paid before the gap":          {[]step{pay, gap, correct}, false},
+		"corrected before the gap":     {[]step{pay, correct, gap}, false},
+		"settled before the gap":       {[]step{timeOut, settle, gap, correct}, false},
+		"unsent at the gap":            {[]step{gap, settle, correct}, true},
+		"unknown at the gap":           {[]step{timeOut, gap, settle, correct}, true},
+		"settled between two gaps":     {[]step{gap, settle, gap, correct}, true},
+		"collected after a settlement": {[]step{gap, settle, correct, collect}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newInvoiceFixture(t, billHasNoKey)
+			id := w.mustDo(invoiceRequest(9, ""))
+			for _, next := range c.story {
+				w.Tick(time.Second)
+				next(w, id)
+			}
+			v := w.State.Verdict(id, aggregate.Conditions{}, w.At)
+			if v.Fate != wire.FateDone || v.Superseded == nil {
+				t.Fatalf("verdict = %+v, want a done step with a correction", v)
+			}
+			if got := words.LostCorrection(v); (got != "") != c.want {
+				t.Errorf("advice = %q, want a lost correction = %v", got, c.want)
+			}
+		})
 	}
-	w.Do(invoiceRequest(6, paid))
-	wantLost(false)
-	w.loseHistory()
-	wantLost(true)
-	w.collectEverything(paid)
-	wantLost(true)
 }

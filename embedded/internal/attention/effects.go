@@ -246,6 +246,7 @@ func adviseOnCorrections(g projector.ConcernGroup, samples []sample) []choice {
 	confirm := choice{Text: inflect(g.Count, "first confirm the right amount with its producer")}
 	if slices.ContainsFunc(samples, sample.mayHaveLostCorrection) {
 		return []choice{{Text: "first check the amount in the service's records, because a lost correction may have been paid"},
+			{Text: "only if they show the old amount, confirm the right one with the producer, and pay or recover any difference separately"},
 			suggest("then see what is left to do", hint.New("get", "EFFECT"))}
 	}
 	paid := slices.DeleteFunc(slices.Clone(samples), func(x sample) bool { return x.Fate != wire.FateDone })

@@ -68,6 +68,7 @@ func (e *Env) describeRemedies(x *wire.Effect) (lines []string) {
 			lines = append(lines, "if they show another amount than the ledger's, record it, and then dismiss the item: "+
 				e.Suggest(hint.New("correct", "%s --cost UNIT=N --source TEXT --reference TEXT", x.Verdict.Latest)))
 		}
+		lines = append(lines, "only if they show the old request's values, confirm the right values with its producer, "+words.LateCorrection)
 	} else if isCorrectedTooLate(x) && x.Verdict.Remedy(wire.EffectDismiss, false) != nil {
 		lines = append(lines, "the old request was paid or performed with its old values; confirm the right values with its producer, "+words.LateCorrection)
 	}

@@ -3,6 +3,7 @@
 package servicetest
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -71,15 +72,22 @@ func (q *fileQuarter) wantFees(count int) {
 	}
 }
 
+// ifOldValues matches advice that does not apply if the bank has paid a correction.
+var ifOldValues = regexp.MustCompile(`→ only if they show the old .*`)
+
 // checkLostCorrections looks at bills that were paid with their right amounts, although the log has the old ones.
 // A clerk who recovered the difference would leave them underpaid.
 func (q *fileQuarter) checkLostCorrections(bills []*bill) {
 	for _, b := range bills {
 		shown := q.show(b)
 		for _, out := range []output{shown, q.shell("effectd attention"), q.submitBill(b, b.step, "--replace")} {
-			if !out.has("lost correction") || out.has("recover any difference") || out.has("with its old values") {
+			isToRecover := strings.Contains(ifOldValues.ReplaceAllString(out.text, ""), "recover any difference")
+			if !out.has("lost correction") || isToRecover || out.has("with its old values") {
 				q.t.Errorf("%s is described with:\n%s\nwant a lost correction, and no difference to recover", b, out.text)
 			}
+		}
+		if !ifOldValues.MatchString(shown.text) {
+			q.t.Errorf("%s is described with:\n%s\nwant advice for the case that the old amount was paid", b, shown.text)
 		}
 		q.follow(shown.command("correct"), "UNIT=N", "EUR="+formatEuros(b.Amount))
 		q.seen.add("printed: a lost correction")
