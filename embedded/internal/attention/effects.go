@@ -20,6 +20,7 @@ import (
 const (
 	causeSuperseded     = wire.AttentionCause(events.ReasonSuperseded)
 	causeHistoryMissing = wire.AttentionCause(events.ReasonHistoryMissing)
+	causeKeyReleased    = wire.AttentionCause(wire.NotDoneKeyReleased)
 )
 
 // A sample is one effect of a group, with the verdict on its step.
@@ -67,7 +68,7 @@ func (b *builder) describeEffects(advice groupAdvice) Item {
 		Summary: words.Count(int(g.Count), "effect", "effects") + " " + describeCause(g),
 		Details: slices.Concat([]string{b.nameOrigin(g), item.resources}, b.describeDetails(advice), []string{describeGap(advice), b.describeExpiry(g)}),
 		Choices: slices.Concat(b.adviseOnQueries(advice), adviseOnCorrections(g, samples), b.adviseOnPace(g), b.adviseOnDelays(g, samples),
-			advice.adviseOnStall(), advice.adviseOnRefusedRequests(), advice.adviseOnOtherStep(), adviseOnGap(advice), advice.room,
+			advice.adviseOnStall(), advice.adviseOnRefusedRequests(), advice.adviseOnOtherStep(), b.adviseOnGap(advice), advice.room,
 			b.addMatch(advice, b.addResubmission(advice, advice.continuations())), advice.closings(), []choice{list})}
 	if g.Uncosted == 0 {
 		item.Corrected = g.Corrected
@@ -130,8 +131,14 @@ func describeGap(a groupAdvice) string {
 }
 
 // adviseOnGap points to the way past a gap for the steps that have no remedy, such as those with a listed key.
-func adviseOnGap(a groupAdvice) []choice {
-	if a.group.Cause != causeHistoryMissing || !slices.ContainsFunc(a.samples, func(x sample) bool { return recommended(x.StepVerdict) == nil }) {
+func (b *builder) adviseOnGap(a groupAdvice) []choice {
+	isStuck := func(x sample) bool {
+		hasKey := x.effect != nil && !x.isCall() && x.effect.BusinessKey() != ""
+		isDoubtedReturn := a.group.Cause == causeKeyReleased && x.Fate == wire.FateUnknown && hasKey
+		isDueToGap := a.group.Cause == causeHistoryMissing || isDoubtedReturn
+		return isDueToGap && recommended(x.StepVerdict) == nil
+	}
+	if b.state.Head().Gap == nil || !slices.ContainsFunc(a.samples, isStuck) {
 		return nil
 	}
 	return []choice{suggest("only if the service's records show that the work is not done, see how to request it again", hint.New("get", "EFFECT"))}

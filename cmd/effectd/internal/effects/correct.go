@@ -86,6 +86,7 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 		return showEffect(e, &x, explainUncorrectable(refusal, &x), false)
 	}
 	if x.Repeat {
+		defer pointToWayPastGap(e, &x, status.Gaps)
 		return showEffect(e, &x, nil, false)
 	}
 	if err := who.CheckCanSign(); err != nil {
@@ -108,6 +109,7 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 	if corrected.Fate == wire.FateDone && isPartlyTakenBack(words.ForecastCorrectRequest(&x, r)) {
 		defer e.Note("  → the step still counts as paid; "+onlyIfReturned, suggestReturn(&x))
 	}
+	defer pointToWayPastGap(e, &corrected, status.Gaps)
 	return showEffect(e, &corrected, explainCorrection(cli.MarkOutcomeUnknown(err), &x), false)
 }
 
