@@ -65,3 +65,15 @@ func TestListedReturnAfterAGapIsPaidAgainOnce(t *testing.T) {
 	b.recordReturn(old).wantStderr(t, "see how to request it again", b.hint("get", old))
 	b.do("get", old).wantStderr(t, "cannot be continued", "still stands", "NEW_STEP")
 }
+
+func TestNotDoneNamesTheGap(t *testing.T) {
+	t.Parallel()
+	b, old := openBooksWithGap(t)
+	b.recordReturn(old)
+	b.do(payArgs("again", "old")...).want(t, 1)
+	b.do("revoke", b.pay("declined", "declined", http.StatusPaymentRequired)).want(t, 0)
+	r := b.do("list", "--not-done").want(t, 0).wantStderr(t, "omits steps from before the gap", "effectd attention", "--state refused", "--state settled")
+	if got := strings.Count(r.err, "note: this list omits steps"); got != 1 {
+		t.Errorf("list printed %d notes about steps, want 1:\n%s", got, r.err)
+	}
+}

@@ -115,7 +115,7 @@ func (c *ListCmd) Run(e *cli.Env) error {
 		noteRequestsWithoutEffects(e, l, r)
 		if c.wantsAllNotDone() {
 			c.noteOmittedRequests(ctx, e, l, r)
-			c.noteOmittedSteps(e, r, func(r wire.ListRequest) (wire.List[wire.Effect], error) { return l.List(ctx, r) })
+			c.noteOmittedSteps(e, r, len(listGaps(e, l)) > 0, func(r wire.ListRequest) (wire.List[wire.Effect], error) { return l.List(ctx, r) })
 		}
 		gap.note(e, outcome)
 		if len(unknown) > 0 {

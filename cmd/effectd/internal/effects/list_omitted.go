@@ -46,10 +46,12 @@ func (c *ListCmd) wantsAllNotDone() bool {
 	return c.NotDone && !c.Dropped && !c.selectsAttention() && c.Exception == nil && c.Cursor == ""
 }
 
-// noteOmittedSteps names each complement that has, or may have, a step that r omits.
-func (c *ListCmd) noteOmittedSteps(e *cli.Env, r wire.ListRequest, list func(wire.ListRequest) (wire.List[wire.Effect], error)) {
+// noteOmittedSteps names each complement that has, or may have, a step that r omits. After a gap, the ended
+// steps share one note, because the gap may be the only reason for their omission.
+func (c *ListCmd) noteOmittedSteps(e *cli.Env, r wire.ListRequest, hasGap bool, list func(wire.ListRequest) (wire.List[wire.Effect], error)) {
 	isOmitted := func(x wire.Effect) bool { return x.NotDone == nil && x.LatestAttempt == "" }
 	hasCollected := false
+	var endedLists []hint.Command
 	for _, other := range notDoneComplements {
 		state := string(other.state)
 		if cmp.Or(r.State, state) != state || cmp.Or(r.Outcome, other.outcome) != other.outcome {
@@ -64,9 +66,23 @@ func (c *ListCmd) noteOmittedSteps(e *cli.Env, r wire.ListRequest, list func(wir
 		}
 		page, err := list(lookup)
 		hasCollected = hasCollected || slices.Contains(page.MayOmit, wire.OmitsCollected)
-		if err != nil || page.Cursor != "" || slices.ContainsFunc(page.Items, isOmitted) {
+		switch {
+		case err == nil && page.Cursor == "" && !slices.ContainsFunc(page.Items, isOmitted):
+		case hasGap && other.state.Terminal():
+			endedLists = append(endedLists, command.With("--all"))
+		default:
 			e.Note("note: this list omits %s, run: %s", other.text, command.With("--all"))
 		}
+	}
+	if hasGap {
+		e.Note("note: this list omits steps from before the gap in the ledger's history, such as returned payments; to see those that "+
+			"need attention, run: %s", showAttention)
+	}
+	if len(endedLists) > 0 {
+		e.Note("  → to find the others, and steps that a person or a rule ended, run:")
+	}
+	for _, command := range endedLists {
+		e.Note("      %s", command)
 	}
 	if hasCollected {
 		history := addFlag(hint.New("history", "--type refused,settled"), "operation", c.Operation)

@@ -48,7 +48,7 @@ func (c *ListCmd) runFromLog(e *cli.Env, r wire.ListRequest) error {
 	}
 	if c.wantsAllNotDone() {
 		e.Note("note: this list omits requests that were in the queue or were denied there, because the log does not record them")
-		c.noteOmittedSteps(e, r, read)
+		c.noteOmittedSteps(e, r, false, read) // attention cannot report on the past
 	}
 	return e.ReportDamage(past.Damage)
 }
