@@ -241,6 +241,9 @@ func (c *comparison) checkUnchanged(r *row) error {
 	case a.operation != c.terms.Name:
 		return c.file.Errorf(r.line, "the run already has the step %q for the operation %s; check --operation", r.step, a.operation)
 	case c.options.Replace, !c.hasOtherCost(r):
+	case a.isRevoked:
+		return c.file.Errorf(r.line, "the step %q already exists with %s, and was revoked, but the row has %s; check --money, and remove the row; "+
+			"to see the step, run: effectd get %s", r.step, c.formatCost(a.cost), c.formatCost(r.cost), a.id)
 	case a.isReplaceable, a.isUnderway():
 		return c.file.Errorf(r.line, "the step %q already exists with %s, but the row has %s; check --money, and if the row is a correction, "+
 			"run the command again with --replace", r.step, c.formatCost(a.cost), c.formatCost(r.cost))

@@ -139,3 +139,13 @@ func TestStepThatCannotContinueOffersNoWayBack(t *testing.T) {
 		t.Errorf("message = %q, want %q", got, collectedNote)
 	}
 }
+
+func TestCorrectedRowOfARevokedStepIsToBeRemoved(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	f.setBusy(true)
+	id := f.submit(fileOf(20, "INV-1"), "retry:1").rows[0].result.id
+	_, err := f.operator.Revoke(t.Context(), wire.EffectReasonRequest{EffectID: id})
+	f.must(err)
+	f.wantRefusal(fileOf(25, "INV-1"), "was revoked, but the row has EUR 25.00; check --money, and remove the row;")
+}
