@@ -29,6 +29,9 @@ func (r *Result) findFee(candidates []*Entry, m movements) int64 {
 		return 0
 	}
 	smallest := slices.MinFunc(returned, compareReturned).returned
+	for _, e := range standing {
+		smallest = min(smallest, e.Amount)
+	}
 	var debited int64
 	var debits int
 	for _, row := range m.payments {

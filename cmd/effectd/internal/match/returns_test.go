@@ -86,3 +86,14 @@ func TestReturnLessAFeeIsADifference(t *testing.T) {
 		}
 	}
 }
+
+func TestSecondSmallRepaymentIsNoFee(t *testing.T) {
+	effects := []wire.Effect{newEffect("returned", "INV-1", 9000), newEffect("paid", "INV-1", 3000)}
+	r, err := compare(effects, "Text,Amount\nINV-1,-90\nINV-1,90\nINV-1,-30\nINV-1,-30\n", Options{Sign: -1}, Layout{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if f := r.Findings[0]; f.Class != Ambiguous {
+		t.Errorf("finding = %s (%s), want %s", f.Class, f.Detail, Ambiguous)
+	}
+}
