@@ -66,6 +66,8 @@ type index struct {
 	// parts finds the first, second and further values of the keys that have several.
 	parts []*index
 	paths map[path]*group
+	// alike has, for an unescaped spelling, the groups that have it.
+	alike map[string][]*group
 }
 
 func (ix *index) add(key string, g *group) {
@@ -83,7 +85,7 @@ const minEmbeddedKey = 4
 func (ix *index) find(text string) (found []*group) {
 	text = normalize(text)
 	if g := ix.groups[text]; g != nil {
-		return []*group{g}
+		return union([]*group{g}, ix.alike[text])
 	}
 	covered := 0
 	for start := range text {
@@ -99,9 +101,8 @@ func (ix *index) find(text string) (found []*group) {
 			if g == nil || !ix.isBoundary(text, end) || isShortNumber(text[start:end]) {
 				continue
 			}
-			if covered = end; !slices.Contains(found, g) {
-				found = append(found, g)
-			}
+			covered = end
+			found = union(union(found, []*group{g}), ix.alike[text[start:end]])
 		}
 	}
 	return found

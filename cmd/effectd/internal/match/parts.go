@@ -117,5 +117,5 @@ func (ix *index) findInAny(cells []string) (found []*group) {
 }
 
 func union(a, b []*group) []*group {
-	return append(a, slices.DeleteFunc(b, func(g *group) bool { return slices.Contains(a, g) })...)
+	return append(a, slices.DeleteFunc(slices.Clone(b), func(g *group) bool { return slices.Contains(a, g) })...)
 }

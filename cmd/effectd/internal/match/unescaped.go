@@ -33,20 +33,20 @@ func unescapeBusinessKey(key, template string) string {
 	return beginning + last
 }
 
-// addUnescaped indexes each unescaped spelling that only one key has, because a service receives the values
-// rather than the key.
+// addUnescaped indexes the unescaped spellings, because a service receives the values rather than the key.
+// A row with a spelling that several keys share names them all, and so settles none.
 func (ix *index) addUnescaped(groups []*group) {
-	owners := map[string][]*group{}
+	ix.alike = map[string][]*group{}
 	for _, g := range groups {
 		for _, e := range g.entries {
-			if key := normalize(e.unescaped); key != "" {
-				owners[key] = union(owners[key], []*group{g})
+			key := normalize(e.unescaped)
+			if key == "" {
+				continue
 			}
-		}
-	}
-	for key, all := range owners {
-		if len(all) == 1 && ix.groups[key] == nil {
-			ix.add(key, all[0])
+			ix.alike[key] = union(ix.alike[key], []*group{g})
+			if ix.groups[key] == nil {
+				ix.add(key, g)
+			}
 		}
 	}
 }
