@@ -58,6 +58,7 @@ func TestReturnedPaymentWithAListedKeyNeedsAttention(t *testing.T) {
 	}
 }
 
+// Even a payment from before the gap can have been returned in it, and replaced by its correction.
 func TestLateCorrectionMayHaveBeenPaidOnlyAcrossAGap(t *testing.T) {
 	type step func(*billFixture, events.EffectID)
 	var (
@@ -77,9 +78,9 @@ func TestLateCorrectionMayHaveBeenPaidOnlyAcrossAGap(t *testing.T) {
 		want  bool
 	}{
 		"no gap":                       {[]step{pay, correct}, false},
-		"paid before the gap":          {[]step{pay, gap, correct}, false},
-		"corrected before the gap":     {[]step{pay, correct, gap}, false},
-		"settled before the gap":       {[]step{timeOut, settle, gap, correct}, false},
+		"paid before the gap":          {[]step{pay, gap, correct}, true},
+		"corrected before the gap":     {[]step{pay, correct, gap}, true},
+		"settled before the gap":       {[]step{timeOut, settle, gap, correct}, true},
 		"unsent at the gap":            {[]step{gap, settle, correct}, true},
 		"unknown at the gap":           {[]step{timeOut, gap, settle, correct}, true},
 		"settled between two gaps":     {[]step{gap, settle, gap, correct}, true},

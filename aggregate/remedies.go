@@ -378,8 +378,8 @@ func (r *review) addClosings(v *wire.StepVerdict) {
 		v.Obstacles = append(v.Obstacles, wire.Obstacle{Verb: wire.EffectDismiss, Why: why})
 	} else {
 		dismiss := r.about(wire.EffectDismiss)
-		if v.Fate == wire.FateDone && v.Superseded != nil && r.mayHaveSucceededInGap() {
-			dismiss.Risks = []wire.Risk{wire.RiskGap} // the action may have been that of a lost correction
+		if v.Fate == wire.FateDone && v.Superseded != nil && r.s.precedesGap(r.concern.Step.identity()) {
+			dismiss.Risks = []wire.Risk{wire.RiskGap} // a lost correction may have been performed, even after a return
 		}
 		v.Remedies = append(v.Remedies, dismiss)
 	}
@@ -387,35 +387,6 @@ func (r *review) addClosings(v *wire.StepVerdict) {
 	if isOpen && r.isRevocable() {
 		v.Remedies = append(v.Remedies, wire.Remedy{Who: events.RoleOperator, Verb: wire.PermitRevoke, Permanent: true})
 	}
-}
-
-// mayHaveSucceededInGap reports whether a gap lies between the request of a done step and the record of its success.
-// The ledger does not keep the time of that record for a collected effect.
-func (r *review) mayHaveSucceededInGap() bool {
-	if !r.s.precedesGap(r.concern.Step.identity()) {
-		return false
-	}
-	e := r.latest
-	if e == nil || e.finalOutcome() != events.OutcomeSucceeded {
-		return true
-	}
-	var provenAt events.Instant
-	switch {
-	case e.Completion != nil:
-		provenAt = e.Completion.At
-	case e.Unknown == nil: // a gap makes every open effect unknown
-		return false
-	case e.Settled.Evidence.At == 0:
-		return true
-	default: // evidence can have the time of the wall clock
-		provenAt = e.Settled.Evidence.At.Add(max(0, r.at.Sub(r.s.wallNow(r.at))))
-	}
-	for gap := r.s.head.Gap; gap != nil && e.PreparedIn.Less(gap.Position); gap = gap.Before {
-		if gap.From < provenAt {
-			return true
-		}
-	}
-	return false
 }
 
 func (r *review) dismissalObstacle() string {

@@ -56,8 +56,8 @@ func LostCorrection(v *wire.StepVerdict) string {
 	if r := v.Remedy(wire.EffectDismiss, false); r == nil || !slices.Contains(r.Risks, wire.RiskGap) {
 		return ""
 	}
-	return "the step is older than a gap in the ledger's history, so a lost correction may have been paid or performed instead of " +
-		"this request; first check the values in the service's records"
+	return "the step is older than a gap in the ledger's history, so a lost correction may have been paid or performed; " +
+		"first check the values in the service's records"
 }
 
 // SupersededAmounts formats the costs of a request and of a correction that has not been applied.
