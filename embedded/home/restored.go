@@ -246,7 +246,7 @@ func BeginRestore(o RestoreOptions, fill func(*Home) error) (*Home, error) {
 // evidence if they are older than the attempt's entry, or stem from another backup.
 func (h *Home) removeEarlierAttempt(r *Restoration, backups []string) error {
 	paths := []string{h.NATSDir() + ".new"}
-	isSameBackup := len(r.Backups) > 0 && slices.Contains(backups, r.Backups[0])
+	isSameBackup := len(r.Backups) > 0 && len(backups) > 0 && r.Backups[0] == backups[0] // the first is the source
 	if r.Entry.Seq > 0 && isSameBackup {
 		paths = append(paths, h.ProjectionDir(), h.TreeDir(), h.defaultAnchorDir(), filepath.Join(h.dir, fmt.Sprint("reached-", r.Entry.Seq)))
 	}
