@@ -42,8 +42,10 @@ func (m *Member) handOverToAny(ctx context.Context, asked map[events.Incarnation
 		if !m.ledger.IsLeader() || !m.mayChoose(standby) || isEarly || clock.Now().Before(asked[standby]) {
 			continue
 		}
+		writer := m.ledger.Writer()
 		if m.handOverTo(ctx, standby) {
-			waitUntil(ctx, timers.HandOverTimeout, func() bool { return !m.ledger.HasWriter() })
+			// The successor may hand back between two polls, which gives this node another writer.
+			waitUntil(ctx, timers.HandOverTimeout, func() bool { return m.ledger.Writer() != writer })
 			return
 		}
 		asked[standby] = clock.Now().Add(3 * timers.HandOverTimeout)

@@ -59,3 +59,32 @@ func TestStoppingNodeLeadsOnlyIfNoOtherCan(t *testing.T) {
 		c.requireSingleLeader()
 	})
 }
+
+// A successor that stops at once hands back, so the node is a standby for only an instant.
+func TestStoppingNodeStopsItsWorkIfItsSuccessorHandsBack(t *testing.T) {
+	forEachSchedule(t, tiertest.Pick(4, 40, 1000), func(c *cluster, names []string) {
+		for _, name := range names[2:] {
+			c.stop(c.nodes[name])
+		}
+		time.Sleep(failoverWaitTime)
+		leader, successor := c.nodes[names[0]], c.nodes[names[1]]
+		if c.requireSingleLeader() == successor {
+			leader, successor = successor, leader
+		}
+		c.allowTakeOver(leader, time.Hour)
+
+		var draining sync.WaitGroup
+		var delay time.Duration
+		began, finished := time.Now(), make(chan struct{})
+		draining.Go(func() {
+			leader.member.Drain(c.t.Context(), func() { delay = time.Since(began) }, finished)
+		})
+		waitUntil(c.t.Context(), failoverWaitTime, successor.authority.IsLeader)
+		c.stop(successor)
+		close(finished)
+		draining.Wait()
+		if delay > time.Second {
+			c.t.Errorf("the node accepted new work for %s after its stop began", delay)
+		}
+	})
+}
