@@ -20,6 +20,7 @@ func TestStoppingNodeLeadsWhileNoOtherDoes(t *testing.T) {
 	x.Promote(first)
 	producer := first.NewClient("producer")
 	call := testnode.RetryAcrossFailover(t, testnode.NewBeginCall(producer, "k"))
+	x.AwaitRouting(second)
 	arrived, unblock := s.HoldResponses()
 	sent := first.SubmitNoWait("r", "sent")
 	testnode.Receive(t, "the send arrives", arrived)

@@ -121,6 +121,20 @@ func AwaitOutcome(t testing.TB, c *client.Client, id events.EffectID) wire.Effec
 // other nodes route requests only to a leader that they know is alive.
 func (es *ExternalServer) Promote(r *Fixture) {
 	r.Helper()
+	es.awaitHeartbeat(r)
+	r.TakeOver()
+}
+
+// AwaitRouting waits until a standby has looked up the leader again, which it does before each heartbeat.
+// Until then it can answer commit_unknown, although the new leader serves the request too.
+func (es *ExternalServer) AwaitRouting(standby *Fixture) {
+	standby.Helper()
+	es.awaitHeartbeat(standby) // its lookup may have preceded the change
+	es.awaitHeartbeat(standby)
+}
+
+func (es *ExternalServer) awaitHeartbeat(r *Fixture) {
+	r.Helper()
 	beats, err := es.Connect().Conn().SubscribeSync(wire.NodeSubject(r.OpenHome().LedgerID(), wire.NodeBeatVerb))
 	if err != nil {
 		r.Fatal(err)
@@ -135,7 +149,6 @@ func (es *ExternalServer) Promote(r *Fixture) {
 	if err := beats.Unsubscribe(); err != nil {
 		r.Fatal(err)
 	}
-	r.TakeOver()
 }
 
 func (r *Fixture) TakeOver() {
