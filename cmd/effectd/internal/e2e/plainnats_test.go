@@ -413,6 +413,8 @@ func (l *plainLedger) wantAllPaid(p *plainProcess, b *throttlingBank, n int) (un
 			t.Errorf("%s is %q, and was paid %d times; want it paid once or unknown", step, status, times)
 		}
 	}
+	// The node measures the queue every five seconds, so the status can lag behind a queue that has emptied.
+	eventually(t, "the status has no fault", func() bool { return effectd(t, "ledger", "status", "--data", l.data).code == 0 })
 	var status wire.Status
 	if err := json.Unmarshal([]byte(l.effectd("ledger", "status", "--json")), &status); err != nil || int(status.Effects[wire.StateUnknown]) != unknown {
 		t.Errorf("the ledger has %d unknown effects (%v), want %d", status.Effects[wire.StateUnknown], err, unknown)
