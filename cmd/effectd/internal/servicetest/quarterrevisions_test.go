@@ -192,7 +192,7 @@ func (q *quarter) request(r *revision, amount int64) {
 		q.submitWanted(r, "--replace")
 	}
 	if isQueued && !q.isPaused { // a pause claims nothing, and its end must read the queue first
-		eventually(q.t, "a queued request to be decided", func() bool { _, isDecided := q.lookUp(r); return isDecided })
+		eventually(q.t, "a queued request to be decided", func() bool { return q.hasLeftQueue(r) })
 		if r.sign != "" {
 			q.show(r)
 		}
@@ -203,7 +203,22 @@ func (q *quarter) request(r *revision, amount int64) {
 	}
 }
 
-// lookUp returns the step's first attempt, if it has one, and reports whether no request for it is in the queue.
+// hasLeftQueue reports whether every queued request for the step is decided. Once a step has an effect,
+// only a get with `wait` looks at the queue.
+func (q *quarter) hasLeftQueue(r *revision) bool {
+	effect, err := q.producer.Get(q.ctx, wire.GetRequest{RunID: events.RunID(r.via), CausalID: events.CausalID(strconv.Itoa(r.invoice)),
+		Wait: wire.WaitAdmitted, TimeoutMS: 1})
+	request := effect.Request
+	if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Effect != nil {
+		request, err = refusal.Effect.Request, nil
+	} else if ok && (refusal.Code == wire.UnknownEffect || refusal.Request != nil) {
+		request, err = refusal.Request, nil
+	}
+	check(q.t, err)
+	return request == nil || request.State != wire.RequestQueued
+}
+
+// lookUp returns the step's first attempt, if it has one, and reports whether the reply shows no queued request.
 func (q *quarter) lookUp(r *revision) (first wire.Effect, isDecided bool) {
 	first, err := q.producer.Get(q.ctx, wire.GetRequest{RunID: events.RunID(r.via), CausalID: events.CausalID(strconv.Itoa(r.invoice))})
 	request := first.Request
