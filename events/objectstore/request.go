@@ -76,7 +76,7 @@ func (r response) isTransient() bool {
 	switch refused.Code {
 	case "OperationAborted", "ConditionalRequestConflict", // another request was in progress
 		"RequestTimeout", "IncompleteBody", "BadDigest", "XAmzContentSHA256Mismatch", // the body did not arrive intact
-		"RequestTimeTooSkewed", "ExpiredToken", "TokenRefreshRequired", // each attempt is signed anew
+		"RequestTimeTooSkewed", "ExpiredToken", "TokenRefreshRequired", // a retry gets a new signature
 		"SlowDown", "Throttling", "ThrottlingException", "RequestThrottled", "RequestLimitExceeded":
 		return true
 	}

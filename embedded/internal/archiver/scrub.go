@@ -72,7 +72,7 @@ func (a *Archiver) scrubSegments(ctx context.Context, newest events.Archived, re
 	}
 }
 
-// isOutage reports whether an object store has failed in a way that can end by itself.
+// isOutage reports whether err is a transient failure of the object store.
 func isOutage(err error) bool {
 	return errors.Is(err, objectstore.ErrUnavailable) && !errors.Is(err, objectstore.ErrRefused)
 }

@@ -27,8 +27,8 @@ func (o *restoreOracle) runUntil(ctx context.Context, cmd *exec.Cmd) cmdResult {
 	return cmdResult{cmd.ProcessState.ExitCode(), out.String(), errs.String()}
 }
 
-// killUntilDone kills a command after ever longer delays, until it exits by itself. The kills thus
-// cover its whole run on any machine. The result has the messages of all runs.
+// killUntilDone reruns a command and kills it after increasing delays, until one run finishes first.
+// The kills therefore cover its whole run on any machine. The result has the messages of all runs.
 func (o *restoreOracle) killUntilDone(args ...string) cmdResult {
 	var messages string
 	for delay := 20.0; ; delay *= 1 + o.random.Float64()*tiertest.Pick(0, 0.5, 0.2) {

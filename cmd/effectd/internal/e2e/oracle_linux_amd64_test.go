@@ -235,7 +235,7 @@ func (o *restoreOracle) finishInto(data string) {
 }
 
 // replaceRunningOriginal lets a finished spare take the backup from a node that is still running.
-// That node must stop by itself.
+// That node must detect the takeover and stop.
 func (o *restoreOracle) replaceRunningOriginal(program, data string) {
 	original, api := o.data, o.api
 	o.program = program

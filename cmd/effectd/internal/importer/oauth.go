@@ -64,8 +64,8 @@ func (r *requestBuilder) newOAuthClient(schemes requirement, base *url.URL) (*cr
 	if !slices.Contains(c.auth, member{"kind", "oauth2"}) {
 		return nil, errNoClientFlow
 	}
-	// With fewer names, one of them is a token that the owner already has. That holds for every endpoint
-	// alike, or another one's API key would be sent to the token URL.
+	// If the user names fewer secrets than needed, one of them is an existing token. All endpoints use the
+	// same count, so that another endpoint's API key is never sent to the token URL.
 	needed := max(len(c.secrets), *r.fixedSecrets+1)
 	if len(c.names) > 0 && len(c.names) < needed {
 		return nil, fmt.Errorf("that needs the client's ID and secret; import with %d names in --secret, or with none", needed)
