@@ -1,15 +1,23 @@
 package dispatcher
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
+	api "github.com/effectd/effectd/events/wire/endpoint"
 )
 
 // Invariant D1.
@@ -35,4 +43,122 @@ func TestCallIsGrantedOnlyWithAnAnchoredClaim(t *testing.T) {
 			t.Errorf("%s: granted = %v with the error %v, want %v", c.name, o.Claimed, err, c.want)
 		}
 	}
+}
+
+// A callHarness serves effect.begin, and can stall the dispatcher's consumer.
+type callHarness struct {
+	*harness
+	eventlog.Deliveries
+	dispatcher *Dispatcher
+	begin      api.Serve
+	stop       func()
+	stalled    atomic.Pointer[chan struct{}]
+}
+
+func newCallHarness(t *testing.T, configure func(*harness)) *callHarness {
+	h := &callHarness{harness: newHarness(t, "{name: note, version: 2, timeout: 1m, adapter: {kind: caller}}")}
+	configure(h.harness)
+	var err error
+	h.Deliveries, err = h.log.Deliveries(t.Context(), "dispatch", h.ledger.State().Seq()+1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.dispatcher = New(h.cfg, h.ledger, h.harness, h.spool)
+	h.begin = ledger.NewEndpoints(h.ledger, nil, nil, nil, h.cfg.Self).ServeCalls(h.dispatcher)[wire.EffectBegin]
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { _ = h.dispatcher.Run(ctx, h) })
+	h.stop = cancel
+	h.onCleanup(func() { cancel(); running.Wait() })
+	synctest.Wait()
+	return h
+}
+
+func (h *callHarness) stall() (resume func()) {
+	stalled := make(chan struct{})
+	h.stalled.Store(&stalled)
+	return func() { close(stalled) }
+}
+
+// Next implements [eventlog.Deliveries]. A stall holds an entry back, without losing it.
+func (h *callHarness) Next(ctx context.Context) (eventlog.Delivery, error) {
+	if stalled := h.stalled.Load(); stalled != nil {
+		select {
+		case <-*stalled:
+		case <-ctx.Done():
+			return eventlog.Delivery{}, ctx.Err()
+		}
+	}
+	return h.Deliveries.Next(ctx)
+}
+
+// wantReply begins a call, and checks the reply's code and the effect's state. Without a code, the call must be granted.
+func (h *callHarness) wantReply(key string, code wire.Code, state wire.State) *aggregate.Effect {
+	h.Helper()
+	body := events.CanonicalOf(wire.BeginRequest{Operation: "note", Key: key, TaskID: "t", Payload: events.Raw("{}"), Claim: string(events.DigestOf(key))})
+	reply, refusal := h.begin(h.Context(), api.Request{Caller: api.Caller(rehearsal.Producer), Verb: wire.EffectBegin, Body: body})
+	if v, _ := reply.(*wire.Effect); code == "" && (v == nil || !v.Granted) || code != "" && (refusal == nil || refusal.Code != code) {
+		h.Errorf("%s: reply = %+v, %v, want %s", key, reply, refusal, cmp.Or(code, "a grant"))
+	}
+	synctest.Wait()
+	s := h.ledger.State()
+	e := s.Effect(s.LatestAttempt("main", wire.CallerRun("note"), wire.StepOfKey(key)))
+	if e.State != state {
+		h.Errorf("%s: state = %s, want %s", key, e.State, state)
+	}
+	return e
+}
+
+// callAndStall makes one call, and stalls the consumer once it has delivered that call's entry.
+func (h *callHarness) callAndStall() (resume func()) {
+	resume = h.stall()
+	if e := h.wantReply("first", "", wire.StateDispatched); e.Claim.Position.Seq != e.Admission.Position.Seq {
+		h.Errorf("the claim is in entry %d, want %d", e.Claim.Position.Seq, e.Admission.Position.Seq)
+	}
+	return resume
+}
+
+// Invariants D1 and W15.
+func TestFusedCallWaitsForTheConsumer(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
+		h := newCallHarness(t, func(*harness) {})
+		resume := h.callAndStall()
+		h.wantReply("fused", wire.CommitUnknown, wire.StateDispatched)
+		h.wantReply("fused", wire.CommitUnknown, wire.StateDispatched)
+		h.wantReply("later", wire.LedgerUnavailable, wire.StateAdmitted)
+		resume()
+		h.wantReply("fused", "", wire.StateDispatched)
+		h.wantReply("later", "", wire.StateDispatched)
+	})
+}
+
+func TestCallsStayUnclaimedWhileClaimsAreHeld(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
+		h := newCallHarness(t, func(h *harness) { h.cfg.Held = func() string { return "no anchor" } })
+		h.wantReply("held", wire.CapacityExhausted, wire.StateAdmitted)
+	})
+}
+
+// A stop grants the calls that are already claimed, and claims no others.
+func TestStopGrantsAFusedCall(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
+		h := newCallHarness(t, func(*harness) {})
+		resume := h.callAndStall()
+		time.AfterFunc(deliveryTimeout/4, h.stop)
+		time.AfterFunc(deliveryTimeout/2, resume)
+		h.wantReply("fused", "", wire.StateDispatched)
+		h.wantReply("later", wire.LedgerUnavailable, wire.StateAdmitted)
+	})
+}
+
+func TestCallWithADamagedAdmissionIsNotGranted(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
+		h := newCallHarness(t, func(*harness) {})
+		e := h.wantReply("key", "", wire.StateDispatched)
+		e.Admission.Receipt.ReceiptID = "rc_other"
+		h.wantReply("key", wire.CommitUnknown, wire.StateDispatched)
+		if h.ledger.Distrusted() == "" {
+			t.Error("the ledger is trusted, want it distrusted")
+		}
+	})
 }

@@ -173,6 +173,9 @@ func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) er
 	d.active.Store(false)
 	stopIntake()
 	d.scheduler.Stop()
+	if ctx.Err() != nil {
+		d.sends.Go(func() { d.awaitFusedClaims(ctx, deliveries) })
+	}
 	d.drain(cancelSends)
 	cancelSends(nil)
 	d.followUps.Wait()
@@ -195,6 +198,7 @@ func (d *Dispatcher) consumeDeliveries(ctx context.Context, deliveries eventlog.
 			}
 			return err
 		}
+		d.delivered.raise(entry.Seq)
 		if admitted, resumes := findWork(entry.Events); len(admitted) > 0 || resumes {
 			if err := d.awaitEntry(ctx, entry.Seq); err != nil {
 				return err
@@ -203,7 +207,6 @@ func (d *Dispatcher) consumeDeliveries(ctx context.Context, deliveries eventlog.
 				d.enqueueAdmittedEffects()
 			}
 			state := d.ledger.State().Reading()
-			d.delivered.raise(entry.Seq)
 			queuedUntil = d.enqueueDelivered(state, lookUpEffects(state, admitted), queuedUntil)
 			d.enqueueUnread(state)
 		}

@@ -14,7 +14,8 @@
 //	D1  An effect is sent only after this process has won the claim, the claim's log entry has
 //	    been acknowledged, and the entry's position has been fsynced to the anchor. Requesting a
 //	    token, performing a handshake and listing an MCP server's tools can happen before the
-//	    claim, because they do not transmit any part of the effect's request.
+//	    claim, because they do not transmit any part of the effect's request. A call is granted
+//	    under the same conditions, and only after the consumer has delivered its admission.
 //	D2  Each claim results in at most one send. Only a claim authorizes a send, so redeliveries,
 //	    restarts and lost acknowledgments cannot cause a second one.
 //	D3  The send timeout is measured on the monotonic clock, starting before the claim is

@@ -11,6 +11,28 @@ type watermark struct {
 	mu     sync.Mutex
 	seq    uint64
 	raised chan struct{} // nil if nobody waits
+
+	expected  uint64 // the latest entry that may have a fused claim
+	isStopped bool
+}
+
+// expectNext reports whether the watermark has reached seq, and will be raised further.
+func (w *watermark) expectNext(seq uint64) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.seq < seq || w.isStopped {
+		return false
+	}
+	w.expected = seq + 1
+	return true
+}
+
+// stopExpecting makes [watermark.expectNext] fail from now on, and reports whether an entry is still expected.
+func (w *watermark) stopExpecting() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.isStopped = true
+	return w.seq < w.expected
 }
 
 func (w *watermark) raise(seq uint64) {

@@ -41,6 +41,11 @@ type batch struct {
 	// count toward the batch's age.
 	excused time.Duration
 
+	// isPrompt is set if the batch waits for no append, and follows neither a discarded batch nor a failed or
+	// stalled append.
+	isPrompt      bool
+	fusedTimeouts []time.Duration // of the calls that are claimed with their admissions
+
 	size   int64      // size of the entry in the log; set when the batch is sealed
 	result chan error // receives the result of the append
 }
@@ -61,6 +66,9 @@ func (l *Ledger) decide(t *batch, p *pendingCommand) bool {
 	o := l.decideOne(t, first)
 	if _, opens := first.(aggregate.OpenLedger); opens {
 		l.logClock(t)
+	}
+	if call, isFused := p.command.(fusedCall); isFused {
+		l.fuseClaim(t, call, &o)
 	}
 	preceding := make([]Outcome, 0, len(rest))
 	for _, next := range rest {

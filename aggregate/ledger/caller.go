@@ -21,6 +21,11 @@ type callerAdapter interface {
 	Finish(ctx context.Context, c aggregate.FinishCall, errorText string) (Outcome, error)
 }
 
+// A fusingAdapter is a [callerAdapter] that lets the writer claim a call with its admission.
+type fusingAdapter interface {
+	CanGrantAfter(seq uint64) bool
+}
+
 type callerEndpoints struct {
 	*Endpoints
 	adapter callerAdapter
@@ -32,7 +37,7 @@ func (e *Endpoints) ServeCalls(a callerAdapter) map[wire.Verb]endpoint.Serve {
 	return map[wire.Verb]endpoint.Serve{wire.EffectBegin: endpoint.Decoded(calls.begin), wire.EffectFinish: endpoint.Decoded(calls.finish)}
 }
 
-// begin commits the admission, and then has the dispatcher claim the effect. While an earlier function with
+// begin commits the admission, and then has the dispatcher grant the call. While an earlier function with
 // the key is alive, it neither replaces nor claims an attempt.
 func (e callerEndpoints) begin(ctx context.Context, c aggregate.Caller, r wire.BeginRequest) (any, *wire.Error) {
 	isAlive := e.isHeard(callKey{c.Tenant, r.Operation, r.Key})
@@ -47,7 +52,10 @@ func (e callerEndpoints) begin(ctx context.Context, c aggregate.Caller, r wire.B
 		return nil, refusal
 	}
 	cmd.NonceSHA256 = aggregate.DigestNonce(r.Claim)
-	o, refusal := e.submitPrepare(ctx, &cmd)
+	adapter, canFuse := e.adapter.(fusingAdapter)
+	canGrantAfter := func(seq uint64) bool { return canFuse && !isAlive && ctx.Err() == nil && adapter.CanGrantAfter(seq) }
+	claim := aggregate.ClaimEffect{Dispatcher: e.dispatcher, NonceSHA256: cmd.NonceSHA256, Process: endpoint.Process(ctx)}
+	o, refusal := e.submitRounds(ctx, &cmd, func() aggregate.Command { return fusedCall{cmd, claim, canGrantAfter} })
 	if refusal != nil {
 		if refusal.Effect != nil {
 			refusal.Effect.Alive = isAlive

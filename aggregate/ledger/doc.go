@@ -36,4 +36,6 @@
 //	W13 A request of a sequence is decided only in the same entry as the previous one, and
 //	    only if that one was accepted.
 //	W14 Neither a slow eviction nor the timeouts of principals discard one batch after another.
+//	W15 A claim shares its admission's entry only for the first attempt of a call, in a
+//	    batch that nothing has delayed, and if the dispatcher is ready to grant it.
 package ledger

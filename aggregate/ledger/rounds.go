@@ -23,8 +23,14 @@ func (o *Outcome) asksToAwaitResult() bool { return o.AwaitsResult != "" }
 //
 // If the request is refused after its payload has been stored, the payload is removed later.
 func (e *Endpoints) submitPrepare(ctx context.Context, cmd *aggregate.Prepare) (Outcome, *wire.Error) {
+	return e.submitRounds(ctx, cmd, func() aggregate.Command { return *cmd })
+}
+
+// submitRounds implements [Endpoints.submitPrepare]. In each round, the writer gets the result of `command`, which
+// must contain the current value of cmd.
+func (e *Endpoints) submitRounds(ctx context.Context, cmd *aggregate.Prepare, command func() aggregate.Command) (Outcome, *wire.Error) {
 	for {
-		o, refusal := e.do(ctx, cmd.Caller, *cmd)
+		o, refusal := e.do(ctx, cmd.Caller, command())
 		switch {
 		case refusal != nil || !o.asksForInput():
 			return o, refusal

@@ -14,10 +14,14 @@ type sequence struct {
 
 // splitSequence returns the first command that c stands for, and the requests that follow it.
 func splitSequence(c aggregate.Command) (first aggregate.Command, rest []aggregate.Prepare) {
-	if s, ok := c.(sequence); ok {
-		return s.Prepare, s.rest
+	switch c := c.(type) {
+	case sequence:
+		return c.Prepare, c.rest
+	case fusedCall:
+		return c.Prepare, nil
+	default:
+		return c, nil
 	}
-	return c, nil
 }
 
 // EachDecision calls f with the command c, whose outcome is o. If c stands for several queued requests,

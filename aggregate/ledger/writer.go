@@ -38,6 +38,9 @@ type writeLoop struct {
 	requeued []*pendingCommand // commands to decide again, ahead of the queued commands
 	// isRepeat is set from the moment that a caller's timeout discards a batch until the next append.
 	isRepeat bool
+	// isDelayed is set from the moment that a batch is discarded, or an append fails or stalls, until an append
+	// succeeds in time.
+	isDelayed bool
 	// buffer contains the encoded events of the open batch. They are copied out when the batch is
 	// sealed.
 	buffer []byte
@@ -117,8 +120,14 @@ func (w *writeLoop) hasRoom(limit int) bool {
 func (w *writeLoop) refuseUnreadable(p *pendingCommand, err error) {
 	w.cfg.Logger.Warn("refusing a command because a stored record cannot be read", "error", err)
 	failAll([]*pendingCommand{p}, newUnreadableRecordError())
-	w.requeued = slices.Concat(w.open.commands[:len(w.open.commands)-1], w.requeued)
+	w.requeue(w.open.commands[:len(w.open.commands)-1])
 	w.open = nil
+}
+
+// requeue has the commands of a discarded batch decided again, ahead of all others.
+func (w *writeLoop) requeue(commands []*pendingCommand) {
+	w.requeued = slices.Concat(commands, w.requeued)
+	w.isDelayed = true
 }
 
 // next returns the next command to decide, or nil if there is none.
@@ -173,6 +182,7 @@ func (w *writeLoop) beginBatch() *batch {
 	t := w.spares[0]
 	w.spares = slices.Delete(w.spares, 0, 1)
 	t.base, t.branch, t.buffer = base, base.Branch(), &w.buffer
+	t.isPrompt = w.inFlight == nil && !w.isDelayed
 	w.evict(t.branch)
 	t.at, _ = w.clock.now() // last, so that no preparation ages the batch (invariant W14)
 	return t
@@ -206,13 +216,13 @@ func (w *writeLoop) startAppend(ctx context.Context) {
 		failAll(t.commands, f)
 		return
 	}
-	if now, trusted := w.clock.now(); !trusted || now.Sub(t.at)-t.excused > maxBatchAge {
-		w.requeued = slices.Concat(t.commands, w.requeued)
+	if now, trusted := w.clock.now(); !trusted || now.Sub(t.at)-t.excused > maxBatchAge || t.isTooLateForClaims(now) {
+		w.requeue(t.commands)
 		return
 	}
 	w.isRepeat = !w.queue.markBatchTaken(t.commands)
 	if w.isRepeat {
-		w.requeued = slices.Concat(t.commands, w.requeued)
+		w.requeue(t.commands)
 		return
 	}
 	w.inFlight = t
@@ -241,21 +251,25 @@ func (w *writeLoop) finishAppend(ctx context.Context, err error) {
 		defer func() { w.spares = append(w.spares, t.recycle()) }()
 		took := w.cfg.Read().Mono - started.Mono
 		w.appendTook.Store(int64(took))
+		if len(t.events) > 0 {
+			w.isDelayed = took > maxBatchAge
+		}
 		w.publishState(t.branch)
 		t.sendReplies()
 		w.gather(ctx, t.countDecisions(), t.countHandovers(), took)
 		return
 	}
 	w.appended.Add(-t.size)
+	w.isDelayed = true
 	// The open batch builds on the entry that just failed, so its commands must be decided again.
 	if w.open != nil {
-		w.requeued = slices.Concat(w.open.commands, w.requeued)
+		w.requeue(w.open.commands)
 		w.open = nil
 	}
 	if errors.Is(err, eventlog.ErrConflict) {
 		err = w.CatchUp(ctx)
 		if err == nil {
-			w.requeued = slices.Concat(t.commands, w.requeued)
+			w.requeue(t.commands)
 			return
 		}
 	}

@@ -35,6 +35,7 @@ var rarelyCreates = bounds{attempts: 1, rare: 1}
 var callMoves = []move{
 	{"call with 60 and a new key", creates, canUseNewKey, callNewKey(small)},
 	{"call with 900 and a new key", rarelyCreates, canUseNewKey, callNewKey(large)},
+	{"call with 60 and a new key, and the node stops before the claim", rarelyCreates, canUseNewKey, admitNewKey},
 	{"its producer calls again", free, isLatest, callAgain},
 	{"the other producer calls, and replaces it", creates, isLatest, replaceCall(true, small)},
 	{"its producer replaces it with 900", rarelyCreates, isLatest, replaceCall(false, large)},
@@ -127,6 +128,7 @@ type call struct {
 	isOther  bool
 	secret   int
 	replaces events.EffectID
+	isFused  bool // the claim of a first attempt shares its admission's entry
 }
 
 // callLike returns the request of attempt i with a fresh secret. Secrets that have won nothing are all alike.
@@ -139,7 +141,11 @@ func (w *world) admit(r call) *aggregate.Effect {
 	c, n := rehearsal.PrepareAs(producer(r.isOther), wire.PrepareRequest{TaskID: "long", Operation: "pay", Payload: submission(r.step, r.amount).Request.Payload,
 		SealedContext: rehearsal.Sealed(wire.CallerRun("pay"), events.CausalID(fmt.Sprint("key-", r.step)))}), w.used.attempts
 	c.Admit, c.Replaces, c.NonceSHA256 = true, r.replaces, aggregate.DigestNonce(fmt.Sprint(r.secret))
-	d := w.submit(c, r.step, r.amount)
+	commands := []aggregate.Command{c}
+	if r.isFused {
+		commands = append(commands, w.fusedClaims(c)...)
+	}
+	d := w.noteAttempt(w.Batch(commands...)[0], r.step, r.amount)
 	if w.used.attempts > n {
 		w.functions[n].isOther = r.isOther
 	}
@@ -149,17 +155,34 @@ func (w *world) admit(r call) *aggregate.Effect {
 	return w.State.Effect(d.EffectID)
 }
 
+// fusedClaims returns the claim that follows c in its entry, if any. A trial on a copy yields the effect.
+func (w *world) fusedClaims(c aggregate.Prepare) []aggregate.Command {
+	trial := *w
+	d := trial.Do(c)
+	e := trial.State.Effect(d.EffectID)
+	if len(d.Events) == 0 || d.Refusal != nil || e.State != wire.StateAdmitted || e.Prepared.Binding.Retry != nil {
+		return nil
+	}
+	w.count("a call is claimed in its admission's entry")
+	return []aggregate.Command{trial.claimCall(e.ID, c.NonceSHA256)}
+}
+
+func (w *world) claimCall(id events.EffectID, nonce events.Digest) aggregate.ClaimEffect {
+	c := w.Claim(id)
+	c.NonceSHA256, c.DeadlineMS = nonce, callTimeout.Milliseconds()
+	return c
+}
+
 // begin decides a request as the node does, and starts the function if the reply grants it.
 func (w *world) begin(r call) {
+	r.isFused = true
 	e, secret := w.admit(r), fmt.Sprint(r.secret)
 	if e == nil {
 		return
 	}
 	if e.State == wire.StateAdmitted {
-		c := w.Claim(e.ID)
-		c.NonceSHA256, c.DeadlineMS = aggregate.DigestNonce(secret), callTimeout.Milliseconds()
 		w.At = max(w.At, w.State.NotBefore(e))
-		w.Do(c)
+		w.Do(w.claimCall(e.ID, aggregate.DigestNonce(secret)))
 	}
 	if w.State.IsGranted(w.State.Effect(e.ID), secret, w.At) {
 		w.noteGrant(w.number(e.ID), r)
@@ -169,6 +192,8 @@ func (w *world) begin(r call) {
 func callNewKey(amount int64) func(*world, int) {
 	return func(w *world, i int) { w.begin(call{step: i, amount: amount, secret: w.secrets}) }
 }
+
+func admitNewKey(w *world, i int) { w.admit(call{step: i, amount: small, secret: w.secrets}) }
 
 func callAgain(w *world, i int) { w.begin(w.callLike(i)) }
 

@@ -26,6 +26,7 @@ var callSituations = []string{
 	"finding nothing proves nothing",
 	"a function starts after its key was collected",
 	"a function starts again after a return",
+	"a call is claimed in its admission's entry",
 	"a function starts again for another producer",
 }
 

@@ -121,7 +121,12 @@ func submission(step int, amount int64) aggregate.Prepare {
 
 // submit decides a command, and adds the attempt that it creates, if any, to the model.
 func (w *world) submit(c aggregate.Command, step int, amount int64) aggregate.Decision {
-	d, n := w.Do(c), w.used.attempts
+	return w.noteAttempt(w.Do(c), step, amount)
+}
+
+// noteAttempt records the attempt that a decision has created, if any.
+func (w *world) noteAttempt(d aggregate.Decision, step int, amount int64) aggregate.Decision {
+	n := w.used.attempts
 	created := slices.IndexFunc(d.Events, func(ev events.Event) bool { return ev.Type == events.TypePrepared })
 	if created < 0 {
 		return d

@@ -14,8 +14,6 @@ import (
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/testnode"
-	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
@@ -207,13 +205,7 @@ func (l *programLedger) serveTwoNodes(leaderURL, standbyURL string) (leader, sta
 // measure settles some effects one at a time, and then many with 64 in flight: directly, through the
 // queue, and from a backlog in the queue. It returns the median latency of a lone effect.
 func (l *programLedger) measure(url string, some, many int) time.Duration {
-	connect := func(who events.Principal) *client.Client {
-		c, err := client.Dial(url, filepath.Join(l.Dir, "keys", string(who)+".nk"), "main", who)
-		testnode.Must(l, err)
-		l.Cleanup(c.Close)
-		return c
-	}
-	c := &benchmarkCluster{Fixture: l.Fixture, producer: connect("producer"), operator: connect("operator")}
+	c := &benchmarkCluster{Fixture: l.Fixture, producer: l.connect(url, "producer"), operator: l.connect(url, "operator")}
 	testnode.MustOpenTask(l, c.operator, testnode.NewTaskOpenRequest("shop", 1_000_000))
 	var lone, direct, queued, backlog clusterSample
 	c.settle(clusterLoad{name: "lone", operation: "charge", inFlight: 1}, some, &lone)

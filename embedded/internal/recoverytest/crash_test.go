@@ -24,7 +24,7 @@ import (
 type userStep func(context.Context, *simNode) error
 
 // newFullScenario returns a scenario that covers a normal send, a lost response, reconciliation,
-// withdrawal, approval, and a retry after rate limiting.
+// withdrawal, approval, a retry after rate limiting, and a call.
 func newFullScenario() []userStep {
 	return []userStep{
 		submitStep("charge", "a", "alice"), awaitStep("a"),
@@ -32,6 +32,7 @@ func newFullScenario() []userStep {
 		withdrawStep("c"),
 		submitStep("wire", "d", "dora"), approveStep("d"), awaitStep("d"),
 		retryStep("e"),
+		callStep("f"),
 	}
 }
 
@@ -346,7 +347,9 @@ func runWithRandomCrashes(t *testing.T, crashes int, seed uint64) (crashCount in
 		}
 		if next == len(all) { // add an effect of a random kind
 			name := events.CausalID(fmt.Sprint(len(all)))
-			switch random.IntN(6) {
+			switch random.IntN(7) {
+			case 6:
+				all = append(all, callStep(string(name)))
 			case 5:
 				all = append(all, retryStep(name))
 			case 0:

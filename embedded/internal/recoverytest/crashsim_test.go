@@ -85,6 +85,9 @@ func newSimulation(t testing.TB, seed uint64) *simulation {
 	if d := r.Do(aggregate.RegisterOperation{Contract: retryingChargeContract()}); d.Refusal != nil {
 		t.Fatal(d.Refusal)
 	}
+	if d := r.Do(aggregate.RegisterOperation{Contract: callContract()}); d.Refusal != nil {
+		t.Fatal(d.Refusal)
+	}
 	w := &simulation{TB: t, random: mathrand.New(mathrand.NewPCG(seed, 1)), began: time.Now(),
 		service: &simService{keys: map[string]events.IdempotencyKey{}, rejected: map[events.IdempotencyKey]int{}, done: map[events.IdempotencyKey]bool{}}}
 	w.reset(r.Entries)
@@ -210,6 +213,7 @@ type simNode struct {
 	projection *projector.Projection
 	ledger     *ledger.Ledger
 	reconcile  *reconciler.Reconciler
+	sender     *dispatcher.Dispatcher
 	parts      []*backgroundTask
 }
 
@@ -445,6 +449,7 @@ func (sn *simNode) startDispatcher(ctx context.Context) error {
 		defer deliveries.Stop()
 		_ = d.Run(ctx, deliveries)
 	})
+	sn.sender = d
 	sn.reconcile = reconciler.New(reconciler.Config{Self: sn.self, Now: time.Now, Secret: noSecret, Asker: sn}, sn.ledger, sn)
 	return nil
 }

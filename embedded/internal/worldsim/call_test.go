@@ -16,6 +16,8 @@ var (
 	calledAfterOperator   = expect("a function ran again after an operator had freed its key")
 	calledAfterCollection = expect("a function ran after its key had been collected")
 	calledAfterApproval   = expect("a function ran after an approval")
+	claimFused            = expect("a call was claimed in its admission's entry")
+	claimSeparate         = expect("the first attempt of a call was claimed in a later entry")
 	callReported          = expect("an unpaid key needed attention")
 )
 
@@ -138,6 +140,14 @@ func (w *world) checkGrant(p *program, e *effect) {
 		w.violate("X21", "%v is granted to %s for %s, want its own producer and key", e, p.producer.name, p.key.name)
 	}
 	p.won, e.call.winner = e, p
+	if record := w.node.ledger.State().Effect(e.id); record != nil {
+		isFirst, isFused := record.Prepared.Binding.Retry == nil, record.Claim.Position.Seq == record.Admission.Position.Seq
+		w.countIf(isFused, claimFused)
+		w.countIf(isFirst && !isFused, claimSeparate)
+		if isFused && !isFirst {
+			w.violate("X21", "%v is claimed in its admission's entry, want that only for a first attempt", e)
+		}
+	}
 }
 
 // checkStart checks that the function of e may start (invariant X21).

@@ -121,4 +121,8 @@ func (l directLedger) Do(ctx context.Context, who events.Actor, c aggregate.Comm
 	return l.Ledger.Do(ctx, who, c)
 }
 
-func commandName(c aggregate.Command) string { return reflect.TypeOf(c).Name() }
+// commandName names the command that c stands for.
+func commandName(c aggregate.Command) (name string) {
+	ledger.Outcome{}.EachDecision(c, func(c aggregate.Command, _ ledger.Outcome) { name = reflect.TypeOf(c).Name() })
+	return name
+}

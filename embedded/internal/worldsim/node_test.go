@@ -81,7 +81,7 @@ func (w *world) startNode(state *aggregate.State, first func()) {
 	d := dispatcher.New(dispatcher.Config{Self: n.self, Now: w.now, Entropy: constantEntropy{}, Secret: w.site.secret,
 		CredentialKey: credentialKey, Payload: n.loadPayload, ShutdownBudget: time.Millisecond, Held: n.awaitedConnection,
 		Adapters: map[string]dispatcher.Adapter{operation.KindHTTP: n}}, gated, instantAnchor{}, must(spool.Open(w.site.disk, "spool", 512<<10)))
-	maps.Copy(n.gated, gatedEndpoints.ServeCalls(d))
+	maps.Copy(n.gated, gatedEndpoints.ServeCalls(laggingDispatcher{d}))
 	n.isStarting.Store(true)
 	if err := d.Replay(n.ctx); err != nil {
 		w.t.Fatalf("replaying the spool: %v", err)
@@ -141,6 +141,13 @@ func (n *node) loadPayload(ctx context.Context, e *aggregate.Effect) (operation.
 		return operation.Payload{}, sealed.ErrAway
 	}
 	return n.w.site.Open(ctx, e)
+}
+
+// A laggingDispatcher has not received every fourth entry when the writer decides the next.
+type laggingDispatcher struct{ *dispatcher.Dispatcher }
+
+func (d laggingDispatcher) CanGrantAfter(seq uint64) bool {
+	return seq%4 != 0 && d.Dispatcher.CanGrantAfter(seq)
 }
 
 // constantEntropy makes the claims' nonces independent of the order in which they are drawn.

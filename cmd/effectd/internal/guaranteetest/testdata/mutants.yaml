@@ -1389,9 +1389,58 @@ secret wins twice:
 call granted without the anchor:
   guarantee: A call is granted only after
   file: dispatcher/caller.go
-  old: "d.anchorClaim(ctx, o.State); err != nil {"
-  new: "d.anchorClaim(ctx, o.State); err != nil && false {"
+  old: "d.anchorClaim(ctx, s); err != nil {"
+  new: "d.anchorClaim(ctx, s); err != nil && false {"
   test: dispatcher.TestCallIsGrantedOnlyWithAnAnchoredClaim
+
+call granted before its delivery:
+  guarantee: A call is granted only after
+  file: dispatcher/caller.go
+  old: "deliveryTimeout) {\n\t\treturn \"the node's"
+  new: "deliveryTimeout) && false {\n\t\treturn \"the node's"
+  test: dispatcher.TestFusedCallWaitsForTheConsumer
+
+call granted with a damaged admission:
+  guarantee: A call is granted only after
+  file: dispatcher/caller.go
+  old: "(obstacle string) {\n\tif err := verifyAdmission(s, e); err != nil {"
+  new: "(obstacle string) {\n\tif err := verifyAdmission(s, e); err != nil && false {"
+  test: dispatcher.TestCallWithADamagedAdmissionIsNotGranted
+
+claim fused while the consumer stalls:
+  guarantee: A claim shares its admission's entry only
+  file: dispatcher/watermark.go
+  old: "if w.seq < seq || w.isStopped {"
+  new: "if w.isStopped {"
+  test: dispatcher.TestFusedCallWaitsForTheConsumer
+
+claim fused while claims are held:
+  guarantee: A claim shares its admission's entry only
+  file: dispatcher/caller.go
+  old: ' && d.cfg.Held() == "" && '
+  new: " && "
+  test: dispatcher.TestCallsStayUnclaimedWhileClaimsAreHeld
+
+claim fused in a delayed batch:
+  guarantee: A claim shares its admission's entry only
+  file: aggregate/ledger/writer.go
+  old: "w.inFlight == nil && !w.isDelayed"
+  new: "w.inFlight == nil"
+  test: aggregate/ledger.TestClaimIsFusedOnlyIfNothingIsInItsWay
+
+fused claim appended too late:
+  guarantee: A claim shares its admission's entry only
+  file: aggregate/ledger/writer.go
+  old: " || t.isTooLateForClaims(now)"
+  new: ""
+  test: aggregate/ledger.TestClaimIsFusedOnlyIfNothingIsInItsWay
+
+stop abandons a fused claim:
+  guarantee: A claim shares its admission's entry only
+  file: dispatcher/watermark.go
+  old: "return w.seq < w.expected"
+  new: "return false"
+  test: dispatcher.TestStopGrantsAFusedCall
 
 approval starts a call:
   guarantee: Only a call's own producer admits it

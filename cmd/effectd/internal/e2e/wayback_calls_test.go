@@ -1,0 +1,68 @@
+package e2e
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/effectd/effectd/embedded/child"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Version 0.9.0 verifies a log in which a call is claimed in its admission's entry, and takes that call over.
+func TestRelease9TakesOverAFusedCall(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	released, dir := release9.build(t), newLedgerDir(t)
+	writeFileInDir(t, filepath.Join(dir, "operations"), "job.yaml", "name: job\nversion: 1\ntimeout: 1h\nadapter: {kind: caller}\n")
+	connect := func() *client.Client {
+		c, err := client.Open(t.Context(), client.Config{Data: dir, User: "producer"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(c.Close)
+		return c
+	}
+	node := serve(t, dir)
+	effectd(t, "task", "open", "default", "--holder", "producer", "--data", dir).want(t, 0)
+	producer, request := connect(), wire.BeginRequest{Operation: "job", Payload: events.Raw("{}"), Claim: strings.Repeat("a", 64)}
+	// A call that overtakes the dispatcher's consumer is claimed in an entry of its own.
+	keys := 0
+	eventually(t, "a call is claimed in its admission's entry", func() bool {
+		keys++
+		request.Key = fmt.Sprint(keys)
+		call, err := producer.Begin(t.Context(), request)
+		if err != nil || !call.Granted {
+			t.Fatalf("begin = %+v, %v, want a grant", call, err)
+		}
+		return call.Position.Seq == call.Receipt.DurablePosition.Seq
+	})
+	stopNode(t, node)
+
+	runChildProgram(t, released, "verify", "--data", dir).want(t, 0)
+	runChildProgram(t, released, "rebuild", "--data", dir).want(t, 0)
+	old, err := child.Serve(t.Context(), released, nil, "--data", dir, "--listen", "127.0.0.1:0", "--console", "off")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(old.Kill)
+	producer = connect()
+	rival := request
+	rival.Claim = strings.Repeat("b", 64)
+	if call, err := producer.Begin(t.Context(), rival); err != nil || call.Granted {
+		t.Errorf("begin with another secret = %+v, %v, want no grant", call, err)
+	}
+	call, err := producer.Begin(t.Context(), request)
+	if err != nil || !call.Granted {
+		t.Fatalf("the repeat = %+v, %v, want a grant", call, err)
+	}
+	call, err = client.Call[wire.FinishRequest, wire.Effect](t.Context(), producer, wire.EffectFinish,
+		wire.FinishRequest{EffectID: call.EffectID, Claim: request.Claim, Outcome: events.OutcomeSucceeded})
+	if err != nil || call.Advice != wire.AdviceDone {
+		t.Errorf("finish = %+v, %v, want the call done", call, err)
+	}
+}
