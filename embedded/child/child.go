@@ -7,9 +7,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"runtime"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -19,7 +21,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 )
 
-// A Node is one "effectd serve" process. On Linux, it does not outlive its parent.
+// A Node is one "effectd serve" process. It does not outlive its parent.
 type Node struct {
 	Ready embedded.Ready // the message that the node printed when it became ready
 
@@ -47,6 +49,15 @@ func Serve(ctx context.Context, program string, stderr *os.File, args ...string)
 		runtime.LockOSThread() // Pdeathsig is sent when the thread that started the child exits
 		defer runtime.UnlockOSThread()
 		err := c.cmd.Start()
+		if err == nil && runtime.GOOS != "linux" {
+			var stop func()
+			if _, stop, err = startWatchdog(c.cmd.Process.Pid); err == nil {
+				defer stop()
+			} else {
+				_ = c.cmd.Process.Kill()
+				_ = c.cmd.Wait()
+			}
+		}
 		started <- err
 		if err != nil {
 			return
@@ -76,6 +87,16 @@ func Serve(ctx context.Context, program string, stderr *os.File, args ...string)
 		c.Kill()
 		return nil, fmt.Errorf("the node did not become ready: %w", context.Cause(ctx))
 	}
+}
+
+// startWatchdog replaces Pdeathsig on other systems. It starts a shell that kills pid when the pipe
+// closes, as it does when this process dies.
+func startWatchdog(pid int) (pipe io.Closer, stop func(), err error) {
+	shell := exec.Command("/bin/sh", "-c", `trap '' HUP INT TERM; read line; kill -9 "$0"`, strconv.Itoa(pid))
+	if pipe, err = shell.StdinPipe(); err == nil {
+		err = shell.Start()
+	}
+	return pipe, func() { _ = shell.Process.Kill(); _ = shell.Wait() }, err
 }
 
 // Resident returns the process's resident set size in bytes.
