@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/effectd/effectd/embedded/home"
@@ -55,30 +54,22 @@ func RunAPI(ctx context.Context, o Options) (APIResult, error) {
 
 func (b *bench) runAPIRound(ctx context.Context, byHTTP bool, n int, sum *tally) error {
 	b.reportStep("%d in flight: %s", n, map[bool]string{true: "HTTP", false: "NATS"}[byHTTP])
-	return b.withScratchDir(func(dir string) error {
-		r, err := openCustomLedgerPipeline(ctx, dir, &ledgerPipeline{service: &stubAdapter{sent: b.sent}, api: "127.0.0.1:0"})
-		if err != nil {
-			return err
-		}
+	return b.withLedger(ctx, &ledgerPipeline{api: anyPort}, func(r *ledgerPipeline) (err error) {
 		if byHTTP {
 			err = r.switchToHTTP(ctx)
 		}
 		if err == nil {
 			_, err = b.measureSettlement(ctx, r, n, sum)
 		}
-		return errors.Join(err, r.close(ctx))
+		return err
 	})
 }
 
-// switchToHTTP replaces the producer's NATS connections with clients of the HTTP API.
-func (lp *ledgerPipeline) switchToHTTP(ctx context.Context) error {
-	h, err := home.Open(lp.node.Ready().Data, "")
-	if err != nil {
-		return err
-	}
+// issueProducerToken queues a token, which the node records when it starts.
+func issueProducerToken(h *home.Home) (string, error) {
 	users, err := h.Users()
 	if err != nil {
-		return err
+		return "", err
 	}
 	var user events.User
 	for _, u := range users {
@@ -87,14 +78,16 @@ func (lp *ledgerPipeline) switchToHTTP(ctx context.Context) error {
 		}
 	}
 	token, _, err := h.IssueToken(user, 0)
-	if err == nil {
-		err = lp.node.Reload(ctx)
-	}
+	return token, err
+}
+
+// switchToHTTP replaces the producer's NATS connections with clients of the HTTP API.
+func (lp *ledgerPipeline) switchToHTTP(ctx context.Context) (err error) {
 	closeAll(lp.producers)
 	lp.producers = nil
 	for err == nil && len(lp.producers) < producerConnections {
 		var c *client.Client
-		if c, err = client.Open(ctx, client.Config{APIURL: lp.node.Ready().APIURL, Token: token}); err == nil {
+		if c, err = client.Open(ctx, client.Config{APIURL: lp.ready.APIURL, Token: lp.token}); err == nil {
 			lp.producers = append(lp.producers, c)
 		}
 	}

@@ -11,9 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
-	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -55,30 +53,30 @@ const (
 // which goes first.
 func GrowArchived(ctx context.Context, o GrowthOptions) (result ArchiveGrowth, err error) {
 	o.InFlight = cmp.Or(o.InFlight, 256)
-	if o.Effects < tenths || o.InFlight < 1 || o.InFlight > MaxInFlight {
-		return result, fmt.Errorf("the benchmark requires at least %d effects and between 1 and %d requests in flight", tenths, MaxInFlight)
+	if err := o.validate(); err != nil {
+		return result, err
 	}
 	dir, remove, err := Options{Dir: o.Dir}.createScratchDir()
 	if err != nil {
 		return result, err
 	}
-	a := &archiveRun{with: growthRun{GrowthOptions: o, data: filepath.Join(dir, "with"), settings: boundedFeedSetting, archives: true},
-		without: growthRun{GrowthOptions: o, data: filepath.Join(dir, "without"), settings: boundedFeedSetting}}
+	a := &archiveRun{with: o.newRun(&ledgerPipeline{data: filepath.Join(dir, "with"), settings: boundedFeedSetting + archiveSetting, archives: true}),
+		without: o.newRun(&ledgerPipeline{data: filepath.Join(dir, "without"), settings: boundedFeedSetting})}
 	a.out.InFlight = o.InFlight
-	if err = errors.Join(a.run(ctx), a.with.close(), a.without.close(), remove()); err != nil {
+	if err = errors.Join(a.run(ctx), a.with.close(ctx), a.without.close(ctx), remove()); err != nil {
 		return result, fmt.Errorf("bench: %w", err)
 	}
 	return a.out, nil
 }
 
 type archiveRun struct {
-	with, without        growthRun
+	with, without        *growthRun
 	archived, unarchived sample
 	out                  ArchiveGrowth
 }
 
 func (a *archiveRun) run(ctx context.Context) error {
-	g, out := &a.with, &a.out
+	g, out := a.with, &a.out
 	if err := errors.Join(g.open(ctx), a.without.open(ctx)); err != nil {
 		return err
 	}
@@ -94,7 +92,7 @@ func (a *archiveRun) run(ctx context.Context) error {
 		first, second = second, first
 	}
 	g.Progress("verify", tenths, tenths+1)
-	g.node.Kill()
+	g.kill()
 	out.EffectsPerS, out.UnarchivedPerS = rate(a.archived.within, a.archived.elapsed), rate(a.unarchived.within, a.unarchived.elapsed)
 	out.Ratio = roundedRatio(out.EffectsPerS, out.UnarchivedPerS, 3)
 	var sizes [3]int64
@@ -128,7 +126,7 @@ const restarts = 5
 // growArchived settles the nth tenth of the effects and archives their entries. Toward the end of
 // the first and the last tenth, it also measures how long the node takes to start after a kill.
 func (a *archiveRun) growArchived(ctx context.Context, n int) error {
-	g := &a.with
+	g := a.with
 	effects, betweenKills := g.Effects/tenths, 0
 	if n == 0 || n == tenths-1 {
 		betweenKills = effects / (4 * restarts)
@@ -139,7 +137,7 @@ func (a *archiveRun) growArchived(ctx context.Context, n int) error {
 		return err
 	}
 	t := Tenth{SettledMS: computeQuantiles(s.latencies)}
-	if t.ResidentBytes, err = g.node.Resident(); err != nil {
+	if t.ResidentBytes, err = g.process.Resident(); err != nil {
 		return err
 	}
 	if n == 0 || n == tenths-1 {
@@ -187,17 +185,20 @@ func (a *archiveRun) measureRestarts(ctx context.Context, n, effects int, settle
 			return err
 		}
 		settled.add(s)
-		peak, err := a.with.node.Peak()
+		peak, err := a.with.process.Peak()
 		if err != nil {
 			return err
 		}
 		a.out.PeakResidentBytes = max(a.out.PeakResidentBytes, peak)
-		a.with.node.Kill()
+		a.with.kill()
 		began := time.Now()
 		if err := a.with.start(ctx); err != nil {
 			return err
 		}
 		times = append(times, time.Since(began))
+		if err := a.with.connect(); err != nil {
+			return err
+		}
 	}
 	slices.Sort(times)
 	a.out.StartMS = milliseconds(times[restarts/2])
@@ -207,14 +208,9 @@ func (a *archiveRun) measureRestarts(ctx context.Context, n, effects int, settle
 
 // archiveAll archives the remaining entries, so that background archiving does not slow down the
 // other ledger's measurement.
-func (a *archiveRun) archiveAll(ctx context.Context) error {
-	c, err := client.Dial(a.with.node.Ready.NATSURL, filepath.Join(a.with.data, "keys", string(operator)+".nk"), home.DefaultTenant, operator)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func (a *archiveRun) archiveAll(ctx context.Context) (err error) {
 	for s := (wire.Archive{More: true}); s.More && err == nil; {
-		s, err = c.ArchiveRun(ctx, wire.ArchiveRunRequest{KeepMS: new(int64)})
+		s, err = a.with.operator.ArchiveRun(ctx, wire.ArchiveRunRequest{KeepMS: new(int64)})
 	}
 	return err
 }

@@ -8,11 +8,13 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/oklog/ulid/v2"
 
+	"github.com/effectd/effectd/dispatcher/httpcall"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
@@ -21,19 +23,20 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// barePipeline is the baseline for the benchmark. It makes the same log and anchor writes as a
-// ledger, but does not apply any of the ledger's rules.
+// barePipeline is the baseline for the benchmark. It makes the same log and anchor writes and the
+// same HTTP request as a ledger, but does not apply any of the ledger's rules.
 //
 // It writes each request to the log as one entry with three events. Like a node's dispatcher, it
 // follows the log through a consumer without acknowledgements. When that delivers the entry, the
-// pipeline records a claim, fsyncs the claim's position to the anchor, records a result, and replies
-// to the request.
+// pipeline connects to the service, records a claim, fsyncs the claim's position to the anchor,
+// sends, records a result, and replies to the request.
 type barePipeline struct {
 	shape      effectTemplate
 	server     *server
 	log        *eventlog.Stream
 	anchor     *anchor.Anchor
 	service    *endpoint.Service
+	web        webService
 	deliveries eventlog.Deliveries
 	producers  []*client.Client
 
@@ -41,7 +44,7 @@ type barePipeline struct {
 	last      events.Stored // the last entry appended; accessed only by the writer
 	submitted atomic.Int64  // number of effects submitted
 	stop      context.CancelCauseFunc
-	ended     sync.WaitGroup // waits for the writer and consumer goroutines
+	ended     sync.WaitGroup // waits for the writer, the consumer and the sends
 
 	mu sync.Mutex
 	// waiting holds the effects whose requests have not been replied to yet.
@@ -58,7 +61,10 @@ func openBarePipeline(ctx context.Context, dir string, s effectTemplate) (*bareP
 }
 
 func (b *barePipeline) open(ctx context.Context, dir string) error {
-	var err error
+	err := b.web.start()
+	if err != nil {
+		return err
+	}
 	if b.server, err = openServer(ctx, dir); err != nil {
 		return err
 	}
@@ -143,15 +149,22 @@ func (b *barePipeline) consume(ctx context.Context) {
 		}
 		for i := range d.Events {
 			if d.Events[i].Type == events.TypeAdmitted {
-				go b.dispatch(d.Events[i].EffectID)
+				b.ended.Go(func() { b.dispatch(ctx, d.Events[i].EffectID) })
 			}
 		}
 	}
 }
 
-// dispatch writes the claim, fsyncs its position, records the result and unblocks the waiting
-// request.
-func (b *barePipeline) dispatch(effect events.EffectID) {
+// dispatch connects, writes the claim, fsyncs its position, sends, records the result and unblocks
+// the waiting request.
+func (b *barePipeline) dispatch(ctx context.Context, effect events.EffectID) {
+	options := httpcall.Options{Now: time.Now, Deadline: time.Now().Add(replyTimeout)}
+	conn, err := httpcall.Connect(ctx, b.web.url, options)
+	if err != nil {
+		b.fail(err)
+		return
+	}
+	defer conn.Close()
 	claim := newCommand(effect, b.shape.claimed)
 	if !b.queue.enqueueAndWait(claim) {
 		return
@@ -160,6 +173,12 @@ func (b *barePipeline) dispatch(effect events.EffectID) {
 	mark.Seq, mark.SHA256 = claim.entry.Seq, claim.entry.SHA256
 	if err := b.anchor.Ensure(context.Background(), mark); err != nil {
 		b.fail(err)
+		return
+	}
+	call := httpcall.Call{Method: "POST", URL: b.web.url, Body: chargePayload,
+		Header: [][2]string{{"Content-Type", "application/json"}, {"Idempotency-Key", string(effect)}}}
+	if answer := conn.Do(ctx, call, options); answer.Sent != httpcall.Answered {
+		b.fail(fmt.Errorf("send: %s", answer.Detail))
 		return
 	}
 	if !b.queue.enqueueAndWait(newCommand(effect, b.shape.settled)) {
@@ -179,14 +198,14 @@ func (b *barePipeline) usage(ctx context.Context) (logUsage, error) {
 	return logUsage{entries: int64(s.LastSeq), bytes: int64(s.Bytes)}, err
 }
 
-// checkSettled verifies that every request has received a reply.
+// checkSettled verifies that every request has been sent once and has received a reply.
 func (b *barePipeline) checkSettled(_ context.Context, effects int) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if left, made := len(b.waiting), b.submitted.Load(); left > 0 || made != int64(effects) {
 		return fmt.Errorf("bare pipeline: not every request was completed: %d requests, %d replies, %d pending", made, effects, left)
 	}
-	return nil
+	return b.web.checkSends(effects)
 }
 
 func (b *barePipeline) close(ctx context.Context) error {
@@ -199,6 +218,7 @@ func (b *barePipeline) close(ctx context.Context) error {
 		errs = append(errs, b.service.Stop())
 	}
 	b.ended.Wait()
+	b.web.close()
 	if b.deliveries != nil {
 		b.deliveries.Stop()
 	}

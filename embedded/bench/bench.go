@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"runtime"
 	"time"
 
@@ -85,17 +86,25 @@ func (b *bench) withScratchDir(f func(dir string) error) error {
 	return err
 }
 
+// withLedger opens lp in a temporary directory, and runs f on it.
+func (b *bench) withLedger(ctx context.Context, lp *ledgerPipeline, f func(*ledgerPipeline) error) error {
+	return b.withScratchDir(func(dir string) error {
+		lp.data, lp.program, lp.service.sent = filepath.Join(dir, "data"), b.Program, b.sent
+		err := lp.open(ctx)
+		if err == nil {
+			err = f(lp)
+		}
+		return errors.Join(err, lp.close(ctx))
+	})
+}
+
 // captureShape settles one effect on a real ledger and records its events as templates for the bare
 // pipeline.
 func (b *bench) captureShape(ctx context.Context) error {
 	b.reportStep("sampling one effect")
-	return b.withScratchDir(func(dir string) (err error) {
-		r, err := openLedgerPipeline(ctx, dir, b.sent)
-		if err != nil {
-			return err
-		}
+	return b.withLedger(ctx, &ledgerPipeline{}, func(r *ledgerPipeline) (err error) {
 		b.shape, err = captureShape(ctx, r)
-		return errors.Join(err, r.close(ctx))
+		return err
 	})
 }
 
@@ -144,13 +153,7 @@ func (b *bench) measureRow(ctx context.Context, n int) (Row, error) {
 
 func (b *bench) runLedgerRound(ctx context.Context, n int, t *tally) error {
 	b.reportStep("measuring effectd with %d requests in flight", n)
-	return b.withScratchDir(func(dir string) error {
-		r, err := openLedgerPipeline(ctx, dir, b.sent)
-		if err != nil {
-			return err
-		}
-		return errors.Join(b.runLedgerWorkloads(ctx, r, n, t), r.close(ctx))
-	})
+	return b.withLedger(ctx, &ledgerPipeline{}, func(r *ledgerPipeline) error { return b.runLedgerWorkloads(ctx, r, n, t) })
 }
 
 // runLedgerWorkloads runs two workloads against the ledger. In the first, each request waits for

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"errors"
+	"net/http"
 	"os"
 	"path/filepath"
 	"sync"
@@ -22,14 +23,14 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestRun(t *testing.T) {
 	dir := t.TempDir()
 	var mu sync.Mutex
-	sends := map[events.EffectID]int{}
+	sends := map[string]int{}
 	steps, last := 0, 0
 	result, err := Run(t.Context(), Options{InFlight: []int{8, 1}, Duration: time.Millisecond, WarmUp: 10 * time.Millisecond, Dir: dir,
 		Progress: func(_ string, done, total int) { steps, last = done+1, total },
-		sent: func(id events.EffectID) {
+		sent: func(r *http.Request) {
 			mu.Lock()
 			defer mu.Unlock()
-			sends[id]++
+			sends[r.Header.Get("Idempotency-Key")]++
 		}})
 	if err != nil {
 		t.Fatal(err)
@@ -40,9 +41,9 @@ func TestRun(t *testing.T) {
 	if len(sends) == 0 {
 		t.Error("nothing was sent")
 	}
-	for id, n := range sends {
+	for key, n := range sends {
 		if n != 1 {
-			t.Errorf("effect %s was sent %d times", id, n)
+			t.Errorf("the key %q was sent %d times, want once", key, n)
 		}
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {

@@ -18,11 +18,10 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/s3test"
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// The benchmarks in this file run each pipeline separately so that it can be profiled, for example:
+// The benchmarks in this file run each pipeline in this process so that it can be profiled:
 //
 //	go test -bench Settled/64 -cpuprofile FILE
 //
@@ -34,10 +33,7 @@ var concurrencyLevels = []int{1, 64, 512}
 func BenchmarkSettled(b *testing.B) {
 	for _, n := range concurrencyLevels {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			r, err := openLedgerPipeline(b.Context(), b.TempDir(), func(events.EffectID) {})
-			if err != nil {
-				b.Fatal(err)
-			}
+			r := openLedger(b, b.TempDir(), withStub(&ledgerPipeline{}))
 			measurePipeline(b, r, n)
 		})
 	}
@@ -46,25 +42,13 @@ func BenchmarkSettled(b *testing.B) {
 func BenchmarkTransport(b *testing.B) {
 	for name, transport := range map[string]Transport{"http": plainHTTP, "https": {Service: "https"}, "kept": {Service: "https", KeepAlive: true}} {
 		b.Run(name, func(b *testing.B) {
-			web, err := startWebService(transport)
-			if err != nil {
-				b.Fatal(err)
-			}
-			defer web.close()
-			r, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), &ledgerPipeline{service: &web.stubAdapter, web: web})
-			if err != nil {
-				b.Fatal(err)
-			}
-			measurePipeline(b, r, 64)
+			measurePipeline(b, openLedger(b, b.TempDir(), &ledgerPipeline{service: webService{Transport: transport}}), 64)
 		})
 	}
 }
 
 func BenchmarkBare(b *testing.B) {
-	r, err := openLedgerPipeline(b.Context(), b.TempDir(), func(events.EffectID) {})
-	if err != nil {
-		b.Fatal(err)
-	}
+	r := openLedger(b, b.TempDir(), withStub(&ledgerPipeline{}))
 	s, err := captureShape(b.Context(), r)
 	if err != nil {
 		b.Fatal(err)
@@ -179,13 +163,7 @@ func BenchmarkBackup(b *testing.B) {
 // BenchmarkKeepTrying is like BenchmarkFeed, but compares an HTTP operation with and without `keep_trying`.
 func BenchmarkKeepTrying(b *testing.B) {
 	compareRounds(b, func(b *testing.B, inFlight int, keepsTrying bool) roundResult {
-		web, err := startWebService(plainHTTP)
-		if err != nil {
-			b.Fatal(err)
-		}
-		defer web.close()
-		web.contract += fmt.Sprintf("expires: 1h\nkeep_trying: %t\n", keepsTrying)
-		return runRoundOn(b, inFlight, &ledgerPipeline{service: &web.stubAdapter, web: web})
+		return runRoundOn(b, inFlight, &ledgerPipeline{contract: contract + fmt.Sprintf("expires: 1h\nkeep_trying: %t\n", keepsTrying)})
 	})
 }
 
@@ -240,14 +218,11 @@ type roundResult struct {
 
 // runRound measures one ledger after a warm-up. Each of the tasks runs until the round ends.
 func runRound(b *testing.B, inFlight int, without embedded.Options, settings string, tasks ...func(context.Context, *ledgerPipeline)) roundResult {
-	return runRoundOn(b, inFlight, &ledgerPipeline{service: &stubAdapter{sent: func(events.EffectID) {}}, without: without, settings: settings}, tasks...)
+	return runRoundOn(b, inFlight, withStub(&ledgerPipeline{inProcess: without, settings: settings}), tasks...)
 }
 
 func runRoundOn(b *testing.B, inFlight int, unopened *ledgerPipeline, tasks ...func(context.Context, *ledgerPipeline)) (out roundResult) {
-	r, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), unopened)
-	if err != nil {
-		b.Fatal(err)
-	}
+	r := openLedger(b, b.TempDir(), unopened)
 	defer func() {
 		if err := r.close(context.Background()); err != nil {
 			b.Error(err)
@@ -261,12 +236,12 @@ func runRoundOn(b *testing.B, inFlight int, unopened *ledgerPipeline, tasks ...f
 		running.Go(func() { task(ctx, r) })
 	}
 	settleEffects(b, r, inFlight, "warm-up", max(inFlight, 100))
-	waitForFeed(b, r, !r.without.NoFeed)
+	waitForFeed(b, r, !r.inProcess.NoFeed)
 	runtime.GC() // collect earlier garbage so that it does not affect this round
 	began, before := time.Now(), cpuTime(b)
 	settleEffects(b, r, inFlight, "b", b.N)
 	out.elapsed = time.Since(began)
-	out.behind = waitForFeed(b, r, !r.without.NoFeed)
+	out.behind = waitForFeed(b, r, !r.inProcess.NoFeed)
 	out.spent = cpuTime(b) - before
 	return out
 }

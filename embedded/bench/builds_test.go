@@ -28,8 +28,8 @@ var (
 type buildLoad struct {
 	name     string
 	inFlight int
-	round    int // effects in one round
-	isOnce   bool
+	round    int    // effects in one round
+	once     string // the operation file for calls of once; if empty, the node sends the effects
 }
 
 // BenchmarkBuilds runs two binaries as nodes, and gives each one round of effects in every iteration.
@@ -38,7 +38,11 @@ func BenchmarkBuilds(b *testing.B) {
 	if *oldProgram == "" || *newProgram == "" {
 		b.Skip("needs -old and -new")
 	}
-	for _, load := range []buildLoad{{"1", 1, 250, false}, {"64", 64, 3000, false}, {"512", 512, 3000, false}, {"once", 1, 200, true}} {
+	for _, load := range []buildLoad{
+		{"1", 1, 250, ""}, {"64", 64, 3000, ""}, {"512", 512, 3000, ""},
+		{"once", 1, 200, callerContract + "payload: protected\n"}, // as under effectd dev
+		{"once-plain", 1, 200, callerContract},
+	} {
 		b.Run(load.name, func(b *testing.B) {
 			before, after := startBuild(b, *oldProgram, load), startBuild(b, *newProgram, load)
 			for first, second := before, after; b.Loop(); first, second = second, first {
@@ -76,7 +80,7 @@ func medianOf(values []float64) float64 {
 // A runningBuild is a node under test, with its measurements from each round.
 type runningBuild struct {
 	buildLoad
-	ledger            *growthRun
+	ledger            *ledgerPipeline
 	calls             *timedCalls
 	cpuSoFar          time.Duration
 	rates, cpu, peaks []float64
@@ -84,25 +88,18 @@ type runningBuild struct {
 
 // startBuild starts a node and warms it up. The binary creates the ledger, in a log format that it knows.
 func startBuild(b *testing.B, program string, load buildLoad) *runningBuild {
-	g := &growthRun{GrowthOptions: GrowthOptions{Program: program}, data: filepath.Join(b.TempDir(), "data")}
-	if load.isOnce {
-		g.contract = callerContract + "payload: protected\n" // as under effectd dev
-	} else if *keepAlive {
-		g.contract = strings.Replace(contract, "  method:", "  keep_alive: 2s\n  method:", 1)
-	}
+	g := &ledgerPipeline{program: program, data: filepath.Join(b.TempDir(), "data"), contract: load.once}
+	g.service.KeepAlive = *keepAlive
 	create := exec.CommandContext(b.Context(), program, "init", "--data", g.data)
 	create.Env = child.Environ()
 	if output, err := create.CombinedOutput(); err != nil {
 		b.Fatalf("%s init: %v: %s", program, err, output)
 	}
-	b.Cleanup(func() { g.close() })
+	b.Cleanup(func() { g.close(b.Context()) })
 	stopOn(b, g.serve(b.Context()))
-	clients, err := g.dial()
-	stopOn(b, err)
-	b.Cleanup(func() { closeAll(clients) })
-	r := &runningBuild{buildLoad: load, ledger: g, calls: newSubmitCalls(b.Context(), clients)}
-	if load.isOnce {
-		r.calls = newOnceCalls(b.Context(), clients, func() error { return nil })
+	r := &runningBuild{buildLoad: load, ledger: g, calls: newSubmitCalls(b.Context(), g.producers)}
+	if load.once != "" {
+		r.calls = newOnceCalls(b.Context(), g.producers, func() error { return nil })
 	}
 	stopOn(b, r.runRound())
 	r.rates, r.cpu, r.peaks = nil, nil, nil
@@ -116,7 +113,7 @@ func (r *runningBuild) runRound() error {
 		return err
 	}
 	r.rates = append(r.rates, float64(r.round)/time.Since(began).Seconds())
-	if sends := r.ledger.sends.Load(); !r.isOnce && sends != int64(r.calls.calls) {
+	if sends := r.ledger.service.sends.Load(); r.once == "" && sends != int64(r.calls.calls) {
 		return fmt.Errorf("the service received %d requests, want %d", sends, r.calls.calls)
 	}
 	cpu, err := readCPUTime(r.ledger.data)
@@ -124,7 +121,7 @@ func (r *runningBuild) runRound() error {
 		return err
 	}
 	r.cpu, r.cpuSoFar = append(r.cpu, float64((cpu-r.cpuSoFar).Microseconds())/float64(r.round)), cpu
-	peak, err := r.ledger.node.Peak()
+	peak, err := r.ledger.process.Peak()
 	r.peaks = append(r.peaks, float64(peak>>20))
 	return err
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -35,10 +34,7 @@ func BenchmarkFollowing(b *testing.B) {
 func BenchmarkIdleWaits(b *testing.B) {
 	for _, waits := range []int{0, 1000} {
 		b.Run(fmt.Sprint(waits), func(b *testing.B) {
-			r, err := openLedgerPipeline(b.Context(), b.TempDir(), func(events.EffectID) {})
-			if err != nil {
-				b.Fatal(err)
-			}
+			r := openLedger(b, b.TempDir(), withStub(&ledgerPipeline{}))
 			ctx, cancel := context.WithCancel(b.Context())
 			var waiting sync.WaitGroup
 			defer func() {

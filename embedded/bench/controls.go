@@ -53,12 +53,13 @@ func RunControls(ctx context.Context, o GrowthOptions) (result Controls, err err
 	if err != nil {
 		return result, err
 	}
-	without := &growthRun{GrowthOptions: o, data: filepath.Join(dir, "without"), contract: invoiceContract, distinct: true}
-	with := &growthRun{GrowthOptions: o, data: filepath.Join(dir, "with"), distinct: true,
-		contract: invoiceContract + `unique: {key: "invoice/${payload.invoice}", within: 30d}` + "\n",
-		limits:   []events.TaskLimit{{Unit: "usd_cents", Max: chargeAmount, Window: "24h", Per: events.PerResource}}}
+	without := o.newRun(&ledgerPipeline{data: filepath.Join(dir, "without"), contract: invoiceContract + keepTrying})
+	with := o.newRun(&ledgerPipeline{data: filepath.Join(dir, "with"),
+		contract: invoiceContract + keepTrying + `unique: {key: "invoice/${payload.invoice}", within: 30d}` + "\n",
+		limits:   []events.TaskLimit{{Unit: "usd_cents", Max: chargeAmount, Window: "24h", Per: events.PerResource}}})
+	with.distinct, without.distinct = true, true
 	result, err = compareControls(ctx, with, without)
-	if err = errors.Join(err, with.close(), without.close(), remove()); err != nil {
+	if err = errors.Join(err, with.close(ctx), without.close(ctx), remove()); err != nil {
 		return result, fmt.Errorf("bench: %w", err)
 	}
 	return result, nil
@@ -90,7 +91,7 @@ func compareControls(ctx context.Context, with, without *growthRun) (out Control
 	}
 	for i, run := range []*ControlsRun{&out.With, &out.Without} {
 		run.EffectsPerS, run.SettledMS = rate(samples[i].within, samples[i].elapsed), computeQuantiles(samples[i].latencies)
-		if run.PeakResidentBytes, err = runs[i].node.Peak(); err != nil {
+		if run.PeakResidentBytes, err = runs[i].process.Peak(); err != nil {
 			return out, err
 		}
 	}
@@ -101,11 +102,6 @@ func compareControls(ctx context.Context, with, without *growthRun) (out Control
 // checkControls verifies that the business key and the account limit from the ledger's first effect
 // are still enforced. In a large run, that effect's records have long been evicted from memory.
 func (g *growthRun) checkControls(ctx context.Context) error {
-	clients, err := g.dial()
-	if err != nil {
-		return err
-	}
-	defer closeAll(clients)
 	first := workload{name: "first"}.newRequest(0, 0)
 	account, invoice := uniqueAccountAndInvoice(*first.RunID, *first.CausalID)
 	for code, payload := range map[wire.Code]events.Raw{
@@ -114,7 +110,7 @@ func (g *growthRun) checkControls(ctx context.Context) error {
 		request := workload{name: string(code)}.newRequest(0, 0)
 		request.Payload = payload
 		var refusal *wire.Error
-		if _, err := clients[0].Submit(ctx, request); !errors.As(err, &refusal) || refusal.Code != code {
+		if _, err := g.producers[0].Submit(ctx, request); !errors.As(err, &refusal) || refusal.Code != code {
 			return errors.Join(fmt.Errorf("%w: expected %s", errUnexpectedReply, code), err)
 		}
 	}

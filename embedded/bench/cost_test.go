@@ -18,7 +18,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 )
@@ -27,8 +26,7 @@ import (
 // one only for a feature that is worth it. The effects run one at a time, so each has the same three entries.
 func TestCostOfAnEffect(t *testing.T) {
 	const effects = 100
-	lp, err := openLedgerPipeline(t.Context(), t.TempDir(), func(events.EffectID) {})
-	stopOn(t, err)
+	lp := openLedger(t, t.TempDir(), withStub(&ledgerPipeline{}))
 	stop := sync.OnceValue(func() error { return lp.close(context.Background()) })
 	defer stop()
 	submits := newSubmitCalls(t.Context(), lp.producers)

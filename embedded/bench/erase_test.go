@@ -204,8 +204,7 @@ func (t *onceTurns) cpuPerCall() float64 { return t.cpu.Seconds() / float64(t.ca
 // take opens a ledger, warms it up, and measures its calls for the time of two scans for expired payloads.
 func (t *onceTurns) take(b *testing.B, settings string, warmUp time.Duration, inFlight int) {
 	ctx := b.Context()
-	lp, err := openCustomLedgerPipeline(ctx, b.TempDir(), &ledgerPipeline{service: &stubAdapter{sent: func(events.EffectID) {}}, settings: settings})
-	stopOn(b, err)
+	lp := openLedger(b, b.TempDir(), withStub(&ledgerPipeline{settings: settings}))
 	defer func() { stopOn(b, lp.close(ctx)) }()
 	stopOn(b, os.WriteFile(filepath.Join(lp.node.Ready().Data, "operations", "own.yaml"), []byte(callerContract+"payload: protected\n"), 0o600))
 	stopOn(b, lp.node.Reload(ctx))

@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -23,10 +22,7 @@ func BenchmarkExposedFields(b *testing.B) {
 	for i, exposes := range []string{"exposes: [account, amount, invoice, customer, currency]\n", ""} {
 		file := strings.NewReplacer("memo: {type: string}", "invoice: {type: string}, customer: {type: string}, currency: {type: string}",
 			"exposes: [account, amount]\n", exposes, "account/${payload.account}", "accounts").Replace(contract)
-		l, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), &ledgerPipeline{service: &stubAdapter{sent: func(events.EffectID) {}}, contract: file})
-		if err != nil {
-			b.Fatal(err)
-		}
+		l := openLedger(b, b.TempDir(), withStub(&ledgerPipeline{contract: file}))
 		b.Cleanup(func() {
 			if err := l.close(context.Background()); err != nil {
 				b.Error(err)

@@ -7,21 +7,13 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
-	"sync/atomic"
 	"time"
 
-	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/embedded/natsserver"
-	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -76,6 +68,9 @@ func (o GrowthOptions) validate() error {
 	if o.Effects < tenths || o.InFlight < 1 || o.InFlight > MaxInFlight {
 		return fmt.Errorf("the benchmark requires at least %d effects and between 1 and %d requests in flight", tenths, MaxInFlight)
 	}
+	if o.Program == "" {
+		return errors.New("the benchmark requires the path of the effectd binary")
+	}
 	return nil
 }
 
@@ -91,36 +86,26 @@ func Grow(ctx context.Context, o GrowthOptions) (result Growth, err error) {
 	if err != nil {
 		return result, err
 	}
-	g := growthRun{GrowthOptions: o, data: filepath.Join(dir, "data")}
+	g := o.newRun(&ledgerPipeline{data: filepath.Join(dir, "data")})
 	result, err = g.run(ctx)
-	if err = errors.Join(err, g.close(), remove()); err != nil {
+	if err = errors.Join(err, g.close(ctx), remove()); err != nil {
 		return result, fmt.Errorf("bench: %w", err)
 	}
 	return result, nil
 }
 
+// A growthRun fills a ledger whose node is a child process.
 type growthRun struct {
 	GrowthOptions
-	data     string
-	settings string // extra settings to add to effectd.yaml
-	archives bool
-	contract string // operation file to use; if empty, the package-level [contract] is used
-	limits   []events.TaskLimit
+	*ledgerPipeline
 	distinct bool // whether every request uses a new account and a new invoice
-	service  *http.Server
-	node     *child.Node
-	sends    atomic.Int64
 	settled  int
 }
 
-func (g *growthRun) close() error {
-	if g.node != nil {
-		g.node.Kill()
-	}
-	if g.service != nil {
-		return g.service.Close()
-	}
-	return nil
+func (o GrowthOptions) newRun(lp *ledgerPipeline) *growthRun {
+	lp.program = o.Program
+	lp.settings += "compression: " + cmp.Or(o.Compression, "none") + "\n"
+	return &growthRun{GrowthOptions: o, ledgerPipeline: lp}
 }
 
 func (g *growthRun) run(ctx context.Context) (out Growth, err error) {
@@ -138,78 +123,30 @@ func (g *growthRun) run(ctx context.Context) (out Growth, err error) {
 		out.Tenths = append(out.Tenths, tenth)
 	}
 	g.Progress("restarting and verifying", tenths, tenths+1)
-	if out.PeakResidentBytes, err = g.node.Peak(); err != nil {
+	if out.PeakResidentBytes, err = g.process.Peak(); err != nil {
 		return out, err
 	}
-	g.node.Kill()
+	g.kill()
 	out.FreshPerS = rate(fresh.within, fresh.elapsed)
 	log, err := dirSize(filepath.Join(g.data, "nats", "jetstream", natsserver.LedgerAccount, "streams", wire.LogStream))
 	if err != nil {
 		return out, err
 	}
-	out.LogBytesPerEffect = roundedRatio(float64(log), float64(g.sends.Load()), 1)
+	out.LogBytesPerEffect = roundedRatio(float64(log), float64(g.settled), 1)
 	err = g.measureRestart(ctx, &out)
 	return out, err
 }
 
 // measureFreshLedger measures the throughput of a new, empty ledger.
 func (g *growthRun) measureFreshLedger(ctx context.Context, sum *sample) error {
-	other := growthRun{GrowthOptions: g.GrowthOptions, data: g.data + "-fresh"}
+	other := g.newRun(&ledgerPipeline{data: g.data + "-fresh"})
 	err := other.open(ctx)
 	if err == nil {
 		var s sample
 		s, err = other.settleEffects(ctx, "fresh", min(freshLedgerEffects, g.Effects/tenths))
 		sum.add(s)
 	}
-	return errors.Join(err, other.close(), os.RemoveAll(other.data))
-}
-
-// open creates the ledger and serves it.
-func (g *growthRun) open(ctx context.Context) error {
-	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: g.data}); err != nil {
-		return err
-	}
-	return g.serve(ctx)
-}
-
-// serve starts an HTTP service that responds immediately, and the node of a new ledger.
-func (g *growthRun) serve(ctx context.Context) error {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
-	g.service = &http.Server{ReadHeaderTimeout: replyTimeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		g.sends.Add(1)
-		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(int(cannedResponse.Status))
-		_, _ = w.Write(cannedResponse.Body)
-	})}
-	go func() { _ = g.service.Serve(l) }()
-	if g.archives {
-		g.settings += archiveSetting
-	}
-	for name, text := range map[string]string{"effectd.yaml": unlimitedConfigYAML + "compression: " + cmp.Or(g.Compression, "none") + "\n" + g.settings,
-		"operations/charge.yaml": strings.Replace(cmp.Or(g.contract, contract), "127.0.0.1:8099", l.Addr().String(), 1)} {
-		if err := os.WriteFile(filepath.Join(g.data, name), []byte(text), 0o600); err != nil {
-			return err
-		}
-	}
-	if g.archives {
-		if _, err := embedded.EnableArchive(ctx, embedded.Options{Data: g.data}); err != nil {
-			return err
-		}
-	}
-	if err := g.start(ctx); err != nil {
-		return err
-	}
-	r := &ledgerPipeline{limits: g.limits}
-	defer func() { _ = r.close(ctx) }()
-	return r.connect(ctx, g.data, g.node.Ready.NATSURL)
-}
-
-func (g *growthRun) start(ctx context.Context) (err error) {
-	g.node, err = child.Serve(ctx, g.Program, nil, "--data", g.data, "--listen", "127.0.0.1:0", "--console", "off")
-	return err
+	return errors.Join(err, other.close(ctx), os.RemoveAll(other.data))
 }
 
 // settleEffects submits the given number of effects and verifies that each was sent once.
@@ -217,21 +154,12 @@ func (g *growthRun) settleEffects(ctx context.Context, name string, effects int)
 	return g.settleWithWorkers(ctx, g.InFlight, name, effects)
 }
 
-func (g *growthRun) dial() ([]*client.Client, error) {
-	return dialProducers(g.node.Ready.NATSURL, filepath.Join(g.data, "keys", string(producer)+".nk"))
-}
-
 // settleWithWorkers is like [growthRun.settleEffects], but uses the given number of workers.
 func (g *growthRun) settleWithWorkers(ctx context.Context, workers int, name string, effects int) (sample, error) {
-	clients, err := g.dial()
-	if err != nil {
-		return sample{}, err
-	}
-	defer closeAll(clients)
-	s, err := workload{clients: clients, inFlight: workers, wait: wire.WaitTerminal, name: name, distinct: g.distinct}.runFixedCount(ctx, effects)
+	s, err := workload{clients: g.producers, inFlight: workers, wait: wire.WaitTerminal, name: name, distinct: g.distinct}.runFixedCount(ctx, effects)
 	g.settled += effects
-	if sends := g.sends.Load(); err == nil && sends != int64(g.settled) {
-		err = fmt.Errorf("expected %d sends (one per effect), got %d", g.settled, sends)
+	if err == nil {
+		err = g.service.checkSends(g.settled)
 	}
 	return s, err
 }
@@ -256,7 +184,7 @@ func (g *growthRun) growOneTenth(ctx context.Context, n int, fresh *sample) (t T
 		left -= turn
 	}
 	t.Effects, t.EffectsPerS, t.SettledMS = g.settled, rate(s.within, s.elapsed), computeQuantiles(s.latencies)
-	if t.ResidentBytes, err = g.node.Resident(); err != nil {
+	if t.ResidentBytes, err = g.process.Resident(); err != nil {
 		return t, err
 	}
 	t.DiskBytes, err = dirSize(g.data)
@@ -278,7 +206,7 @@ func (g *growthRun) measureRestart(ctx context.Context, out *Growth) error {
 		return err
 	}
 	out.StartMS = milliseconds(time.Since(began))
-	g.node.Kill()
+	g.kill()
 	began = time.Now()
 	if output, err := exec.CommandContext(ctx, g.Program, "verify", "--data", g.data).CombinedOutput(); err != nil {
 		return fmt.Errorf("verify: %w: %s", err, output)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
-	"github.com/effectd/effectd/events"
 )
 
 const (
@@ -37,10 +36,7 @@ func BenchmarkIdle(b *testing.B) {
 type idleCost struct{ wakeUps, blocks float64 }
 
 func measureIdleNode(b *testing.B, dir string) idleCost {
-	r, err := openLedgerPipeline(b.Context(), dir, func(events.EffectID) {})
-	if err != nil {
-		b.Fatal(err)
-	}
+	r := openLedger(b, dir, withStub(&ledgerPipeline{}))
 	defer func() {
 		if err := r.close(context.Background()); err != nil {
 			b.Error(err)

@@ -77,9 +77,9 @@ func (l *lostLedger) write(b *testing.B, effects int) {
 	node, err := child.Serve(b.Context(), *oldProgram, nil, "--data", data, "--listen", "127.0.0.1:0", "--console", "off")
 	stopOn(b, err)
 	defer node.Kill()
-	users := &ledgerPipeline{}
+	users := &ledgerPipeline{data: data, ready: node.Ready}
 	defer users.close(b.Context())
-	stopOn(b, users.connect(b.Context(), data, node.Ready.NATSURL))
+	stopOn(b, users.openTask(b.Context()))
 	for left := effects - l.behind; left > 0; left -= effectsPerPeriod {
 		sendInvoices(b, users.producers, fmt.Sprint("archived-", left), min(left, effectsPerPeriod))
 		archiveUpToNow(b, users.operator)
@@ -96,6 +96,16 @@ func (l *lostLedger) write(b *testing.B, effects int) {
 	}
 	stopOn(b, os.CopyFS(l.path("keys"), os.DirFS(filepath.Join(data, "keys"))))
 }
+
+// unlimitedConfigYAML sets limits that a lost ledger never reaches, whatever the free disk space.
+const unlimitedConfigYAML = `limits:
+  effect_records: 100000000
+  live_bytes: 1024GiB
+  log_bytes: 64GiB
+  prepared_per_principal: 1000000
+  requests_in_flight: 4096
+spool_bytes: 1GiB
+`
 
 func (l *lostLedger) configure(b *testing.B, data string) {
 	runCommand(b, *oldProgram, "init", "--data", data)

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime/debug"
 	"strings"
 	"sync/atomic"
@@ -18,7 +17,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -50,14 +48,12 @@ func BenchmarkOnce(b *testing.B) {
 
 // openOncePipeline returns a ledger with both operations, and a function that does the adapter's work.
 func openOncePipeline(b *testing.B, service, api string) (*ledgerPipeline, func() error) {
-	lp, act := &ledgerPipeline{service: &stubAdapter{sent: func(events.EffectID) {}}, api: "127.0.0.1:0"}, func() error { return nil }
+	lp, act := withStub(&ledgerPipeline{api: anyPort}), func() error { return nil }
 	if service == "http" {
-		web, err := startWebService(Transport{Service: "http", KeepAlive: true})
-		stopOn(b, err)
-		b.Cleanup(web.close)
-		url, sdk := regexp.MustCompile(`http://\S+`).FindString(web.contract), &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}
-		lp.web, act = web, func() error {
-			response, err := sdk.Post(url, "application/json", bytes.NewReader(chargePayload))
+		lp = &ledgerPipeline{api: anyPort, contract: contract, service: webService{Transport: Transport{KeepAlive: true}}}
+		sdk := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}
+		act = func() error {
+			response, err := sdk.Post(lp.service.url, "application/json", bytes.NewReader(chargePayload))
 			if err != nil {
 				return err
 			}
@@ -66,8 +62,7 @@ func openOncePipeline(b *testing.B, service, api string) (*ledgerPipeline, func(
 			return err
 		}
 	}
-	lp, err := openCustomLedgerPipeline(b.Context(), b.TempDir(), lp)
-	stopOn(b, err)
+	openLedger(b, b.TempDir(), lp)
 	b.Cleanup(func() { stopOn(b, lp.close(context.Background())) })
 	stopOn(b, os.WriteFile(filepath.Join(lp.node.Ready().Data, "operations", "own.yaml"), []byte(callerContract), 0o600))
 	stopOn(b, lp.node.Reload(b.Context()))
@@ -104,33 +99,31 @@ func BenchmarkOnceMemory(b *testing.B) {
 		b.Skip("needs -once.program")
 	}
 	for b.Loop() {
-		g := growthRun{GrowthOptions: GrowthOptions{Program: *onceProgram}, data: b.TempDir(), contract: callerContract}
+		g := ledgerPipeline{program: *onceProgram, data: b.TempDir(), contract: callerContract}
 		if *onceProtected {
 			g.contract += "payload: protected\n"
 		}
-		b.Cleanup(func() { g.close() })
+		b.Cleanup(func() { g.close(b.Context()) })
 		stopOn(b, g.open(b.Context()))
 		measureOnceMemory(b, &g, "once", *onceKeys, func() error { return nil })
-		g.node.Kill()
+		g.kill()
 		stopOn(b, g.start(b.Context()))
+		stopOn(b, g.connect())
 		measureOnceMemory(b, &g, "repeat", *onceKeys/10, nil)
 	}
 }
 
-func measureOnceMemory(b *testing.B, g *growthRun, name string, keys int, act func() error) {
-	clients, err := g.dial()
-	stopOn(b, err)
-	defer closeAll(clients)
-	calls := newOnceCalls(b.Context(), clients, act)
+func measureOnceMemory(b *testing.B, g *ledgerPipeline, name string, keys int, act func() error) {
+	calls := newOnceCalls(b.Context(), g.producers, act)
 	var resident []int64
 	for range 10 {
 		stopOn(b, calls.run(keys/10, 64))
-		size, err := g.node.Resident()
+		size, err := g.process.Resident()
 		stopOn(b, err)
 		resident = append(resident, size>>20)
 	}
 	b.Logf("%s: resident MiB after each tenth: %v", name, resident)
-	peak, err := g.node.Peak()
+	peak, err := g.process.Peak()
 	stopOn(b, err)
 	b.ReportMetric(float64(peak>>20), name+"-peak-MiB")
 	b.ReportMetric(calls.perSecond(), name+"/s")

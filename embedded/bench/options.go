@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 	"time"
-
-	"github.com/effectd/effectd/events"
 )
 
 // Options configures a benchmark. Zero values select the defaults.
@@ -23,10 +22,13 @@ type Options struct {
 	// Dir is the parent of the scratch directories, so it determines which disk is tested. The
 	// default is the system's temporary directory.
 	Dir string
+	// Program is the path of the effectd binary, which runs each node as `effectd serve`. If it is
+	// empty, the nodes run in this process, and share its memory settings with the producers.
+	Program string
 	// Progress is called at the start of each step.
 	Progress func(step string, done, total int)
 
-	sent func(events.EffectID) // test hook, called on each send
+	sent func(*http.Request) // test hook, called on each send
 }
 
 // MaxInFlight is the highest concurrency level that can be measured. It equals the number of
@@ -67,9 +69,6 @@ func (o Options) withDefaults() Options {
 	o.WarmUp = cmp.Or(o.WarmUp, time.Second)
 	if o.Progress == nil {
 		o.Progress = func(string, int, int) {}
-	}
-	if o.sent == nil {
-		o.sent = func(events.EffectID) {}
 	}
 	return o
 }

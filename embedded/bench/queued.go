@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"math/rand/v2"
@@ -64,7 +63,7 @@ func (b *bench) runQueue(ctx context.Context) (QueueResult, error) {
 		result.Rows = append(result.Rows, row)
 	}
 	b.reportStep("measuring lone requests")
-	err = b.withLedger(ctx, func(r *ledgerPipeline) (err error) {
+	err = b.withLedger(ctx, &ledgerPipeline{}, func(r *ledgerPipeline) (err error) {
 		result.LoneQueuedMS, result.LoneDirectMS, err = b.measureLoneRequests(ctx, r)
 		return err
 	})
@@ -82,25 +81,14 @@ func (b *bench) runQueue(ctx context.Context) (QueueResult, error) {
 	return result, nil
 }
 
-// withLedger runs f on a new scratch ledger.
-func (b *bench) withLedger(ctx context.Context, f func(*ledgerPipeline) error) error {
-	return b.withScratchDir(func(dir string) error {
-		r, err := openLedgerPipeline(ctx, dir, b.sent)
-		if err != nil {
-			return err
-		}
-		return errors.Join(f(r), r.close(ctx))
-	})
-}
-
 func (b *bench) measureQueueRow(ctx context.Context, n int) (QueueRow, error) {
 	var queued, direct tally
 	err := alternate(func() error {
 		b.reportStep("%d in flight: the queue", n)
-		return b.withLedger(ctx, func(r *ledgerPipeline) error { return b.measureQueued(ctx, r, n, &queued) })
+		return b.withLedger(ctx, &ledgerPipeline{}, func(r *ledgerPipeline) error { return b.measureQueued(ctx, r, n, &queued) })
 	}, func() error {
 		b.reportStep("%d in flight: direct requests", n)
-		return b.withLedger(ctx, func(r *ledgerPipeline) error {
+		return b.withLedger(ctx, &ledgerPipeline{}, func(r *ledgerPipeline) error {
 			_, err := b.measureSettlement(ctx, r, n, &direct)
 			return err
 		})

@@ -7,99 +7,134 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
-	"github.com/effectd/effectd/aggregate/operation"
-	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// unlimitedConfigYAML is the scratch ledger's effectd.yaml. It sets the limits so high that the
-// benchmark never reaches them.
-const unlimitedConfigYAML = `limits:
-  effect_records: 100000000
-  live_bytes: 1024GiB
-  log_bytes: 64GiB
-  prepared_per_principal: 1000000
-  requests_in_flight: 4096
-spool_bytes: 1GiB
-`
-
 const (
 	taskID   events.TaskID    = "bench"
 	producer events.Principal = "producer"
 	operator events.Principal = "operator"
 
+	anyPort = "127.0.0.1:0"
+
 	stopTimeout  = 30 * time.Second
 	pollInterval = 10 * time.Millisecond
 )
 
-// ledgerPipeline is a scratch ledger with its node and client connections.
+// ledgerPipeline is a scratch ledger with its node, its service and its client connections.
 type ledgerPipeline struct {
-	node    *embedded.Node
-	service *stubAdapter
-	// If web is set, effects are sent to that server with the real HTTP adapter.
-	web       *webService
-	api       string             // if set, the address of the HTTP API
-	limits    []events.TaskLimit // the task's limits
-	operator  *client.Client
-	producers []*client.Client
+	data      string           // the data directory
+	program   string           // the effectd binary; if empty, the node runs in this process
+	inProcess embedded.Options // the options of a node in this process
 	contract  string           // if set, replaces the operation file
 	settings  string           // additional lines of effectd.yaml
-	without   embedded.Options // features to disable; only NoFeed and NoMetrics are used
+	archives  bool
+	api       string             // if set, the address of the HTTP API
+	limits    []events.TaskLimit // the task's limits
+	service   webService
+
+	process   *child.Node    // nil without a program
+	node      *embedded.Node // nil with a program
+	ready     embedded.Ready
+	token     string // the producer's token for the HTTP API
+	operator  *client.Client
+	producers []*client.Client
 }
 
-// openLedgerPipeline creates a ledger in an empty directory and starts its node.
-func openLedgerPipeline(ctx context.Context, dir string, sent func(events.EffectID)) (*ledgerPipeline, error) {
-	return openCustomLedgerPipeline(ctx, dir, &ledgerPipeline{service: &stubAdapter{sent: sent}})
-}
-
-func openCustomLedgerPipeline(ctx context.Context, dir string, r *ledgerPipeline) (*ledgerPipeline, error) {
-	if err := r.open(ctx, filepath.Join(dir, "data")); err != nil {
-		return nil, errors.Join(fmt.Errorf("scratch ledger: %w", err), r.close(ctx))
+// open creates the ledger as `effectd init` does, and serves it. Call close even if it fails.
+func (lp *ledgerPipeline) open(ctx context.Context) error {
+	_, err := embedded.Init(ctx, embedded.InitOptions{Data: lp.data, Profile: home.ProfileService})
+	if err == nil {
+		err = lp.serve(ctx)
 	}
-	return r, nil
+	if err != nil {
+		return fmt.Errorf("scratch ledger: %w", err)
+	}
+	return nil
 }
 
-func (lp *ledgerPipeline) open(ctx context.Context, data string) error {
-	if _, err := embedded.Init(ctx, embedded.InitOptions{Data: data}); err != nil {
+// serve starts the service and the node of a new ledger, and connects to the node.
+func (lp *ledgerPipeline) serve(ctx context.Context) error {
+	if err := lp.service.start(); err != nil {
 		return err
 	}
-	operationFile, adapter := cmp.Or(lp.contract, contract), dispatcher.Adapter(lp.service)
-	if lp.web != nil {
-		sender := dispatcher.NewHTTP(time.Now)
-		sender.RootCAs = lp.web.roots
-		operationFile, adapter = lp.web.contract, sender
+	if err := lp.configure(); err != nil {
+		return err
 	}
-	for name, text := range map[string]string{"effectd.yaml": unlimitedConfigYAML + lp.settings, "operations/charge.yaml": operationFile} {
-		if err := os.WriteFile(filepath.Join(data, name), []byte(text), 0o600); err != nil {
+	if lp.archives {
+		if _, err := embedded.EnableArchive(ctx, embedded.Options{Data: lp.data}); err != nil {
 			return err
 		}
 	}
-	var err error
-	lp.node, err = embedded.Start(ctx, embedded.Options{Data: data, Listen: "127.0.0.1:0", API: lp.api, ShutdownBudget: stopTimeout, NoFeed: lp.without.NoFeed, NoMetrics: lp.without.NoMetrics,
-		Adapters: map[string]dispatcher.Adapter{operation.KindHTTP: adapter}})
+	if err := lp.start(ctx); err != nil {
+		return err
+	}
+	return lp.openTask(ctx)
+}
+
+// configure writes the operation, and raises the only default limit that the load can reach.
+func (lp *ledgerPipeline) configure() error {
+	h, err := home.Open(lp.data, "")
 	if err != nil {
 		return err
 	}
-	return lp.connect(ctx, data, lp.node.Ready().NATSURL)
+	defaults, err := os.ReadFile(h.ConfigFile())
+	if err != nil {
+		return err
+	}
+	settings := strings.Replace(string(defaults), "\nlimits:\n", fmt.Sprintf("\nlimits:\n  requests_in_flight: %d\n", MaxInFlight), 1)
+	operation, err := lp.service.bind(cmp.Or(lp.contract, contract+keepTrying), h.SecretsDir())
+	if err == nil && lp.api != "" {
+		lp.token, err = issueProducerToken(h)
+	}
+	return errors.Join(err, os.WriteFile(h.ConfigFile(), []byte(settings+lp.settings), 0o600),
+		os.WriteFile(filepath.Join(lp.data, "operations", "charge.yaml"), []byte(operation), 0o600))
 }
 
-// connect dials the operator's and the producer's clients, and opens the task that the effects are
-// charged to.
-func (lp *ledgerPipeline) connect(ctx context.Context, data, url string) (err error) {
-	seed := func(who events.Principal) string { return filepath.Join(data, "keys", string(who)+".nk") }
-	if lp.operator, err = client.Dial(url, seed(operator), home.DefaultTenant, operator); err != nil {
+// start starts the node on free ports, so that it leaves the default ports to a real node.
+func (lp *ledgerPipeline) start(ctx context.Context) (err error) {
+	if lp.program != "" {
+		lp.process, err = child.Serve(ctx, lp.program, nil, "--data", lp.data, "--listen", anyPort, "--console", anyPort, "--api="+lp.api)
+		if err == nil {
+			lp.ready = lp.process.Ready
+		}
 		return err
 	}
-	if lp.producers, err = dialProducers(url, seed(producer)); err != nil {
+	o := lp.inProcess
+	o.Data, o.Listen, o.API, o.ShutdownBudget = lp.data, anyPort, lp.api, stopTimeout
+	if lp.node, err = embedded.Start(ctx, o); err == nil {
+		lp.ready = lp.node.Ready()
+	}
+	return err
+}
+
+func (lp *ledgerPipeline) seedFile(who events.Principal) string {
+	return filepath.Join(lp.data, "keys", string(who)+".nk")
+}
+
+// connect dials the operator's and the producer's clients.
+func (lp *ledgerPipeline) connect() (err error) {
+	if lp.operator, err = client.Dial(lp.ready.NATSURL, lp.seedFile(operator), home.DefaultTenant, operator); err != nil {
 		return err
 	}
-	_, err = lp.operator.TaskOpen(ctx, wire.TaskOpenRequest{TaskID: taskID, Limits: lp.limits, Budgets: events.Amounts{"usd_cents": events.MaxAmount, "effects": events.MaxAmount},
+	lp.producers, err = dialProducers(lp.ready.NATSURL, lp.seedFile(producer))
+	return err
+}
+
+// openTask connects, and opens the task that the effects are charged to.
+func (lp *ledgerPipeline) openTask(ctx context.Context) error {
+	if err := lp.connect(); err != nil {
+		return err
+	}
+	_, err := lp.operator.TaskOpen(ctx, wire.TaskOpenRequest{TaskID: taskID, Limits: lp.limits, Budgets: events.Amounts{"usd_cents": events.MaxAmount, "effects": events.MaxAmount},
 		Holders: []events.Actor{events.ActorOf(home.DefaultTenant, producer)}, ExpiresAt: events.InstantOf(time.Now().Add(24 * time.Hour)).String()})
 	return err
 }
@@ -155,17 +190,24 @@ func (lp *ledgerPipeline) checkSettled(ctx context.Context, effects int) error {
 			return fmt.Errorf("only %d of %d effects were settled: %w", s.Effects[wire.StateSettled], effects, context.Cause(ctx))
 		}
 	}
-	if sends := lp.service.sends.Load(); sends != int64(effects) {
-		return fmt.Errorf("expected %d sends (one per effect), got %d", effects, sends)
-	}
-	return nil
+	return lp.service.checkSends(effects)
 }
 
-func (lp *ledgerPipeline) close(ctx context.Context) error {
+// kill closes the clients, and kills the node if it is a child process.
+func (lp *ledgerPipeline) kill() {
 	closeAll(lp.producers)
 	if lp.operator != nil {
 		lp.operator.Close()
 	}
+	lp.operator, lp.producers = nil, nil
+	if lp.process != nil {
+		lp.process.Kill()
+	}
+}
+
+func (lp *ledgerPipeline) close(ctx context.Context) error {
+	defer lp.service.close()
+	lp.kill()
 	if lp.node == nil {
 		return nil
 	}

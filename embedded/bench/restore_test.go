@@ -72,17 +72,14 @@ func BenchmarkRestore(b *testing.B) {
 func (l restoreLoad) writeBackup(b *testing.B, backup string) {
 	unfinished := backup + ".new"
 	stopOn(b, os.RemoveAll(unfinished))
-	g := &growthRun{GrowthOptions: GrowthOptions{Program: *oldProgram}, data: filepath.Join(b.TempDir(), "data"),
+	g := &ledgerPipeline{program: *oldProgram, data: filepath.Join(b.TempDir(), "data"),
 		settings: fmt.Sprintf("backup: %q\nbackup_every: 1s\n", unfinished), contract: contract}
 	if l.payload == "protected" {
 		g.contract += "payload: protected\n"
 	}
-	runCommand(b, g.Program, "init", "--data", g.data)
-	defer g.close()
+	runCommand(b, g.program, "init", "--data", g.data)
+	defer g.close(b.Context())
 	stopOn(b, g.serve(b.Context()))
-	clients, err := g.dial()
-	stopOn(b, err)
-	defer closeAll(clients)
 	var workers errgroup.Group
 	for worker := range l.inFlight {
 		workers.Go(func() error {
@@ -90,7 +87,7 @@ func (l restoreLoad) writeBackup(b *testing.B, backup string) {
 			for n := 0; n*l.inFlight+worker < l.effects; n++ {
 				request := requests.newRequest(worker, n)
 				request.Payload = events.Raw(fmt.Sprintf(`{"account":"acct-7f3a91","amount":%d,"memo":%q}`, chargeAmount, randomMemo(l.memoBytes)))
-				if err := submitPatiently(b.Context(), clients[worker%len(clients)], request); err != nil {
+				if err := submitPatiently(b.Context(), g.producers[worker%len(g.producers)], request); err != nil {
 					return err
 				}
 			}
@@ -98,7 +95,7 @@ func (l restoreLoad) writeBackup(b *testing.B, backup string) {
 		})
 	}
 	stopOn(b, workers.Wait())
-	stopOn(b, g.node.Stop(b.Context()))
+	stopOn(b, g.process.Stop(b.Context()))
 	stopOn(b, os.Rename(unfinished, backup))
 }
 

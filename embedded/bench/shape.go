@@ -3,7 +3,6 @@ package bench
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -48,8 +47,7 @@ func captureShape(ctx context.Context, r *ledgerPipeline) (effectTemplate, error
 
 // readEffectEntries reads an effect's events from the log, grouped by entry.
 func (lp *ledgerPipeline) readEffectEntries(ctx context.Context, id events.EffectID) (found [][]events.Event, err error) {
-	ready := lp.node.Ready()
-	auditor, err := client.Dial(ready.NATSURL, filepath.Join(ready.Data, "keys", "auditor.nk"), home.DefaultTenant, "auditor")
+	auditor, err := client.Dial(lp.ready.NATSURL, lp.seedFile("auditor"), home.DefaultTenant, "auditor")
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +56,7 @@ func (lp *ledgerPipeline) readEffectEntries(ctx context.Context, id events.Effec
 	if err != nil {
 		return nil, err
 	}
-	log, err := eventlog.Attach(ctx, js, eventlog.Config{LedgerID: events.LedgerID(ready.LedgerID)})
+	log, err := eventlog.Attach(ctx, js, eventlog.Config{LedgerID: events.LedgerID(lp.ready.LedgerID)})
 	if err != nil {
 		return nil, err
 	}

@@ -78,19 +78,10 @@ type transportTally struct {
 
 func (b *bench) runTransportRound(ctx context.Context, t Transport, n int, sum *transportTally) error {
 	b.reportStep("measuring with %d effects in flight over %s (keep-alive: %t)", n, t.Service, t.KeepAlive)
-	return b.withScratchDir(func(dir string) error {
-		web, err := startWebService(t)
-		if err != nil {
-			return err
-		}
-		defer web.close()
-		r, err := openCustomLedgerPipeline(ctx, dir, &ledgerPipeline{service: &web.stubAdapter, web: web})
-		if err != nil {
-			return err
-		}
-		_, err = b.measureSettlement(ctx, r, n, &sum.tally)
-		sum.connections += web.connections.Load()
-		sum.fullHandshakes += web.fullHandshakes.Load()
-		return errors.Join(err, r.close(ctx))
+	return b.withLedger(ctx, &ledgerPipeline{service: webService{Transport: t}}, func(r *ledgerPipeline) error {
+		_, err := b.measureSettlement(ctx, r, n, &sum.tally)
+		sum.connections += r.service.connections.Load()
+		sum.fullHandshakes += r.service.fullHandshakes.Load()
+		return err
 	})
 }

@@ -36,6 +36,14 @@ func RaiseMemoryLimitForReplay() { SetMemoryFloor(576 << 20) }
 // RaiseMemoryLimitForRecovery leaves room for an audit and a projection within 320 MiB.
 func RaiseMemoryLimitForRecovery() { SetMemoryFloor(232 << 20) }
 
+// RaiseMemoryLimitForLoad gives a load generator 2 GiB, even if GOGC or GOMEMLIMIT is set. Those
+// variables then change only the node that it measures.
+func RaiseMemoryLimitForLoad() {
+	SetMemoryFloor(2 << 30)
+	debug.SetGCPercent(gcPercent)
+	debug.SetMemoryLimit(memoryFloor.Load())
+}
+
 // SetMemoryFloor sets the lowest memory limit that StartMemoryLimiter applies.
 func SetMemoryFloor(bytes int64) { memoryFloor.Store(bytes) }
 

@@ -21,10 +21,10 @@ import (
 type BenchCmd struct {
 	InFlight    []int         `name:"in-flight" default:"1,64,512" placeholder:"N" help:"Concurrency levels to measure. Each level produces one row (default: ${default})."`
 	Duration    time.Duration `default:"5s" placeholder:"5s" help:"How long to run effectd and the baseline at each concurrency level (default: ${default})."`
-	Effects     int           `placeholder:"N" help:"Fill one ledger with N settled effects instead of comparing with a baseline. Throughput, memory use and disk use are reported at every 10% of progress. The node runs in a separate process and sends the effects to an HTTP service."`
+	Effects     int           `placeholder:"N" help:"Fill one ledger with N settled effects instead of comparing with a baseline. Throughput, memory use and disk use are reported at every 10% of progress."`
 	Compression string        `enum:"none,s2" default:"none" placeholder:"none|s2" help:"With --effects: compression algorithm for the log (default: ${default})."`
 	Archive     bool          `help:"With --effects: archive the log while it grows, and compare with an unarchived ledger."`
-	Service     string        `placeholder:"http|https" help:"Send effects to a local web server, and compare with a plain HTTP client that opens a new connection for each effect."`
+	Service     string        `placeholder:"http|https" help:"Send effects over this protocol, and compare with a node that opens a new plain HTTP connection for each effect."`
 	KeepAlive   bool          `name:"keep-alive" help:"With --service: reuse connections by enabling the operation's keep_alive setting."`
 	API         bool          `name:"api" help:"Submit effects through the HTTP API, and compare with submitting them through NATS."`
 	Queue       bool          `help:"Publish requests to the queue as one producer, and compare with direct requests and with durable publishes."`
@@ -57,11 +57,15 @@ func (c *BenchCmd) Run(e *cli.Env) error {
 	if c.Compression != "none" {
 		return clierr.Usage("--compression requires --effects", "add --effects 100000")
 	}
-	o := bench.Options{InFlight: c.InFlight, Duration: c.Duration, Dir: c.Dir}
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	o := bench.Options{InFlight: c.InFlight, Duration: c.Duration, Dir: c.Dir, Program: program}
 	if err := o.Validate(); err != nil {
 		return clierr.Usage(err.Error(), "effectd bench --help")
 	}
-	cli.SetMemoryFloor(2 << 30) // producers, servers and nodes all run in this process
+	cli.RaiseMemoryLimitForLoad()
 	cli.UseHugePages()
 	if c.Queue {
 		return c.runQueueBench(e, o)
@@ -149,17 +153,17 @@ func (c *BenchCmd) runTransportBench(e *cli.Env, o bench.Options) error {
 				fmt.Sprintf("%.3f", row.ConnectionsPerEffect), fmt.Sprintf("%.3f", row.FullHandshakesPerEffect))
 		}
 		p.Line("")
-		p.Line("The plain HTTP client opens a new connection for each effect. The web server runs in this process.")
+		p.Line("With plain HTTP, the node opens a new connection for each effect. The web server runs in this process.")
 	})
 	return nil
 }
 
-// growthOptions returns the options for benchmarks that run nodes in child processes.
+// growthOptions returns the options for benchmarks with a fixed number of effects.
 func (c *BenchCmd) growthOptions() (bench.GrowthOptions, error) {
 	if c.Effects != 0 && c.Effects < 10 {
 		return bench.GrowthOptions{}, clierr.Usage("--effects must be at least 10", "effectd bench --help")
 	}
-	cli.SetMemoryFloor(2 << 30) // does not affect the measured nodes, which are separate processes
+	cli.RaiseMemoryLimitForLoad()
 	program, err := os.Executable()
 	o := bench.GrowthOptions{Effects: c.Effects, Compression: c.Compression, Program: program, Dir: c.Dir}
 	if len(c.InFlight) == 1 {
