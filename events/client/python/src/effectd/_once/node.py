@@ -110,11 +110,12 @@ class Node:
             # Anyone can create a directory in a shared parent such as /tmp.
             if not self._is_configured and not _is_trusted(directory):
                 raise Misconfigured(f"{directory} belongs to another user; EFFECTD_DATA selects it")
-            info = json.loads((directory / "node.json").read_bytes())
+            info = json.loads(_read(directory, "node.json"))
         except FileNotFoundError:
             raise Unreachable(f"no node is running for {directory}") from None
         original = info.get("data", "")
-        if os.path.exists(original) and not directory.samefile(original):
+        has_moved = original != str(directory) and os.path.exists(original)
+        if has_moved and not directory.samefile(original):
             raise Misconfigured(f"no node is running for {directory}, a copy of {original}")
         if _has_exited(info.get("pid")):  # another program may have taken the port
             raise Unreachable(f"the node of {directory} has stopped")
@@ -127,7 +128,13 @@ class Node:
         if not url.startswith("http://"):  # avoid the proxy or the certificate, if possible
             local = info.get("console_local_url", "")
             url = local if local.startswith("http://") else url
-        return Endpoint(url, self._token or (directory / "token").read_text())
+        return Endpoint(url, self._token or _read(directory, "token"))
+
+
+def _read(directory: Path, name: str) -> str:
+    """Avoid pathlib and buffering, which would take a twentieth of a call's time."""
+    with open(f"{directory}{os.sep}{name}", "rb", buffering=0) as file:
+        return file.read().decode()
 
 
 def _describe_process() -> str:
