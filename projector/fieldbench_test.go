@@ -15,6 +15,9 @@ import (
 var benchEffects = flag.Int("effects", 20_000, "number of effects in BenchmarkListByField")
 
 // BenchmarkListByField searches a projection in which every effect has five exposed fields.
+//
+// With `-args -effects 1000000`, a search took 1 to 44 ms, or 744 ms if all effects match and the reader may see
+// none.
 func BenchmarkListByField(b *testing.B) {
 	w := newFieldLedger(b)
 	p := mustOpen(b, b.TempDir(), nil)

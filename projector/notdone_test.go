@@ -295,6 +295,8 @@ func TestOutcomeFilterUsesFinalOutcome(t *testing.T) {
 
 // BenchmarkNotDone reads the first page of the steps that are not done, and counts the dropped ones and
 // those that need attention, among 100,000 effects of which few, a tenth or all have expired.
+//
+// A page last took at most 0.1 s of CPU time.
 func BenchmarkNotDone(b *testing.B) {
 	const effects, batch = 100_000, 100
 	for _, expired := range []int{batch, effects / 10, effects} {

@@ -35,6 +35,8 @@ import (
 // the speed of the rebuild relative to the first two baselines, and the peak heap size, which
 // includes the server. Set EFFECTD_REBUILD_EVENTS to change the number of events in the log
 // (default 200,000).
+//
+// On 2 Xeon cores at 2 GHz, it rebuilt 17,400 events a second, with a heap of 207 MiB.
 func BenchmarkRebuild(b *testing.B) {
 	size, err := strconv.Atoi(os.Getenv("EFFECTD_REBUILD_EVENTS"))
 	if err != nil {

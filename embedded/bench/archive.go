@@ -51,6 +51,9 @@ const (
 // GrowArchived grows two ledgers to o.Effects effects each, and archives the log of only one of
 // them. The ledgers take turns, each adding a tenth of the effects at a time, and they alternate in
 // which goes first.
+//
+// At 100,000 effects, the last ratio of the rates was 0.85. The stream stayed below 26 MiB, the archive had 491
+// bytes for each effect, and a start after a kill took no longer than at 10,000.
 func GrowArchived(ctx context.Context, o GrowthOptions) (result ArchiveGrowth, err error) {
 	o.InFlight = cmp.Or(o.InFlight, 256)
 	if err := o.validate(); err != nil {

@@ -127,6 +127,8 @@ func settleEffects(b *testing.B, s pipeline, inFlight int, name string, effects 
 //   - "rate-ratio" compares the throughput while effects are being submitted.
 //   - "cpu-ratio" compares the CPU time used until the feed has caught up.
 //   - "behind" is the number of events by which the feed lagged when the last effect was settled.
+//
+// With 64 in flight, the feed last left the rate unchanged, and took 1.08 times the CPU time.
 func BenchmarkFeed(b *testing.B) { compareWithDefaults(b, embedded.Options{NoFeed: true}) }
 
 // BenchmarkMetrics is like BenchmarkFeed, but compares a ledger that collects metrics with one that
@@ -138,6 +140,8 @@ func BenchmarkMetrics(b *testing.B) { compareWithDefaults(b, embedded.Options{No
 // short round. Each of the 42 rounds settles b.N effects, so -benchtime 5000x takes a few minutes. The
 // store is a server in this process, unless EFFECTD_BENCH_BACKUP is set to an s3:// URL and the
 // AWS_* variables are set.
+//
+// With 64 in flight, the last ratio was 0.88.
 func BenchmarkBackup(b *testing.B) {
 	compareRounds(b, func(b *testing.B, inFlight int, withBackup bool) roundResult {
 		if !withBackup {
@@ -161,6 +165,8 @@ func BenchmarkBackup(b *testing.B) {
 }
 
 // BenchmarkKeepTrying is like BenchmarkFeed, but compares an HTTP operation with and without `keep_trying`.
+//
+// With 64 in flight, the last ratio was 0.92.
 func BenchmarkKeepTrying(b *testing.B) {
 	compareRounds(b, func(b *testing.B, inFlight int, keepsTrying bool) roundResult {
 		return runRoundOn(b, inFlight, &ledgerPipeline{contract: contract + fmt.Sprintf("expires: 1h\nkeep_trying: %t\n", keepsTrying)})

@@ -34,6 +34,8 @@ type buildLoad struct {
 
 // BenchmarkBuilds runs two binaries as nodes, and gives each one round of effects in every iteration.
 // It reports the medians of the new build's ratios to the old one, and logs their ranges.
+//
+// On a busy machine, add -together and compare only the CPU time.
 func BenchmarkBuilds(b *testing.B) {
 	if *oldProgram == "" || *newProgram == "" {
 		b.Skip("needs -old and -new")

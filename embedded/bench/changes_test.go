@@ -14,6 +14,8 @@ import (
 
 // BenchmarkFollowing is like BenchmarkFeed, but compares a producer that follows all its changes
 // with one that does not. The follower's own work is included.
+//
+// The last ratios were about 0.95.
 func BenchmarkFollowing(b *testing.B) {
 	compareRounds(b, func(b *testing.B, inFlight int, follows bool) roundResult {
 		if !follows {

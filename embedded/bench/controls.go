@@ -44,6 +44,8 @@ var invoiceContract = strings.NewReplacer("memo: {type: string}", "invoice: {typ
 //
 // Both ledgers receive the same requests, and every request has a new invoice and a new account.
 // Only one of the ledgers uses the invoice as a business key and enforces a limit on each account.
+//
+// The last ratio was 0.86.
 func RunControls(ctx context.Context, o GrowthOptions) (result Controls, err error) {
 	o.Effects, o.InFlight = cmp.Or(o.Effects, defaultControlsEffects), cmp.Or(o.InFlight, defaultGrowthInFlight)
 	if err := o.validate(); err != nil {

@@ -37,6 +37,8 @@ var (
 const largeBlocks = "LARGE_BLOCKS"
 
 // BenchmarkEraseOnEmbeddedServer reports the bytes that the server writes to erase a message of 2 kB.
+//
+// The last result was 132 KiB, against 1,023 KiB with blocks of 1 MiB.
 func BenchmarkEraseOnEmbeddedServer(b *testing.B) {
 	const stored, erased = 2000, 200
 	for _, name := range []string{wire.RequestStream, wire.PayloadStream, wire.ResponseStream, largeBlocks} {
@@ -61,6 +63,8 @@ func BenchmarkEraseOnEmbeddedServer(b *testing.B) {
 
 // BenchmarkExpiryOnExternalServer reports the bytes that a server with the default blocks writes for an
 // expired payload of 2 kB.
+//
+// The last result was 8,197 KiB, or 4 KiB with `payload_overwrite: false`.
 func BenchmarkExpiryOnExternalServer(b *testing.B) {
 	const stored = 4200 // more than one block
 	// Without overwriting, a whole block must expire, so that any compaction counts.
@@ -92,6 +96,9 @@ func BenchmarkExpiryOnExternalServer(b *testing.B) {
 
 // BenchmarkStartWithPayloads compares the start of a node whose payloads are in small blocks with that of
 // a node that has the same messages in blocks of 1 MiB. It reports the medians of alternating starts.
+//
+// With `-benchtime 5x -erase.mib 256`, payloads of 2 kB had the ratios 1.01 after a stop and 1.17 after a kill,
+// and those of 40 kB had 1.07 and 1.45.
 func BenchmarkStartWithPayloads(b *testing.B) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // as in the binary
 	streams := []string{wire.PayloadStream, largeBlocks}
@@ -166,6 +173,10 @@ func BenchmarkOnceWhileExpiring(b *testing.B) {
 // BenchmarkOnceSideBySide is [BenchmarkOnceWhileExpiring] for a busy machine, with 64 in flight. Start a
 // process for each case at the same time, so that they measure under the same load. The "old" ledger has
 // had as many calls as the "expiring" one, but keeps its payloads.
+//
+// With `-erase.keep 40s`, the "expiring" ledger had 0.86 to 0.89 of the rate of the "new" one, and 0.83 of its
+// calls per CPU second. Payloads expire in whole blocks here. While an older one is still needed, the later ones
+// are erased one at a time, which costs more.
 func BenchmarkOnceSideBySide(b *testing.B) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // as in the binary
 	const inFlight = 64

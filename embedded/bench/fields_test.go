@@ -16,6 +16,8 @@ import (
 // BenchmarkExposedFields settles the same requests in two ledgers, one of which exposes and therefore
 // indexes five fields. Each iteration adds 2,000 effects to both. "ratio" compares their throughput, and
 // "cpu-ratio" their effects per CPU second.
+//
+// The last ratio was 0.93.
 func BenchmarkExposedFields(b *testing.B) {
 	const turn, inFlight = 2000, 64
 	var ledgers [2]*ledgerPipeline

@@ -32,6 +32,9 @@ var callerContract = strings.Replace(contract[:strings.Index(contract, "concurre
 
 // BenchmarkOnce compares [client.Once] with `effect.submit` on one node, in alternating rounds. With
 // the service "none", neither does any work. With "http", both post to a server on loopback.
+//
+// On 2 Xeon cores at 2 GHz, version 0.9.0 had the ratios 0.89 and 0.68 over NATS, with 1 and 64 in flight, and
+// 0.90 and 0.76 over HTTP.
 func BenchmarkOnce(b *testing.B) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // as in the binary
 	for _, service := range []string{"none", "http"} {
@@ -94,6 +97,8 @@ func compareOnce(b *testing.B, lp *ledgerPipeline, act func() error, inFlight in
 
 // BenchmarkOnceMemory reports the peak memory of a node that performs many keys, and of its successor,
 // which repeats the oldest tenth.
+//
+// Over 100,000 keys, the resident memory of version 0.9.0 stayed between 189 and 215 MiB.
 func BenchmarkOnceMemory(b *testing.B) {
 	if *onceProgram == "" {
 		b.Skip("needs -once.program")

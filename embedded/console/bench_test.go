@@ -69,6 +69,8 @@ func (b *browser) simulateLivePage(ctx context.Context, path string, reads *atom
 //
 // The benchmark also checks the numbers that the pages show, and measures how much 200 open live
 // pages reduce throughput.
+//
+// With 100,000 effects, of which 1,000 were unknown, a page took 0.1 to 0.6 s of CPU time, and a CSV export 33 s.
 func BenchmarkPages(b *testing.B) {
 	size, err := strconv.Atoi(cmp.Or(os.Getenv("EFFECTD_BENCH_EFFECTS"), "100000"))
 	if err != nil {

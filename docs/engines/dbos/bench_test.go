@@ -26,7 +26,7 @@ func oneStep(ctx dbos.Context, _ map[string]int) (string, error) {
 
 // BenchmarkOnceBesideDBOS runs one empty function through [client.Once] and as the only step of a DBOS
 // workflow, in alternating rounds. It adds effects of the operation "bench" to the node that the
-// environment selects, so use `effectd dev --temporary`.
+// environment selects, so use a scratch ledger, as docs/performance.md shows.
 func BenchmarkOnceBesideDBOS(b *testing.B) {
 	if *benchDatabase == "" {
 		b.Skip("needs -database")

@@ -27,6 +27,9 @@ import (
 // Each load settles b.N effects in two halves. Between the halves, the same ledger settles b.N
 // direct requests with 64 in flight, and the metric "ratio" divides the load's rate by theirs. The
 // ledger has room for 10,000 effects, so b.N must be below 5,000.
+//
+// On 2 Xeon cores at 2 GHz, version 0.9.0 had these ratios: 0.16 with 1 in flight, 1.11 with 512, 0.70 with
+// protected payloads and 0.89 through the queue. The baseline reached 444 to 618 effects/s.
 func BenchmarkCluster(b *testing.B) {
 	tiertest.System(b)
 	baseline := clusterLoad{name: "baseline", operation: "charge", inFlight: 64}

@@ -31,6 +31,9 @@ const (
 
 // BenchmarkSlowNetwork runs two nodes on three servers with a delay between them. The producer is
 // connected to the leader's server.
+//
+// On 2 Xeon cores at 2 GHz, version 0.9.0 took 133 to 139 ms for a lone effect in all four cases. It sent 287
+// direct effects a second, 259 with 16 slots, and about 255 after either kill.
 func BenchmarkSlowNetwork(b *testing.B) {
 	for _, fault := range []string{"steady", "16-slots", "node-killed", "server-killed"} {
 		b.Run(fault, func(b *testing.B) {
@@ -86,6 +89,9 @@ func BenchmarkSlowService(b *testing.B) {
 
 // BenchmarkIdleExternal counts the context switches of an idle leader and standby on one external
 // server, and then those of that server without them.
+//
+// The last result was 93 a second for the leader, 123 for the standby and 70 for the server. The nodes exchange
+// heartbeats twice a second, and the leader polls the queue as often.
 func BenchmarkIdleExternal(b *testing.B) {
 	l := newProgramLedger(b)
 	servers := newSingleServer(b, l.begin())

@@ -38,6 +38,11 @@ import (
 //	CONTRACT  further lines for the mailing's operation file
 //	PROGRAM   an effectd binary to measure, in place of a new build
 //	DIR       a directory in which each size keeps its data and the nodes' logs
+//
+// On 2 Xeon cores at 2 GHz, version 0.9.0 admitted 100,000 effects at 1,991 a second and sent them at 1,026,
+// within 232 MiB. Another operation kept its rate. `attention` took 0.1 s, and the first answer after a kill 1.1
+// s. For a million effects, version 0.7.0 had 1,147 and 571 a second, 222 MiB, 0.90 of the other rate, 0.5 s and 4
+// s. With END=expire, 45,000 effects expired at 1,550 a second, and delayed other effects by at most 276 ms.
 func BenchmarkBacklog(b *testing.B) {
 	tiertest.System(b)
 	for _, size := range strings.Split(cmp.Or(benchSetting("EFFECTS"), "20000"), ",") {

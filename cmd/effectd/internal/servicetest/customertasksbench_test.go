@@ -23,6 +23,9 @@ import (
 // of them, 15 other customers fail and one loops. The first turn includes their requests and the first
 // holds of the version. Run it like [BenchmarkBacklog]. EFFECTD_BENCH_TURNS is the number of turns
 // (default 11), in each of which a healthy customer has 20 messages.
+//
+// The last ratio was 0.86, or 0.96 after the first turn. The first holds delay the healthy customers once, by
+// about 10 s.
 func BenchmarkCustomerTasks(b *testing.B) {
 	tiertest.System(b)
 	const each = 20
@@ -95,6 +98,8 @@ func (l *textLedger) measureTurn(run func()) {
 // BenchmarkManyTasks compares the CPU time of a send for one backlog in 100 and in 10,000 child tasks. Both
 // ledgers send at the same time. Run it like [BenchmarkBacklog]. EFFECTD_BENCH_EFFECTS is the size of
 // each backlog (default 20000).
+//
+// The last ratio was 1.94.
 func BenchmarkManyTasks(b *testing.B) {
 	tiertest.System(b)
 	size := must(strconv.Atoi(cmp.Or(benchSetting("EFFECTS"), "20000")))(b)

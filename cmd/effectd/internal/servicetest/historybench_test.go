@@ -28,6 +28,9 @@ import (
 //
 //	EFFECTS   the number of effects in the larger export (default 200000)
 //	PROGRAM   the binary (default: a build of this source)
+//
+// With 20,000 and 200,000 effects, one step took 7 s and 87 s of CPU time, and a quarter of the effects 9 s and
+// 116 s, all within 213 MiB. `list --field --csv` took 6 s and 68 s, within 599 MiB.
 func BenchmarkHistoryOfExport(b *testing.B) {
 	tiertest.System(b)
 	large := must(strconv.Atoi(cmp.Or(benchSetting("EFFECTS"), "200000")))(b)

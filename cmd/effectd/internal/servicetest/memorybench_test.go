@@ -29,6 +29,8 @@ const (
 //
 //	EFFECTS   the number of mails (default 9600)
 //	BYTES     the size of each mail's text (default 40000)
+//
+// With 2,000 mails and STANDBY=1, a standby last peaked at 215 MiB, and `join` at 214 MiB.
 func BenchmarkMemory(b *testing.B) {
 	tiertest.System(b)
 	k := &backlog{measuredLedger: newMeasuredLedger(b), ending: "drain", recipientOf: recipient,

@@ -16,6 +16,9 @@ import (
 
 // BenchmarkQuestionsToExport measures the commands that answer from an export's state. It takes the
 // same variables as [BenchmarkHistoryOfExport].
+//
+// With 20,000 and 200,000 effects, `get`, `list` and `task get` took about 5 s and 54 to 72 s of CPU time, within
+// 587 MiB. `report` took 9 s and 114 s, within 203 MiB.
 func BenchmarkQuestionsToExport(b *testing.B) {
 	tiertest.System(b)
 	large := must(strconv.Atoi(cmp.Or(benchSetting("EFFECTS"), "200000")))(b)

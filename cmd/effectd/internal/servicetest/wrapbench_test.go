@@ -19,6 +19,8 @@ import (
 
 // BenchmarkWrappedRead reads a file from the filesystem server, in turn directly and through its
 // wrapped entry. It reports the medians, and how many effects of `effectd bench` the difference is.
+//
+// The last result was 10.8 ms instead of 2.5 ms.
 func BenchmarkWrappedRead(b *testing.B) {
 	fatal := func(err error) {
 		if b.Helper(); err != nil {
