@@ -10,7 +10,7 @@ import (
 )
 
 // This file decides what needs attention (invariant A29): everything that is not done, underway or
-// decided. The causes in attentioncause.go only put a name to it.
+// decided. The causes only put a name to it.
 
 const (
 	// AttentionGrace is how long work may wait for something that is not part of its normal course.
@@ -369,3 +369,185 @@ func (s *State) hasOwnSend(n *NotDone) bool {
 
 // canBeTakenOver excludes a superseded request, because the other step may have the earlier amount.
 func (c *Concern) canBeTakenOver() bool { return c.Step.IsFree && c.Cause != causeSuperseded }
+
+// causeHistoryMissing replaces the cause of a step that is not done, but is older than a gap.
+const causeHistoryMissing = wire.AttentionCause(events.ReasonHistoryMissing)
+
+// causeSuperseded is the cause of an attempt that a correction has stopped.
+const causeSuperseded = wire.AttentionCause(events.ReasonSuperseded)
+
+// attentionCause names the trouble of an effect that needs attention.
+func (s *State) attentionCause(e *Effect, wait Wait, at events.Instant) wire.AttentionCause {
+	switch {
+	case e.isUnacknowledged():
+		return wire.AttentionUnknown
+	case s.hasAlarm(e):
+		return wire.AttentionContradicted
+	case e.awaitsCorrection():
+		return causeSuperseded
+	case e.State.Terminal(), s.HasLapsed(e, at):
+		return s.endedCause(e, at)
+	case e.State == wire.StatePrepared:
+		return wire.AttentionExpiring
+	case e.State == wire.StatePermitted && e.NotAdmitted != nil:
+		return wire.AttentionCause(e.NotAdmitted.Code)
+	case e.State == wire.StatePermitted:
+		return wire.AttentionNotAdmitted
+	}
+	return s.waitCause(e, wait, at)
+}
+
+// waitCause names the trouble of an admitted or dispatched effect.
+func (s *State) waitCause(e *Effect, wait Wait, at events.Instant) wire.AttentionCause {
+	isMoving := wait.HeldBy == wire.HeldByRate || wait.HeldBy == wire.HeldByConcurrency
+	switch {
+	case e.State == wire.StateAdmitted && s.isHeldWithNewerVersion(e):
+		return wire.AttentionCause(wire.HeldByFailing)
+	case e.State == wire.StateAdmitted && s.isPausedAutomatically(e) && at < e.nearExpiryAt():
+		return wire.AttentionCause(wire.HeldByPause)
+	case e.State == wire.StateAdmitted && s.PauseOf(e) != nil:
+		return wire.AttentionExpiring
+	case wait.HeldBy != "" && !isMoving:
+		return wire.AttentionCause(wait.HeldBy)
+	case e.retriedTooLongAt() <= at:
+		return wire.AttentionRetrying
+	case wait.WillExpire, e.State == wire.StateAdmitted && e.nearExpiryAt() <= at:
+		return wire.AttentionExpiring
+	}
+	return wire.AttentionStalled
+}
+
+func (s *State) endedCause(e *Effect, at events.Instant) wire.AttentionCause {
+	isReleased, reason := e.isKeyReleasedByOperator(), s.endingReason(e, at)
+	switch {
+	case !isReleased && !e.provablyDidNothing():
+		return e.causeOfDoubt()
+	case s.mayBeReplacedInGap(e):
+		return causeHistoryMissing
+	case isReleased:
+		return wire.AttentionCause(wire.NotDoneKeyReleased)
+	case e.finalOutcome() == events.OutcomeFailed:
+		return wire.AttentionCause(wire.NotDoneFailed)
+	case reason == events.ReasonContradicted: // the attempt that stopped it has been taken back
+		return wire.AttentionReturned
+	case !e.MayHaveBeenSent():
+		return wire.AttentionCause(reason)
+	case e.TokenRemoved:
+		return wire.AttentionCause(events.ReasonTokenRemoved)
+	case e.isSettledAsRetryable():
+		return wire.AttentionNotRetried
+	}
+	return wire.AttentionRejected
+}
+
+// causeOfDoubt names the trouble of a settled effect whose action happened in part, or may have.
+func (e *Effect) causeOfDoubt() wire.AttentionCause {
+	switch outcome := e.finalOutcome(); {
+	case e.isCorrectedToZero():
+		return wire.AttentionReturned
+	case e.Accepted(), e.hasLateJob():
+		return wire.AttentionUnfinished
+	case outcome == events.OutcomePartial:
+		return wire.AttentionPartial
+	case outcome == events.OutcomeFailed && !e.failedWithoutCost():
+		return wire.AttentionCharged
+	}
+	return wire.AttentionInDoubt
+}
+
+// ConcernView returns the API representation of a concern. `credential` is as in [State.RetryObstacle].
+func (s *State) ConcernView(c *Concern, credential events.Digest, at events.Instant) *wire.Concern {
+	id := c.Step.EffectID
+	return &wire.Concern{Cause: c.Cause, Since: c.Step.Since, Absent: s.IsProvenAbsent(c.Step, c.Cause),
+		NoRetry: s.RetryObstacle(s.Effect(id), credential, at), NoDismissal: s.dismissalObstacle(id, at)}
+}
+
+// This file reports a step that an earlier attempt's late job has put in doubt. Such a job agrees with an
+// operator's settlement, so it raises no alarm, and the step's latest attempt needs attention instead.
+//
+// A collection must store the same records in every release, and none has this concern. The step is therefore
+// not collected while it lasts.
+
+// quietDoubtConcern returns that concern if e is the latest attempt of such a step, and has ended.
+func (s *State) quietDoubtConcern(e *Effect, at events.Instant) *Concern {
+	if e.Prepared.Binding.Retry == nil || !e.State.Terminal() || s.hasNextAttempt(e) {
+		return nil
+	}
+	earlier := s.findQuietDoubt(s.step(e.causalRecord()))
+	if earlier == "" {
+		return nil
+	}
+	if own := s.ownConcernOf(e, Wait{}, at, Never); own != nil && !own.canBeTakenOver() {
+		return nil // e has a trouble of its own, which no rival hides
+	}
+	c := &Concern{Cause: wire.AttentionInDoubt, From: e.UpdatedAt, Step: summarizeStep(e)}
+	c.Step.doubtedBy = earlier
+	return c
+}
+
+// earlierReleaseRemedies offer to record that an earlier attempt does not stand, if the step waits for that.
+func (r *review) earlierReleaseRemedies() []wire.Remedy {
+	if r.concern == nil {
+		return nil
+	}
+	for _, c := range r.attempts[:len(r.attempts)-1] {
+		e := r.s.Effect(c.EffectID)
+		if e == nil || !r.s.putsInDoubt(c, r.attempts.latest()) {
+			continue
+		}
+		isReturned := e.isCleared() && e.BusinessKey() != "" && !e.releasesKey() && !e.Accepted()
+		canBeReleased := e.BusinessKey() != "" || r.s.canBeReopened(e)
+		isDoubted := e.ID == r.concern.Step.doubtedBy && canBeReleased
+		if isReturned || isDoubted {
+			return []wire.Remedy{{Who: events.RoleOperator, Verb: wire.EffectCorrect, EffectID: e.ID, ReleaseKey: true, JobFinished: e.hasLateJob(),
+				After: []wire.Prerequisite{wire.AfterProof}}}
+		}
+	}
+	return nil
+}
+
+// findQuietDoubt returns an earlier attempt whose late job puts a step in doubt, or "". It omits a step
+// whose latest attempt is done or dismissed.
+func (s *State) findQuietDoubt(attempts step) events.EffectID {
+	latest := s.Effect(attempts.latest().EffectID)
+	if s.Format() < 6 || latest == nil || latest.Dismissed != nil || s.isDone(latest) {
+		return ""
+	}
+	for _, c := range attempts[:len(attempts)-1] {
+		if e := s.Effect(c.EffectID); e != nil && e.hasQuietEvidence() && s.putsInDoubt(c, attempts.latest()) {
+			return e.ID
+		}
+	}
+	return ""
+}
+
+// hasQuietEvidence reports whether e has a corroboration to which no alarm has drawn an operator's attention.
+func (e *Effect) hasQuietEvidence() bool {
+	if e.corroboratedJob() == jobRunning {
+		return true
+	}
+	return e.Corroborated != nil && len(e.Contradicted) == 0 && !e.HasUnapplied
+}
+
+// isKeptForDoubt reports whether e must stay live, because its step needs attention or will when it ends.
+func (s *State) isKeptForDoubt(e *Effect) bool {
+	hasOtherAttempt := e.Prepared.Binding.Retry != nil || e.isReplaced()
+	if !hasOtherAttempt {
+		return false
+	}
+	attempts := s.step(e.causalRecord())
+	return s.findQuietDoubt(attempts) != "" || s.isFailedJobInDoubt(e, attempts)
+}
+
+// isFailedJobInDoubt reports whether e is the latest attempt, its job has not succeeded, and a correction can
+// still end an earlier attempt's doubt. Once e was collected, [State.isLastWitness] would take its acceptance
+// for a success, and nothing would report the step.
+func (s *State) isFailedJobInDoubt(e *Effect, attempts step) bool {
+	latest := attempts.latest()
+	if latest.EffectID != e.ID || e.Completion == nil || e.Completion.Outcome == events.OutcomeSucceeded {
+		return false
+	}
+	return slices.ContainsFunc(attempts[:len(attempts)-1], func(c *Causal) bool {
+		return s.Effect(c.EffectID) != nil && s.putsInDoubt(c, latest)
+	})
+}

@@ -14,49 +14,18 @@
 //
 // # Files
 //
-// Each transition of an effect has a file:
-//
-//	prepared ──▶ permitted ──▶ admitted ──▶ dispatched ──▶ settled, or unknown
-//	prepare.go   permit.go     admit.go     claim.go       settle.go   unknown.go
-//
-// The other files, by topic:
-//
-//	Core             command.go decide.go evaluation.go evolve.go state.go effect.go clock.go
-//	                 formatrules.go invariant.go trace.go doc.go deprecated.go
-//	Storage          records.go snapshot.go selectedscan.go indexkey.go ageindex.go sortedmap.go effectcache.go
-//	                 weight.go runhints.go stepmemo.go capacity.go
-//	Configuration    rules.go ledgerconfig.go configrevision.go unenforced.go policypreview.go
-//	                 policytrial.go
-//	Users            identity.go account.go passkey.go token.go exposed.go
-//	Secrets          secrets.go credential.go missingsecret.go sealing.go resultseal.go
-//	Tasks and runs   task.go opentask.go amendtask.go run.go
-//	Budgets, limits  budget.go tasklimit.go counter.go usage.go window.go quota.go backlog.go
-//	Requests         context.go expiry.go guarantees.go reference.go preview.go
-//	                 idempotencykey.go readonly.go refusal.go
-//	Repeats          mismatch.go repeatcontext.go
-//	Business keys    businesskey.go keystate.go unique.go versionkeys.go duplicate.go rivals.go
-//	                 twin.go undone.go
-//	Approvals        approve.go quorum.go lifts.go pending.go otherrequest.go earliercall.go
-//	                 samecall.go listedcall.go
-//	Admission        admissionrefusal.go
-//	Sending          sendcheck.go authority.go pacing.go result.go keptresponse.go toolerror.go
-//	Pauses, holds    pause.go autopause.go failing.go hold.go holddetail.go holdprobe.go progress.go
-//	Waiting effects  cohort.go cohortview.go waitingrows.go standin.go cohortconcern.go
-//	Ending unsent    withdraw.go revoke.go sweep.go recheck.go policydenial.go denialcause.go
-//	Calls            begin.go finish.go callend.go callview.go collectedcall.go
-//	Unknowns, jobs   reconcile.go auto.go resubmit.go operator.go demand.go poll.go complete.go
-//	                 webhook.go absence.go queryoutlook.go
-//	Later evidence   contradiction.go corroborate.go correct.go latejob.go stepevidence.go
-//	                 unapplied.go
-//	Retries          step.go happened.go retry.go retryplan.go keeptrying.go operatorretry.go
-//	                 reissue.go laterstep.go
-//	Replacements     replace.go supersede.go
-//	Advice           advice.go verdict.go remedies.go closedstep.go
-//	Attention        attention.go attentioncause.go notdone.go dropped.go undecided.go dismiss.go
-//	                 attentiondoubt.go
-//	Collection       collect.go attentioncollected.go notdonecollected.go archive.go
-//	Restores         gap.go missingeffect.go recover.go unblock.go alreadysent.go knownkeys.go
-//	Queries          view.go search.go fields.go total.go spending.go trail.go
+//	admission.go advice.go advice_remedies.go approval.go approval_lifts.go approval_toolcall.go
+//	approval_view.go attention.go attention_dismiss.go attention_notdone.go budget.go budget_counter.go
+//	budget_limit.go businesskey.go businesskey_release.go businesskey_rivals.go businesskey_versions.go
+//	call.go call_finish.go collection.go configuration.go configuration_commands.go core.go
+//	core_apply.go core_check.go core_clock.go core_effect.go core_formats.go core_state.go doc.go
+//	evidence.go evidence_correct.go evidence_step.go pause.go pause_failures.go pause_hold.go repeat.go
+//	replacement.go request.go request_binding.go request_evaluation.go request_reference.go restore.go
+//	restore_alreadysent.go result.go retry.go retry_keeptrying.go retry_operator.go retry_reissue.go
+//	secret.go sending.go storage.go storage_capacity.go storage_index.go storage_snapshot.go task.go
+//	task_run.go unknown.go unknown_absence.go unknown_job.go unknown_operator.go unknown_resubmit.go
+//	unsent.go unsent_sweep.go user.go view.go view_totals.go waiting.go waiting_reports.go
+//	waiting_rows.go
 //
 // # Invariants
 //

@@ -1,6 +1,8 @@
 package aggregate_test
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -459,4 +461,83 @@ func TestRetryNeedsFormat3(t *testing.T) {
 		t.Error("an effect of format 3 is not retryable")
 	}
 	checkAuditAndDigest(t, w.World)
+}
+
+func withRetryOf(c aggregate.Prepare, id events.EffectID) aggregate.Prepare {
+	c.RetryOf = id
+	return c
+}
+
+// However late a copy arrives, and whether or not it also sets Retry, it creates no further attempt.
+func TestCopiesOfRetryOfCreateOneAttempt(t *testing.T) {
+	w := newRetryFixture(t)
+	first := w.addRateLimitedAttempt()
+	w.openTask("next", time.Hour)
+	request := withRetryOf(newRetryWithTask("next"), first)
+	request.Retry = false
+	second := w.mustDo(request)
+	if v := w.view(second); v.RetryNumber != 2 || v.TaskID != "next" {
+		t.Fatalf("got attempt %d under task %s, want attempt 2 under task next", v.RetryNumber, v.TaskID)
+	}
+	w.wantRepeat(request, second)
+	w.mustDo(w.RateLimited(w.mustDo(w.Claim(second))))
+	w.wantRepeat(request, second)
+	w.wantRepeat(withRetry(request), second)
+
+	third := w.mustDo(withRetryOf(request, second))
+	if got := w.view(third).RetryNumber; got != 3 {
+		t.Fatalf("attempt = %d, want 3", got)
+	}
+	w.mustDo(w.Report(w.mustDo(w.Claim(third)), events.OutcomeSucceeded, nil))
+	for _, id := range []events.EffectID{first, second, third} {
+		w.wantRepeat(withRetryOf(request, id), third)
+	}
+}
+
+func TestRetryOfAnotherEffectIsAPlainRequest(t *testing.T) {
+	w := newRetryFixture(t)
+	first := w.addRateLimitedAttempt()
+	w.openTask("next", time.Hour)
+	// A new step gets its first attempt, which is not linked to the effect.
+	other := w.mustDo(withRetryOf(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"other","amount":1}`, "run", "other"), first))
+	if v := w.view(other); other == first || v.RetryNumber != 0 {
+		t.Errorf("got effect %s with retry number %d, want the first attempt of a new step", other, v.RetryNumber)
+	}
+	w.mustDo(w.RateLimited(w.mustDo(w.Claim(other))))
+	for _, id := range []events.EffectID{other, "no-such-effect"} {
+		w.wantRepeat(withRetryOf(submitCharge("pay"), id), first)
+		// Only a retry may change the task.
+		if d := w.Do(withRetryOf(newRetryWithTask("next"), id)); d.Refusal == nil || d.Refusal.Code != wire.BindingMismatch {
+			t.Errorf("refusal with another task = %v, want binding_mismatch", d.Refusal)
+		}
+	}
+	changed := newModifiedRetry(func(r *wire.PrepareRequest) { r.Payload = events.Raw(`{"account":"a1","amount":900}`) })
+	if d := w.Do(withRetryOf(changed, first)); d.Refusal == nil || d.Refusal.Code != wire.BindingMismatch {
+		t.Errorf("refusal with another payload = %v, want binding_mismatch", d.Refusal)
+	}
+}
+
+func TestRetryOfUnconditionalWriteMayOverwrite(t *testing.T) {
+	for _, tc := range []struct {
+		method       string
+		precondition events.Raw
+		want         bool
+	}{{"PUT", nil, true}, {"PUT", events.Raw(`{"etag":"7"}`), false}, {"POST", nil, false}} {
+		w := newHoldFixture(t, "")
+		text := fmt.Sprintf(heldContract, 2, "precondition: {header: If-Match, from: precondition.etag}")
+		w.runAndExpect("", aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(text, "POST", tc.method, 1))})
+		submit := w.newSubmitCommand(rehearsal.Producer, "pay", "t", "a")
+		submit.Request.Precondition = tc.precondition
+		id := w.runAndExpect("", submit).EffectID
+		w.runAndExpect("", w.Claim(id))
+		report := w.Report(id, events.OutcomeNoEffect, nil)
+		report.Result.Reason, report.Result.Evidence.Status = events.ReasonNotSent, 0
+		w.runAndExpect("", report)
+		for _, replace := range []bool{false, true} {
+			remedy := w.State.Verdict(id, aggregate.Conditions{}, w.At).Remedy(wire.EffectRetry, replace)
+			if remedy == nil || slices.Contains(remedy.Risks, wire.RiskOverwrite) != tc.want {
+				t.Errorf("%s with precondition %s: remedy = %+v, want the risk of overwriting: %t", tc.method, tc.precondition, remedy, tc.want)
+			}
+		}
+	}
 }

@@ -1,29 +1,315 @@
 package aggregate
 
-import "github.com/effectd/effectd/events"
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"time"
 
-// markUnknown records that a send has no proven outcome. The effect keeps its reservation (invariant
-// A6). An automatic pause is in the same entry, so that no effect can be claimed between the two events.
-func (t *draft) markUnknown(e *Effect, d events.Unknown) {
-	t.emitEffectEvent(e, events.SystemActor, d)
-	t.pauseAfterUnknown(e)
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// Limits on reconciliation (specification section 9).
+const (
+	MaxAttempts            = 8
+	DefaultAttemptDeadline = 30 * time.Second
+	MaxAttemptDeadline     = 10 * time.Minute
+	resubmitMargin         = time.Minute
+)
+
+// MaxEvidence is the maximum size in bytes of an operator's evidence document, and of the evidence
+// that a rule extracts from a response.
+const MaxEvidence = 8 << 10
+
+// decide authorizes a single, time-limited reconciliation attempt for an effect whose outcome is
+// unknown.
+func (c StartAttempt) decide(t *draft) *wire.Error {
+	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
+	if refusal != nil {
+		return refusal
+	}
+	e, refusal := t.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionReconcile)
+	if refusal != nil {
+		return refusal
+	}
+	completes := t.isCompletionQuery(e, c.Method)
+	switch {
+	case e.State == wire.StateSettled && !completes:
+		t.d.Repeat = true
+		return nil
+	case e.State != wire.StateUnknown && !completes:
+		return wire.NewError(wire.IllegalTransition, "an effect can be reconciled only if its outcome is unknown")
+	case e.Running() != nil:
+		return wire.NewError(wire.AttemptInProgress, "a reconciliation attempt is already running")
+	case e.countedAttempts() >= MaxAttempts:
+		return wire.NewError(wire.ReconciliationUnsupported, "the effect has reached the maximum number of reconciliation attempts")
+	}
+	deadline := DefaultAttemptDeadline
+	if c.DeadlineMS > 0 {
+		deadline = time.Duration(c.DeadlineMS) * time.Millisecond
+	}
+	if deadline > MaxAttemptDeadline {
+		return wire.FieldError(wire.InvalidRequest, "deadline_ms", "must not be longer than ten minutes")
+	}
+	method := c.Method
+	method = cmp.Or(method, events.MethodQuery)
+	contract := t.s.contract(&e.Prepared.Binding)
+	if contract == nil {
+		return wire.NewError(wire.ReconciliationUnsupported, "the effect's contract is not registered")
+	}
+	end := t.in.At.Add(deadline)
+	if user.ExpiresAt != 0 && t.s.Format() >= 3 {
+		end = min(end, user.ExpiresAt)
+	}
+	switch method {
+	case events.MethodQuery:
+		if !contract.Contract.Supports()["query"] {
+			return wire.FieldError(wire.ReconciliationUnsupported, "method", "the operation does not declare a query")
+		}
+	case events.MethodResubmitSameKey:
+		if refusal := checkResubmittable(e, contract.Contract, end, c.CredentialSHA256); refusal != nil {
+			return refusal
+		}
+		if refusal := t.s.checkResubmitAuthority(e, user, t.in.At); refusal != nil {
+			return refusal
+		}
+		for _, task := range t.s.taskWithAncestors(e.Tenant, e.TaskID()) {
+			end = min(end, task.ExpiresAt)
+		}
+	default:
+		return wire.FieldError(wire.InvalidRequest, "method", "must be \"query\" or \"resubmit_same_key\"")
+	}
+	t.emitAttemptStart(e, c.Actor(), method, c.Dispatcher, end)
+	return nil
 }
 
-// markLost marks an effect as unknown because its dispatcher will not report a result in time.
-func (t *draft) markLost(e *Effect) {
-	if e.IsCall() {
-		t.markUnreported(e)
-		return
+// isCompletionQuery reports whether a reconciliation attempt with method m is a query for the final
+// result of an accepted job. It returns false for a resubmission, because an accepted job is never
+// resubmitted.
+func (t *draft) isCompletionQuery(e *Effect, m events.Method) bool {
+	op := t.s.contract(&e.Prepared.Binding)
+	return t.s.isCompletable(e) && m != events.MethodResubmitSameKey && op != nil && op.Contract.Supports()["query"]
+}
+
+// emitAttemptStart emits the event that starts a reconciliation attempt. The attempt must already
+// have been authorized.
+func (t *draft) emitAttemptStart(e *Effect, by events.Actor, m events.Method, d events.Dispatcher, deadline events.Instant) {
+	t.d.AttemptID = events.AttemptID(t.nextID())
+	t.emitEffectEvent(e, by, events.ReconcileStarted{AttemptID: t.d.AttemptID, Method: m, AuthorizedBy: by, Dispatcher: d, Deadline: deadline})
+}
+
+// lookupEffectForOperator looks up the effect that an operator wants to act on, within the
+// operator's tenant. It returns an error if the policy does not allow the action, or if the
+// operator is the user who requested the effect.
+func (t *draft) lookupEffectForOperator(c Caller, user events.User, id events.EffectID, action string) (*Effect, *wire.Error) {
+	e, refusal := t.findTenantEffect(c, id)
+	if refusal != nil {
+		return nil, refusal
 	}
-	ended := t.s.hasIncarnationEnded(e.Claim.Dispatcher)
-	detail := "the dispatcher did not report a result before the deadline"
-	if ended {
-		detail = "the process that claimed the effect has exited"
+	if e.isOwnedBy(user) {
+		return nil, wire.NewError(wire.Forbidden, "you cannot perform this action on your own effect")
 	}
-	evidence := events.Evidence{Source: "ledger", At: t.in.At, Detail: detail}
-	if t.s.isReadOnly(e) {
-		t.settleReadOnly(e, events.ReasonDispatcherLost, evidence, false)
-		return
+	if op := t.s.contract(&e.Prepared.Binding); op != nil {
+		if allowed, _ := t.s.authorize(action, user, op.Contract, t.s.policyContext(e, op.Contract)); allowed.Allow {
+			return e, nil
+		}
 	}
-	t.markUnknown(e, events.Unknown{Reason: events.ReasonDispatcherLost, SendEnded: ended, Evidence: &evidence})
+	return nil, wire.NewError(wire.PolicyDenied, "the owner's policy does not allow "+action)
+}
+
+// decide records the result of an attempt. Only a conclusive result settles the effect.
+func (c EndAttempt) decide(t *draft) *wire.Error {
+	e := t.s.Effect(c.EffectID)
+	if e == nil {
+		return wire.NoSuchEffect()
+	}
+	t.d.EffectID, t.d.AttemptID, t.d.Repeat = e.ID, c.AttemptID, true
+	c.Result = t.enforceRequiredEvidence(e, t.s.sanitizeResult(e, c.Result))
+	c.Result = t.s.withoutEarlierResult(e, c)
+	if e.cannotEndCall(c.Result) {
+		c.Result = c.Result.withoutProof("the result proves nothing, because the producer may still perform the action, or the result may be an earlier attempt's")
+	}
+	running := e.Running()
+	if running == nil || running.AttemptID != c.AttemptID {
+		t.recordLateResult(e, c)
+		return nil
+	}
+	if c.NotFound || running.Method == events.MethodQuery {
+		c = t.judgeAbsence(e, c)
+	}
+	actor, result, settled := running.AuthorizedBy, c.Result, e.State == wire.StateSettled
+	evidence := t.s.trimInconclusive(result).Evidence
+	// The service's result is stored with the settlement or completion, not with the attempt.
+	evidence.Result, evidence.ResultSealed = nil, ""
+	lacksFinalOutcome := settled && !result.isFinal()
+	if result.Outcome == events.OutcomeUnknown || lacksFinalOutcome {
+		e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
+			Unanswered: c.Unanswered && t.s.Format() >= 2})
+		t.d.Repeat = false
+		if t.s.ReportsOtherJob(e, result) {
+			t.recordContradiction(e, actor, result)
+		}
+		return nil
+	}
+	e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptConclusive, Evidence: &evidence})
+	if settled {
+		t.complete(e, actor, result, settleOptions{attempt: c.AttemptID})
+		return nil
+	}
+	t.settleWithEvidence(e, actor, result, settleOptions{attempt: c.AttemptID})
+	return nil
+}
+
+// recordLateResult records the result of an attempt that was superseded or interrupted. Conclusive
+// evidence is never dropped, even if it arrives after the attempt has ended. An absence is, because
+// only a running query can meet its conditions.
+func (t *draft) recordLateResult(e *Effect, c EndAttempt) {
+	actor, completing := events.SystemActor, c.AttemptID == "" && e.Polling != nil // only a poll can lack an attempt
+	for _, a := range e.Attempts {
+		if a.AttemptID == c.AttemptID {
+			actor, completing = a.AuthorizedBy, a.Completing
+		}
+	}
+	isQuery, isAboutJob := !c.endsResubmission(e), completing || c.AttemptID == ""
+	e = t.s.evidenceOwner(e, c.Result)
+	switch {
+	case c.Result.Outcome == events.OutcomeUnknown:
+	case isQuery && t.s.isLateAbsence(e, c.Result, isAboutJob):
+	case completing && t.s.isCompletable(e) && c.Result.isFinal():
+		t.complete(e, actor, c.Result, settleOptions{})
+	case e.State == wire.StateSettled:
+		t.recordContradiction(e, actor, c.Result)
+	case e.State == wire.StateUnknown:
+		t.settleWithEvidence(e, actor, c.Result, settleOptions{late: true})
+	case e.State == wire.StateDispatched && e.ID != c.EffectID:
+		t.settleWithEvidence(e, actor, c.Result, settleOptions{})
+	}
+}
+
+// endsResubmission reports whether c is the end of a resubmission of e, and not of a query or a poll.
+func (c EndAttempt) endsResubmission(e *Effect) bool {
+	return slices.ContainsFunc(e.Attempts, func(a Attempt) bool {
+		return a.AttemptID == c.AttemptID && a.Method == events.MethodResubmitSameKey
+	})
+}
+
+// autoAttemptDelays lists how long to wait before each automatic reconciliation attempt. Each delay
+// is measured from the previous attempt or from the end of the settling window. The list has fewer
+// than [MaxAttempts] entries, so that operators can still make attempts after the automatic ones.
+var autoAttemptDelays = [...]time.Duration{time.Second, 30 * time.Second, 5 * time.Minute, 30 * time.Minute}
+
+// MaxAutoAttempts is the maximum number of automatic reconciliation attempts for an effect.
+const MaxAutoAttempts = len(autoAttemptDelays)
+
+// AutoAttempt is the command that starts an effect's next automatic reconciliation attempt. The
+// effect's contract must allow automatic attempts (specification section 9).
+type AutoAttempt struct {
+	EffectID   events.EffectID
+	Dispatcher events.Dispatcher
+}
+
+func (c AutoAttempt) decide(t *draft) *wire.Error {
+	e := t.s.Effect(c.EffectID)
+	t.d.EffectID = c.EffectID
+	if !t.s.IsAutoDue(e, t.in.At) {
+		t.d.Repeat = true
+		return nil
+	}
+	t.emitAttemptStart(e, events.SystemActor, events.MethodQuery, c.Dispatcher, t.in.At.Add(AutoDeadline(t.s.contract(&e.Prepared.Binding).Contract)))
+	return nil
+}
+
+// AutoDeadline returns the time limit of an automatic query. Each page of a paged query may have to
+// wait for the operation's rate, and for a send that takes the turn before it.
+func AutoDeadline(c *operation.Contract) time.Duration {
+	if !c.Reconcile.IsPaged() {
+		return DefaultAttemptDeadline
+	}
+	interval := c.Rate.Interval()
+	if c.PerResource != nil {
+		interval += c.PerResource.Rate.Interval()
+	}
+	return min(DefaultAttemptDeadline+2*operation.MaxPages*interval, MaxAttemptDeadline)
+}
+
+// IsAutoDue reports whether an automatic attempt for the effect may start at the given time.
+func (s *State) IsAutoDue(e *Effect, at events.Instant) bool {
+	due := s.nextAutoAttemptTime(e)
+	return due != 0 && due <= at
+}
+
+// IsAutoPostponed reports whether the node holds back a due automatic query, because the absence of the effect
+// would not count at the given time. The schedule in the state, and so [State.IsAutoDue], ignores that.
+// `sendEndedAt` is as in [EndAttempt].
+func (s *State) IsAutoPostponed(e *Effect, sendEndedAt, at events.Instant) bool {
+	return e != nil && e.State == wire.StateUnknown && s.autoQueryTime(e.withSendEndedAt(sendEndedAt), at) > at
+}
+
+// autoQueryTime returns when the node makes its next automatic query about the unknown effect e. That is zero
+// if it makes none, and [Never] until another node has restarted.
+//
+// The first query is always on schedule, because it can find the action. A later one waits for a settling
+// window that has begun, and the last one until an absence can count.
+func (s *State) autoQueryTime(e *Effect, at events.Instant) events.Instant {
+	due, made := s.nextAutoAttemptTime(e), e.countAutoAttempts()
+	if due == 0 || made == 0 {
+		return due
+	}
+	term := s.expectedTerm(e, at)
+	hasWindowBegun := term.from <= max(due, at).Add(s.settlingWindow(e))
+	if term.obstacle == "" && (hasWindowBegun || made == MaxAutoAttempts-1) {
+		return max(due, term.from)
+	}
+	return due
+}
+
+func (e *Effect) countAutoAttempts() (n int) {
+	for i := range e.Attempts {
+		if e.Attempts[i].AuthorizedBy == events.SystemActor {
+			n++
+		}
+	}
+	return n
+}
+
+// DueAuto yields the effects for which [State.IsAutoDue] is true, the longest overdue first.
+func (s *State) DueAuto(at events.Instant) iter.Seq[events.EffectID] {
+	return func(yield func(events.EffectID) bool) {
+		s.auto.Scan(func(key string, id events.EffectID) bool { return dueKeyTime(key) <= at && yield(id) })
+	}
+}
+
+// NextAuto returns the effect whose automatic reconciliation attempt is due next, and the due time.
+// It returns zero values if no attempt is scheduled.
+func (s *State) NextAuto() (events.EffectID, events.Instant) {
+	_, id, _ := s.auto.Min()
+	return id, earliestTimeInIndex(s.auto)
+}
+
+// nextAutoAttemptTime returns the time of an effect's next automatic attempt, or zero if there is
+// none.
+func (s *State) nextAutoAttemptTime(e *Effect) events.Instant {
+	switch {
+	case e == nil || e.Running() != nil:
+		return 0
+	case e.Polling != nil:
+		return e.Polling.Next
+	case e.State != wire.StateUnknown || e.countedAttempts() >= MaxAttempts:
+		return 0
+	}
+	o := s.contract(&e.Prepared.Binding)
+	if o == nil || o.Contract.Reconcile == nil || !o.Contract.Reconcile.Auto {
+		return 0
+	}
+	from, made := e.Unknown.Since.Add(o.Contract.Reconcile.SettlingWindow), e.countAutoAttempts()
+	for _, a := range e.Attempts {
+		from = max(from, a.StartedAt)
+	}
+	if made >= MaxAutoAttempts {
+		return 0
+	}
+	return from.Add(autoAttemptDelays[made])
 }

@@ -1,8 +1,16 @@
 package aggregate
 
 import (
+	"bytes"
 	"cmp"
+	"iter"
+	"slices"
+	"strings"
+	"sync"
 
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -271,4 +279,173 @@ func (s *State) MaySeeTask(c Caller, t *Task) bool {
 		return false
 	}
 	return s.Holds(t, c.Actor()) || s.isOpener(t, c.Actor()) || user.Role == events.RoleOperator || user.Role == events.RoleAuditor
+}
+
+// A Search matches effects by a substring of their resource, step, run, business key or references:
+// those of the provider, and those that an operator cited as evidence. Strings are normalized like
+// business keys, so matching is case-insensitive. The zero Search matches every effect.
+// In a [State.ListedView], it also matches the directory and the short arguments.
+type Search struct{ term string }
+
+// SearchFor returns a Search for the given text.
+func SearchFor(text string) Search { return Search{operation.NormalizeKey(text)} }
+
+// String returns the normalized text.
+func (s Search) String() string { return s.term }
+
+// Matches reports whether any searchable field of x contains the search text.
+func (s Search) Matches(x *wire.Effect) bool {
+	return s.term == "" || s.occursIn(x.Resource) || s.occursIn(string(x.CausalID)) || s.occursIn(string(x.RunID)) || s.occursIn(x.ProviderRef) ||
+		s.occursIn(x.BusinessKey) || x.Completion != nil && (s.occursIn(x.Completion.ProviderRef) || s.occursIn(x.Completion.Evidence.Reference)) ||
+		s.occursIn(x.Directory) || s.occursIn(x.ShortArguments) ||
+		x.Evidence != nil && s.occursIn(x.Evidence.Reference) ||
+		slices.ContainsFunc(x.Corrections, func(c wire.Correction) bool { return s.occursIn(c.Evidence.Reference) }) ||
+		slices.ContainsFunc(x.Contradicted, func(c events.Contradicted) bool { return s.occursIn(c.ProviderRef) || s.occursIn(c.Evidence.Reference) })
+}
+
+// OtherReferences returns the references that a [Search] finds in addition to the provider
+// references of the effect's settlement and completion.
+func (e *Effect) OtherReferences() (all []string) {
+	if e.Settled != nil {
+		all = append(all, e.Settled.Evidence.Reference)
+	}
+	if e.Completion != nil {
+		all = append(all, e.Completion.Evidence.Reference)
+	}
+	for _, c := range e.Corrections {
+		all = append(all, c.Evidence.Reference)
+	}
+	for _, c := range e.Contradicted {
+		all = append(all, c.ProviderRef, c.Evidence.Reference)
+	}
+	return slices.DeleteFunc(all, func(ref string) bool { return ref == "" })
+}
+
+func (s Search) occursIn(text string) bool {
+	return text != "" && strings.Contains(operation.NormalizeKey(text), s.term)
+}
+
+// ListedCost returns the cost by which lists filter an effect. It is the current cost of a settled
+// effect, and the maximum cost of any other. The caller must not modify the result.
+func (e *Effect) ListedCost() events.Amounts {
+	if e.State == wire.StateSettled {
+		return e.currentCost()
+	}
+	return e.Prepared.Binding.MaxCost
+}
+
+// FieldValues returns the names and values by which a [wire.FieldFilter] finds an effect. They include
+// each element of an array.
+func (s *State) FieldValues(p *events.Prepared) iter.Seq2[string, string] {
+	return func(yield func(string, string) bool) {
+		for name, value := range s.listedFields(p) {
+			if !yield(name, wire.FieldText(value)) {
+				return
+			}
+			if value[0] != '[' {
+				continue
+			}
+			for _, element := range childrenOf(value) {
+				if !yield(name, wire.FieldText(element)) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// ShownFields returns those of the named exposed fields that an effect has, or nil if it has none. The
+// caller must check that the reader may see the effect and read the log.
+func (s *State) ShownFields(p *events.Prepared, names []string) (shown map[string]events.Raw) {
+	for name, value := range s.listedFields(p) {
+		if !slices.Contains(names, name) && !slices.Contains(names, wire.AnyField) {
+			continue
+		}
+		if shown == nil {
+			shown = map[string]events.Raw{}
+		}
+		shown[name] = value
+	}
+	return shown
+}
+
+// listedFields returns the exposed fields that a list can compare and show. They come from the log's
+// entry alone, so shredding does not change them.
+func (s *State) listedFields(p *events.Prepared) iter.Seq2[string, events.Raw] {
+	return func(yield func(string, events.Raw) bool) {
+		op, logged := s.contract(&p.Binding), p.Payload
+		if p.PayloadRef != "" {
+			logged = p.Exposed
+		}
+		if op == nil || !bytes.HasPrefix(logged, []byte("{")) {
+			return
+		}
+		for name, value := range childrenOf(logged) {
+			if isListedField(op.Contract, name) && !yield(name, value) {
+				return
+			}
+		}
+	}
+}
+
+// isListedField leaves out the arguments of a guarded call and their digest, because they may contain
+// credentials.
+func isListedField(c *operation.Contract, name string) bool {
+	isArgument := c.Guarded && strings.HasPrefix(name, "arguments")
+	return !isArgument && slices.Contains(c.Exposes, name)
+}
+
+var childDecoders = sync.Pool{New: func() any { return new(jsontext.Decoder) }}
+
+// childrenOf returns the members of a JSON object, or the elements of an array with empty names.
+func childrenOf(parent events.Raw) iter.Seq2[string, events.Raw] {
+	return func(yield func(string, events.Raw) bool) {
+		d := childDecoders.Get().(*jsontext.Decoder)
+		defer childDecoders.Put(d)
+		d.Reset(bytes.NewReader(parent), jsontext.AllowDuplicateNames(true))
+		// next returns a part of parent, or nil at its end.
+		next := func() events.Raw {
+			if kind := d.PeekKind(); kind == '}' || kind == ']' {
+				return nil
+			}
+			value, err := d.ReadValue()
+			if err != nil {
+				return nil
+			}
+			end := int(d.InputOffset())
+			return parent[end-len(value) : end : end]
+		}
+		_, _ = d.ReadToken() // an error recurs in the next read
+		for {
+			name := ""
+			if parent[0] == '{' {
+				name = wire.FieldText(next())
+			}
+			if value := next(); value == nil || !yield(name, value) {
+				return
+			}
+		}
+	}
+}
+
+// HasCollected reports whether an effect has been collected. A tenant, or a tenant and a run, narrow
+// the question unless they are empty.
+func (s *State) HasCollected(tenant events.Tenant, run events.RunID) bool {
+	prefix := ""
+	switch {
+	case tenant == "":
+	case run == "":
+		prefix = runKey(tenant, "")
+	default:
+		prefix = causalKey(tenant, run, "")
+	}
+	for key, c := range scanMergedRecords(s, s.causal, KindCausal, prefix) {
+		if !strings.HasPrefix(key, prefix) {
+			break
+		}
+		if c.Collected {
+			return true
+		}
+	}
+	return false
 }

@@ -10,7 +10,7 @@
 
 claimed twice:
   guarantee: An admitted effect is claimed once
-  file: aggregate/claim.go
+  file: aggregate/sending.go
   old: "if e.State != wire.StateAdmitted || isSpent {\n\t\tt.d.Repeat = true"
   new: "if e.State.Terminal() || isSpent {\n\t\tt.d.Repeat = true"
   test: aggregate.TestEveryCommandInEveryState
@@ -59,14 +59,14 @@ failed resource stays in front:
 
 resource test holds the version:
   guarantee: A failing resource does not hold the effects of others
-  file: aggregate/hold.go
+  file: aggregate/pause_hold.go
   old: "case was.Claim.ResourceTest &&"
   new: "case false &&"
   test: dispatcher.TestSimultaneousTestsDelayNoOtherResource
 
 resource test delays the untried:
   guarantee: A failing resource does not hold the effects of others
-  file: aggregate/holdprobe.go
+  file: aggregate/pause_hold.go
   old: "return h.hasTwoSchedules() && h.indexTried(resource) < 0"
   new: "return false"
   test: dispatcher.TestFailedTestsDelayNoOtherResource
@@ -80,7 +80,7 @@ resource tests fill the slots:
 
 resource counts twice:
   guarantee: A failing resource does not hold the effects of others
-  file: aggregate/hold.go
+  file: aggregate/pause_hold.go
   old: "if pacing.PerResource != nil {"
   new: "if false {"
   test: aggregate.TestResourceCountsOnceTowardHold
@@ -101,7 +101,7 @@ resource is released by another:
 
 resource is hidden in a cohort:
   guarantee: A failing resource gets only tests
-  file: aggregate/cohortconcern.go
+  file: aggregate/waiting_reports.go
   old: "if standIn.HeldResources == nil {"
   new: "if true {"
   test: embedded/internal/holdreason.TestHeldResourceIsReportedBesideHealthyOnes
@@ -136,7 +136,7 @@ new leader sends before it knows the holds:
 
 throttled probe doubles the delay:
   guarantee: The end of an outage releases
-  file: aggregate/holdprobe.go
+  file: aggregate/pause_hold.go
   old: "if !isThrottled {"
   new: "if true {"
   test: dispatcher.TestThrottledTestKeepsNoLongDelay
@@ -199,7 +199,7 @@ missing secret ends effects:
 
 missing secret unbinds permits:
   guarantee: A permit that is issued while a secret is missing keeps the operation's account
-  file: aggregate/missingsecret.go
+  file: aggregate/secret.go
   old: "given.SHA256 = last.SHA256"
   new: "given.SHA256 = \"\""
   test: dispatcher.TestMissingSecretHoldsEffects
@@ -248,14 +248,14 @@ sleeping sweep ignores deadlines:
 
 already sent key is requested:
   guarantee: Nothing is sent with a key that the owner
-  file: aggregate/lifts.go
+  file: aggregate/approval_lifts.go
   old: "if t.s.isAlreadySentAt(e, t.in.At) {"
   new: "if false {"
   test: aggregate.TestAlreadySentKeyStopsEveryWayToSend
 
 already sent key is claimed:
   guarantee: Nothing is sent with a key that the owner
-  file: aggregate/sendcheck.go
+  file: aggregate/sending.go
   old: "if s.isAlreadySent(e) {"
   new: "if false {"
   test: aggregate.TestAlreadySentKeyStopsEveryWayToSend
@@ -297,35 +297,35 @@ already sent keys from the wrong column:
 
 sent step hides its business key:
   guarantee: A step that was already sent
-  file: aggregate/alreadysent.go
+  file: aggregate/restore_alreadysent.go
   old: 'if key == "" || !t.s.hasSentKeys(o) {'
   new: "if true {"
   test: aggregate.TestAlreadySentStepStopsOtherStepsOfItsAction
 
 sent step of a lost task hides its business key:
   guarantee: A step that was already sent
-  file: aggregate/alreadysent.go
+  file: aggregate/restore_alreadysent.go
   old: "sent == nil || sent.HasRevealed"
   new: "sent == nil || !sent.HasRevealed"
   test: aggregate.TestAlreadySentStepStopsOtherStepsOfItsAction
 
 wrong clock allows a resubmission:
   guarantee: An effect that was claimed before the clock
-  file: aggregate/resubmit.go
+  file: aggregate/unknown_resubmit.go
   old: "if s.hasUncertainKeyAge(e) {"
   new: "if false {"
   test: aggregate.TestWrongClockPreventsResubmissionAndAbsence
 
 wrong clock exceeds a limit:
   guarantee: An effect that a wrong clock admitted over a limit
-  file: aggregate/sendcheck.go
+  file: aggregate/sending.go
   old: "kind == byClaim && s.isOverLimitByConfirmedClock(e, at)"
   new: "false"
   test: aggregate.TestConfirmedClockStopsEffectOverLimit
 
 wrong clock proves not found:
   guarantee: An effect that was claimed before the clock
-  file: aggregate/absence.go
+  file: aggregate/unknown_absence.go
   old: "case s.HasUncertainSendTime(e):"
   new: "case false:"
   test: aggregate.TestWrongClockPreventsResubmissionAndAbsence
@@ -360,7 +360,7 @@ loser of the claim sends:
 
 claim of a crashed process counts as not sent:
   guarantee: No effect reaches the service twice
-  file: aggregate/sweep.go
+  file: aggregate/unsent_sweep.go
   old: t.markLost(e)
   new: 't.settleWithEvidence(e, events.SystemActor, Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonNotSent, Evidence: events.Evidence{Source: "ledger", At: t.in.At}}, settleOptions{})'
   test: embedded/internal/recoverytest.TestInvariantsHoldAtEveryCrashPoint
@@ -441,14 +441,14 @@ retried claim is granted again:
 
 ended incarnation claims:
   guarantee: Once an incarnation of a node has ended
-  file: aggregate/claim.go
+  file: aggregate/sending.go
   old: if t.s.hasIncarnationEnded(c.Dispatcher) {
   new: if false {
   test: aggregate.TestEveryCommandInEveryState
 
 collected request looks new:
   guarantee: A repeated request refers to the same step
-  file: aggregate/prepare.go
+  file: aggregate/request.go
   old: 'case known == nil:'
   new: 'case known == nil || known.Collected:'
   test: aggregate.TestEveryCommandInEveryState
@@ -543,7 +543,7 @@ guard ignores a cancellation that crosses the result:
 
 guard repeats an unknown call unasked:
   guarantee: A guarded write is sent only with its claim
-  file: aggregate/prepare.go
+  file: aggregate/request.go
   old: t.checkUnreviewedCall(about); refusal != nil
   new: t.checkUnreviewedCall(about); false
   test: aggregate.TestPolicyPermitsNoRepeatOfAnOpenGuardedCall
@@ -552,35 +552,35 @@ guard repeats an unknown call unasked:
 
 every lost send counts as a read:
   guarantee: An effect whose response is lost is settled as
-  file: aggregate/settle.go
+  file: aggregate/result.go
   old: 'case e.State == wire.StateDispatched && t.s.isReadOnly(e):'
   new: 'case e.State == wire.StateDispatched && (t.s.isReadOnly(e) || over):'
   test: aggregate.TestEveryCommandInEveryState
 
 success needs no evidence:
   guarantee: No success is recorded without the evidence
-  file: aggregate/demand.go
+  file: aggregate/unknown_operator.go
   old: if lacks == "" {
   new: if true {
   test: aggregate.TestSuccessRequiresMandatoryEvidence
 
 second reference is no contradiction:
   guarantee: Evidence that differs in outcome, reference or cost
-  file: aggregate/contradiction.go
+  file: aggregate/evidence.go
   old: (retried || !isLateAcceptance)
   new: retried
   test: aggregate.TestEvidenceThatDiffersIsAContradiction
 
 delayed correction is applied:
   guarantee: A cost falls only through
-  file: aggregate/correct.go
+  file: aggregate/evidence_correct.go
   old: statement.Number != n+1
   new: statement.Number > n+1
   test: aggregate.TestWrongCorrectionIsRefused
 
 cost is lowered without a signature:
   guarantee: A cost falls only through
-  file: aggregate/operator.go
+  file: aggregate/unknown_operator.go
   old: c.Cost[u] < e.Prepared.Binding.MaxCost[u] ||
   new: ''
   test: aggregate.TestOperatorStatesTheCost
@@ -596,70 +596,70 @@ corrected job is free by default:
 
 operator settles its own effect:
   guarantee: Logged attempts run one at a time
-  file: aggregate/reconcile.go
+  file: aggregate/unknown.go
   old: if e.isOwnedBy(user) {
   new: if false {
   test: aggregate.TestOperatorCannotActOnOwnEffect
 
 not found is proof while a program runs:
   guarantee: '"Not found" is proof only if'
-  file: aggregate/absence.go
+  file: aggregate/unknown_absence.go
   old: '&& !hasProgramExited(e)'
   new: '&& false'
   test: aggregate.TestNotFoundIsInconclusiveUntilProgramExits
 
 settling window ends during the query:
   guarantee: '"Not found" is proof only if'
-  file: aggregate/absence.go
+  file: aggregate/unknown_absence.go
   old: e.Running().StartedAt >= term.from
   new: t.in.At >= term.from
   test: aggregate.TestNotFoundIsJudgedAtTheStartOfTheQuery
 
 absence counts at once:
   guarantee: An absence frees a step only
-  file: aggregate/absence.go
+  file: aggregate/unknown_absence.go
   old: 'case r.showsNoRecord(), r.Retry:'
   new: 'case false:'
   test: reconciler.TestEachRuleWaitsForItsProof
 
 absence is retried without a window:
   guarantee: An absence frees a step only
-  file: aggregate/absence.go
+  file: aggregate/unknown_absence.go
   old: 'kind == strictAbsence && window <= 0'
   new: 'false'
   test: reconciler.TestEachRuleWaitsForItsProof
 
 absence of an ended query counts:
   guarantee: An absence frees a step only
-  file: aggregate/reconcile.go
+  file: aggregate/unknown.go
   old: 'case isQuery && t.s.isLateAbsence'
   new: 'case false && isQuery && t.s.isLateAbsence'
   test: reconciler.TestEachRuleWaitsForItsProof
 
 absence completes a job:
   guarantee: An absence frees a step only
-  file: aggregate/absence.go
+  file: aggregate/unknown_absence.go
   old: 'if r.Retry && r.isAbsence() {'
   new: 'if false {'
   test: reconciler.TestEachRuleWaitsForItsProof
 
 absence counts after the key has expired:
   guarantee: An absence frees a step only
-  file: aggregate/absence.go
+  file: aggregate/unknown_absence.go
   old: 'endsTooLate || at >= e.Claim.IdempotencyUntil'
   new: 'endsTooLate'
   test: reconciler.TestAbsenceLeadsToARetryOnlyWhileTheKeyIsRetained
 
 absences are retried without a limit:
   guarantee: An absence frees a step only
-  file: aggregate/keeptrying.go
+  file: aggregate/retry_keeptrying.go
   old: '>= maxAttemptsAfterAbsence'
   new: '> maxAttemptsAfterAbsence'
   test: reconciler.TestLedgerMakesFiveAttemptsAfterAbsences
 
 an earlier attempt ends the next one:
   guarantee: An absence frees a step only
-  file: aggregate/absence.go
+  file: aggregate/unknown_absence.go
   old: '!r.showsNoRecord() && s.mayBeEarlierRecord(e, r)'
   new: 'false'
   test: reconciler.TestRecordOfAnEarlierAttemptIsAnAbsence
@@ -673,63 +673,63 @@ an item of a list hides another:
 
 a gap hides no attempt:
   guarantee: An absence frees a step only
-  file: aggregate/absence.go
+  file: aggregate/unknown_absence.go
   old: 'return s.precedesGap(e) && s.head.Gap.Confirmed &&'
   new: 'return false &&'
   test: reconciler.TestRecordFromBeforeAGapHidesNoLostAttempt
 
 key is resent without a margin:
   guarantee: An unknown effect is resubmitted only
-  file: aggregate/resubmit.go
+  file: aggregate/unknown_resubmit.go
   old: deadline.Add(resubmitMargin) >=
   new: deadline >=
   test: aggregate.TestResubmitRequiresKeyRetention
 
 replaced effect is resubmitted:
   guarantee: A resubmission needs everything that a claim needs
-  file: aggregate/sendcheck.go
+  file: aggregate/sending.go
   old: "kind == byResubmission && s.hasRival(e, forResubmission, at)"
   new: "false"
   test: aggregate.TestReplacedEffectIsNotResubmitted
 
 resubmitted after a gap:
   guarantee: A resubmission needs everything that a claim needs
-  file: aggregate/sendcheck.go
+  file: aggregate/sending.go
   old: kind == byResubmission && s.precedesGap(e)
   new: 'false'
   test: aggregate.TestEffectBeforeGapIsNotResubmitted
 
 settled during a resubmission:
   guarantee: An operator cannot record that an effect failed or did not happen
-  file: aggregate/operator.go
+  file: aggregate/unknown_operator.go
   old: c.Outcome != events.OutcomeSucceeded
   new: c.Outcome == events.OutcomeUnknown
   test: aggregate.TestOnlySuccessIsSettledDuringResubmission
 
 key released during a resubmission:
   guarantee: An operator cannot record that an effect failed or did not happen
-  file: aggregate/correct.go
+  file: aggregate/evidence_correct.go
   old: refusal != nil && c.ReleaseKey
   new: refusal != nil && false
   test: aggregate.TestKeyIsNotReleasedDuringResubmission
 
 key released while a job is running:
   guarantee: A business key cannot be released while an accepted job has no result
-  file: aggregate/latejob.go
+  file: aggregate/evidence.go
   old: len(e.RunningJobs) > 0 || e.corroboratedJob() == jobRunning
   new: len(e.RunningJobs) > 0
   test: aggregate/audit.TestJobAfterOperatorsSettlementKeepsTheKey
 
 webhook proves any outcome:
   guarantee: A webhook is evidence only with
-  file: aggregate/webhook.go
+  file: aggregate/unknown_job.go
   old: ' || !op.Contract.Webhook.Proves(c.Result.Outcome)'
   new: ''
   test: aggregate.TestWebhookWithUndeclaredOutcomeIsRejected
 
 no_effect is stated without a signature:
   guarantee: An operator's statement that nothing happened
-  file: aggregate/operator.go
+  file: aggregate/unknown_operator.go
   old: if c.Outcome == events.OutcomeNoEffect {
   new: if false {
   test: embedded/internal/effecttest.TestOperatorCanSettleUnknownEffect
@@ -752,35 +752,35 @@ late result allows a retry after a resubmission:
 
 ledger retry extends the expiry:
   guarantee: "The ledger's own retry has the same"
-  file: aggregate/keeptrying.go
+  file: aggregate/retry_keeptrying.go
   old: "expires, credential"
   new: "t.s.operatorExpiry(e, t.s.destinationOf(e).contract, t.in.At), credential"
   test: aggregate.TestLedgerRetriesWithTheSameRequest
 
 ledger retry ignores the advice:
   guarantee: "The ledger never retries past an approval,"
-  file: aggregate/keeptrying.go
+  file: aggregate/retry_keeptrying.go
   old: "t.s.stepAdvice(attempts, t.in.At) != wire.AdviceRetry"
   new: "false"
   test: aggregate.TestLedgerDoesNotRetryPastAControl
 
 operator approves own retry:
   guarantee: "An operator retries only what the producer"
-  file: aggregate/identity.go
+  file: aggregate/user.go
   old: "r != nil && r.ByUserID != \"\""
   new: "r != nil && false"
   test: aggregate.TestOperatorRetriesOnlyWhatTheProducerCould
 
 operator retry extends the expiry:
   guarantee: "An operator's retry never outlives the expiry"
-  file: aggregate/operatorretry.go
+  file: aggregate/retry_operator.go
   old: "cmp.Or(s.requestedExpiry(e), Never)"
   new: "Never"
   test: aggregate.TestOperatorNeverExtendsTheProducersExpiry
 
 collection ends the need for attention:
   guarantee: "Work that is not done, underway or"
-  file: aggregate/attentioncollected.go
+  file: aggregate/collection.go
   old: "n.Cause, n.ConcernFrom = c.Cause, c.From"
   new: "n.ConcernFrom = c.From"
   test: aggregate.TestEndedWorkNeedsAttentionUntilItIsDismissed
@@ -794,7 +794,7 @@ audit lets the ledger retry anything:
 
 retry gets a new key:
   guarantee: Every retry sends the same request
-  file: aggregate/prepare.go
+  file: aggregate/request.go
   old: p.nextRetry(), p.Prepared.Binding.IdempotencyKey
   new: p.nextRetry(), prepared.Binding.IdempotencyKey
   test: aggregate.TestRetrySendsTheSameRequest
@@ -906,7 +906,7 @@ revoked step is retried:
 
 older version avoids the business key:
   guarantee: A revoked step is not retried
-  file: aggregate/unique.go
+  file: aggregate/businesskey.go
   old: newest.Contract.Unique != nil {
   new: newest.Contract.Unique != nil && own.Unique != nil {
   test: aggregate.TestNewestKeyGovernsEveryVersion
@@ -927,7 +927,7 @@ hint suggests a new step:
 
 dropped step vanishes at collection:
   guarantee: A step that ends without its action
-  file: aggregate/notdonecollected.go
+  file: aggregate/collection.go
   old: if s.Format() < 5 {
   new: if true {
   test: aggregate.TestWhichStepsAreNotDone
@@ -955,21 +955,21 @@ attention misses an effect that its batch collects:
 
 attention misses the late job of a replaced attempt:
   guarantee: The list of what needs attention
-  file: aggregate/attentiondoubt.go
+  file: aggregate/attention.go
   old: "e != nil && e.hasQuietEvidence()"
   new: "e != nil && false"
   test: aggregate.TestLateJobOfAReplacedAttemptNeedsAttention
 
 failed job is collected before the doubt has ended:
   guarantee: The list of what needs attention
-  file: aggregate/attentiondoubt.go
+  file: aggregate/attention.go
   old: "e.Completion == nil ||"
   new: "true ||"
   test: aggregate.TestFailedJobOutlivesAnEarlierAttemptInDoubt
 
 attention takes a returned attempt for a rival:
   guarantee: The list of what needs attention
-  file: aggregate/notdone.go
+  file: aggregate/attention_notdone.go
   old: " || s.isReturnedAttempt(n, r.EffectID))"
   new: ")"
   test: aggregate.TestReturnedAttemptDoesNotHideItsStep
@@ -990,7 +990,7 @@ unknown effect is left to a kind without a subscriber:
 
 paid invoice is listed as not done:
   guarantee: A step that may have happened, or whose business key
-  file: aggregate/notdone.go
+  file: aggregate/attention_notdone.go
   old: n == nil || s.IsSuperseded(n) ||
   new: n == nil ||
   test: aggregate.TestWhichStepsAreNotDone
@@ -1004,7 +1004,7 @@ retry overtakes a denied correction:
 
 lost permit counts as a decision:
   guarantee: Work that a later policy ends
-  file: aggregate/undecided.go
+  file: aggregate/attention_notdone.go
   old: "!s.isForbidden(e.asNewRequest(), at)"
   new: "!s.isForbidden(e, at)"
   test: aggregate.TestWorkThatALaterPolicyEndsNeedsAttention
@@ -1013,77 +1013,77 @@ lost permit counts as a decision:
 
 stale request replaces the latest attempt:
   guarantee: Only a step's latest attempt is replaced
-  file: aggregate/replace.go
+  file: aggregate/replacement.go
   old: "!c.namesLatestAttempt(s, attempts) || c.Decided ||"
   new: "c.Replaces == \"\" || c.Decided ||"
   test: aggregate/internal/explorer.TestEveryShortHistory
 
 attempt in flight is replaced:
   guarantee: Only a step's latest attempt is replaced
-  file: aggregate/replace.go
+  file: aggregate/replacement.go
   old: "case st.State == wire.StateDispatched:"
   new: "case false:"
   test: aggregate.TestOnlyAnAttemptThatDoesNotStandIsReplaced
 
 refused replacement withdraws the open attempt:
   guarantee: A refused replacement withdraws nothing
-  file: aggregate/replace.go
+  file: aggregate/replacement.go
   old: "case refusal == nil, !isOpen:"
   new: "case true:"
   test: aggregate.TestRefusedReplacementWithdrawsNothing
 
 replacement keeps a declined key:
   guarantee: A replacement gets a new idempotency key
-  file: aggregate/replace.go
+  file: aggregate/replacement.go
   old: "return wasProcessed || s.isStepUndone"
   new: "return false && wasProcessed || s.isStepUndone"
   test: aggregate/internal/explorer.TestEveryShortHistory
 
 every replacement changes the key:
   guarantee: A replacement gets a new idempotency key
-  file: aggregate/replace.go
+  file: aggregate/replacement.go
   old: "return wasProcessed || s.isStepUndone"
   new: "return true || wasProcessed || s.isStepUndone"
   test: aggregate.TestOnlyAnAttemptThatDoesNotStandIsReplaced
 
 superseded payload counts as a repeat:
   guarantee: A repeated request with a superseded payload
-  file: aggregate/mismatch.go
+  file: aggregate/repeat.go
   old: "if slices.ContainsFunc(p.currentRequest(), c.matchesRequestDigest) {"
   new: "if slices.ContainsFunc(p, c.matchesRequestDigest) {"
   test: aggregate.TestSupersededPayloadChangesNothing
 
 attempt with an earlier key raises no doubt:
   guarantee: Evidence that a replaced attempt happened
-  file: aggregate/step.go
+  file: aggregate/retry.go
   old: "return attempt.mayHaveHappened()"
   new: "return false"
   test: aggregate/internal/explorer.TestEveryShortHistory
 
 late failure settles the replacement:
   guarantee: A result that may be a replaced attempt's
-  file: aggregate/webhook.go
+  file: aggregate/unknown_job.go
   old: "t.s.mayBeEarlierFailure(e, r)"
   new: "false"
   test: aggregate.TestLateFailureOfAReplacedAttemptSettlesNothing
 
 later key of a step is not already sent:
   guarantee: A step counts as already sent
-  file: aggregate/idempotencykey.go
+  file: aggregate/request_binding.go
   old: "range events.MaxStepKeys"
   new: "range 1"
   test: aggregate.TestEveryKeyOfAStepIsRecognizedAsAlreadySent
 
 attempt that is relied on is replaced:
   guarantee: An attempt on which a claimed effect relies
-  file: aggregate/replace.go
+  file: aggregate/replacement.go
   old: "case e.ReliedOn:"
   new: "case false:"
   test: aggregate.TestReplacementMeetsReferences
 
 older attempt without a key is replaced:
   guarantee: An attempt that ended before log format 6
-  file: aggregate/replace.go
+  file: aggregate/replacement.go
   old: "case s.mayHaveOtherName(e):"
   new: "case false:"
   test: aggregate.TestAttemptFromBeforeFormat6NeedsABusinessKey
@@ -1092,56 +1092,56 @@ older attempt without a key is replaced:
 
 correction names only the latest attempt:
   guarantee: A correction can name any attempt
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "return attempts.currentRequest().has(c.Replaces)"
   new: "return attempts.latest().EffectID == c.Replaces"
   test: aggregate.TestCorrectionActsOnTheLatestAttempt
 
 stale correction replaces a newer one:
   guarantee: A correction can name any attempt
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "return attempts.currentRequest().has(c.Replaces)"
   new: "return attempts.has(c.Replaces)"
   test: aggregate.TestCorrectionActsOnTheLatestAttempt
 
 correction in flight stops nothing:
   guarantee: A correction that finds its step in flight
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "if e == nil || c.lacksDigests(s, e) ||"
   new: "if e == nil || e.State == wire.StateDispatched || c.lacksDigests(s, e) ||"
   test: aggregate.TestCorrectionStopsAnAttemptInFlight
 
 blocked correction stops nothing:
   guarantee: A correction that a pause
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "if e == nil || c.lacksDigests(s, e) ||"
   new: "if e == nil || e.hasEnded() || c.lacksDigests(s, e) ||"
   test: aggregate.TestBlockedCorrectionStopsWhatAnOperatorCouldSend
 
 withdrawal leaves a correction waiting:
   guarantee: A withdrawal cancels the corrections
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "return e.Stop.IsWithdrawn"
   new: "return false"
   test: aggregate.TestWithdrawalCancelsAWaitingCorrection
 
 unadmitted later step is overlooked:
   guarantee: An operator does not send a request whose business key
-  file: aggregate/laterstep.go
+  file: aggregate/retry_reissue.go
   old: "case k != nil && k.LastUnadmitted != nil &&"
   new: "case false && k.LastUnadmitted != nil &&"
   test: aggregate.TestOperatorDoesNotSendWhatALaterStepHasRequested
 
 stopped payload replaces itself:
   guarantee: A stopped request is never retried
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "if !mayReturn {"
   new: "if false && !mayReturn {"
   test: aggregate.TestCorrectionStopsAnAttemptInFlight
 
 stopped request is reissued:
   guarantee: A stopped request is never retried
-  file: aggregate/reissue.go
+  file: aggregate/retry_reissue.go
   old: "case e.isStopped():"
   new: "case false:"
   test: aggregate.TestCorrectionStopsAnAttemptInFlight
@@ -1149,20 +1149,20 @@ stopped request is reissued:
 late correction is not reported:
   guarantee: A correction that comes too late
   file: aggregate/attention.go
-  old: "case e.awaitsCorrection():"
-  new: "case e.awaitsCorrection() && !s.isDone(e):"
+  old: "case e.awaitsCorrection():\n\t\treturn e.StepEnded.At"
+  new: "case e.awaitsCorrection() && !s.isDone(e):\n\t\treturn e.StepEnded.At"
   test: aggregate.TestLateCorrectionNeedsAttention
 
 denied correction stops nothing:
   guarantee: A queued correction that is denied
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "if e == nil || c.lacksDigests(s, e) ||"
   new: "if e == nil || c.Queued != 0 || c.lacksDigests(s, e) ||"
   test: aggregate.TestFaultyCorrectionStopsTheOldRequest
 
 refused direct correction stops nothing:
   guarantee: A direct correction stops the old request
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "if e == nil || c.lacksDigests(s, e) ||"
   new: "if e == nil || c.Queued == 0 || c.lacksDigests(s, e) ||"
   test: aggregate.TestFaultyCorrectionStopsTheOldRequest
@@ -1176,63 +1176,63 @@ malformed correction stops nothing:
 
 correction with an earlier ID stops nothing:
   guarantee: A correction that names a replaced request
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "!attempts.has(c.Replaces)"
   new: "!c.namesLatestAttempt(s, attempts)"
   test: aggregate.TestCorrectionWithAnEarlierIDStopsTheStep
 
 copy of an applied correction stops the step:
   guarantee: A correction that names a replaced request
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "case c.wasApplied(s, attempts), "
   new: "case "
   test: aggregate.TestOnlyTheSameReplacesMakesACopy
 
 return is not recorded:
   guarantee: A return to the stopped payload
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "case c.NoRevert, !e.isStopped():"
   new: "case true:"
   test: aggregate.TestWaitingReturnWins
 
 overtaken correction stops its successor:
   guarantee: A return to the stopped payload
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "e = s.previousAttempt(e)"
   new: "e = nil"
   test: aggregate.TestWaitingReturnWins
 
 denied step needs no business key:
   guarantee: A step that the policy has denied
-  file: aggregate/policydenial.go
+  file: aggregate/unsent.go
   old: " && !s.lacksBusinessKey(e)"
   new: ""
   test: aggregate.TestDeniedStepIsReissuedOnlyIfItIsStillWanted
 
 denied step cannot be stopped:
   guarantee: A step that the policy has denied
-  file: aggregate/policydenial.go
+  file: aggregate/unsent.go
   old: "e.wasDeniedOutright() && !s.survivesPolicyDenial(e)"
   new: "e.wasDeniedOutright()"
   test: aggregate.TestDeniedStepIsReissuedOnlyIfItIsStillWanted
 
 later denied step is overlooked:
   guarantee: A step that the policy has denied
-  file: aggregate/laterstep.go
+  file: aggregate/retry_reissue.go
   old: "wasNeverAccepted && s.Format() >= 8"
   new: "false"
   test: aggregate.TestDeniedStepIsReissuedOnlyIfItIsStillWanted
 
 return outlives a repeated correction:
   guarantee: A return to the stopped payload
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "return c.ReceivedAt == 0 &&"
   new: "return false &&"
   test: aggregate.TestCorrectionAfterAWaitingReturnStopsBoth
 
 correction over the budget stops nothing:
   guarantee: A direct correction stops the old request
-  file: aggregate/prepare.go
+  file: aggregate/request.go
   old: "return c.stopAfterRefusal(t, known, refusal)"
   new: "if refusal.Code == wire.BudgetExceeded { return refusal }; return c.stopAfterRefusal(t, known, refusal)"
   test: aggregate/internal/explorer.TestEveryPlainHistory
@@ -1246,7 +1246,7 @@ malformed direct correction stops nothing:
 
 correction outlives a return:
   guarantee: A return to the stopped payload
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "e.isStopped() && c.Queued == 0 &&"
   new: "false &&"
   test: aggregate.TestReturnWithdrawsALateCorrection
@@ -1260,14 +1260,14 @@ first queued correction is decided unseen:
 
 earlier waiting correction wins:
   guarantee: Of several corrections that wait
-  file: aggregate/supersede.go
+  file: aggregate/replacement.go
   old: "if e.Stop != nil && c.requestedAt"
   new: "if false && c.requestedAt"
   test: aggregate.TestLastOfSeveralWaitingCorrectionsWins
 
 pause refuses a direct correction:
   guarantee: A pause holds a correction
-  file: aggregate/replace.go
+  file: aggregate/replacement.go
   old: "c.Queued != 0 || t.s.Format() >= 7"
   new: "c.Queued != 0"
   test: aggregate.TestPauseHoldsACorrection
@@ -1288,77 +1288,77 @@ new leader sends before it reads the queue:
 
 withdrawn step is reissued:
   guarantee: An operator reissues only a step
-  file: aggregate/reissue.go
+  file: aggregate/retry_reissue.go
   old: "case e.hasEndedAs(events.ReasonWithdrawn):"
   new: "case false:"
   test: aggregate.TestOperatorReissuesOnlyWorkThatIsStillWanted
 
 denied request is reissued:
   guarantee: An operator reissues only a step
-  file: aggregate/policydenial.go
+  file: aggregate/unsent.go
   old: "return e.loggedReason() == events.ReasonPolicyDenied && e.Permit == nil && !e.IsUndecided"
   new: "return false"
   test: aggregate.TestRequestThatThePolicyDeniesIsDecided
 
 reissue changes the resource:
   guarantee: A reissue takes a newer version
-  file: aggregate/reissue.go
+  file: aggregate/retry_reissue.go
   old: "case terms.resource != b.Resource:"
   new: "case false:"
   test: aggregate.TestReissueTakesOnlyAVersionWithTheSameMeaning
 
 reissue ignores the gap:
   guarantee: A step from before a gap is reissued
-  file: aggregate/reissue.go
+  file: aggregate/retry_reissue.go
   old: "return until != Never"
   new: "return false"
   test: aggregate.TestStepFromBeforeAGapNeedsItsOperationAllowed
 
 old dead end is reissued:
   guarantee: A dead end from before log format 7
-  file: aggregate/reissue.go
+  file: aggregate/retry_reissue.go
   old: "case s.wasDeadEnd(e):"
   new: "case false:"
   test: aggregate.TestDeadEndWithoutABusinessKeyOutlastsTheUpgrade
 
 retry ignores a dismissal:
   guarantee: An operator's retry leaves a step
-  file: aggregate/operatorretry.go
+  file: aggregate/retry_operator.go
   old: "e.StepEnded != nil || e.Dismissed != nil ||"
   new: "e.StepEnded != nil ||"
   test: aggregate.TestRetryIgnoresOnlyTheLedgersOwnChanges
 
 ended step is not closed:
   guarantee: Revoking any attempt closes
-  file: aggregate/revoke.go
+  file: aggregate/unsent.go
   old: "case e.isRevoked():"
   new: "case e.isRevoked(), e.State.Terminal():"
   test: aggregate.TestRevocationOfAnyAttemptClosesTheStep
 
 attempt is claimed under a removed token:
   guarantee: The ledger sends no attempt of its own
-  file: aggregate/sendcheck.go
+  file: aggregate/sending.go
   old: "kind == byClaim && e.retriedBy() == events.SystemActor"
   new: "false && e.retriedBy() == events.SystemActor"
   test: aggregate.TestLedgerMakesNoAttemptUnderARemovedToken
 
 ledger uses every attempt:
   guarantee: The ledger's own attempts back off
-  file: aggregate/keeptrying.go
+  file: aggregate/retry_keeptrying.go
   old: "events.MaxAttemptNumber - 10"
   new: "events.MaxAttemptNumber"
   test: aggregate.TestShortDelayFromTheServiceDoesNotUseUpTheAttempts
 
 verdict offers a refused retry:
   guarantee: A verdict offers no remedy
-  file: aggregate/remedies.go
+  file: aggregate/advice_remedies.go
   old: "why := r.s.RetryObstacle(e, r.known.Credential, r.at); why != \"\""
   new: "why := r.s.RetryObstacle(e, r.known.Credential, r.at); why != \"\" && !r.standing.retryable"
   test: aggregate.TestExpiredPreparationHasOnlyRemediesThatWork
 
 later policy counts as a decision:
   guarantee: Work that a later policy ends
-  file: aggregate/undecided.go
+  file: aggregate/attention_notdone.go
   old: "return s.Format() >= 7 && hasProducer"
   new: "return false && hasProducer"
   test: aggregate.TestWorkThatALaterPolicyEndsNeedsAttention
@@ -1367,21 +1367,21 @@ later policy counts as a decision:
 
 call is submitted:
   guarantee: The node never sends a call
-  file: aggregate/begin.go
+  file: aggregate/call.go
   old: "case o.isByCaller() && !c.isBegin():"
   new: "case false:"
   test: aggregate.TestNodeDoesNotSendACall
 
 call granted to any secret:
   guarantee: A call is granted to one secret
-  file: aggregate/begin.go
+  file: aggregate/call.go
   old: "e.Claim.NonceSHA256 == DigestNonce(secret) && "
   new: ""
   test: aggregate.TestOnlyOneSecretIsGrantedACall
 
 secret wins twice:
   guarantee: A call is granted to one secret
-  file: aggregate/claim.go
+  file: aggregate/sending.go
   old: "wire.StateAdmitted || isSpent {"
   new: "wire.StateAdmitted || isSpent && false {"
   test: aggregate.TestSecretWinsOneAttempt
@@ -1444,63 +1444,63 @@ stop abandons a fused claim:
 
 approval starts a call:
   guarantee: Only a call's own producer admits it
-  file: aggregate/prepare.go
+  file: aggregate/request.go
   old: "if c.Admit && !c.isBegin() {"
   new: "if c.Admit {"
   test: aggregate.TestProducersShareKeysButNotPermits
 
 call finished with any secret:
   guarantee: Only the claim's holder reports a call's result
-  file: aggregate/finish.go
+  file: aggregate/call_finish.go
   old: "case e.Claim == nil, e.Claim.NonceSHA256 != DigestNonce(c.Nonce):"
   new: "case e.Claim == nil:"
   test: aggregate.TestOnlyOneSecretIsGrantedACall
 
 restart ends a call:
   guarantee: Only the claim's holder reports a call's result
-  file: aggregate/sweep.go
+  file: aggregate/unsent_sweep.go
   old: "!e.IsCall() && s.hasIncarnationEnded"
   new: "s.hasIncarnationEnded"
   test: aggregate.TestOnlyOneSecretIsGrantedACall
 
 failure frees a running call:
   guarantee: The service's evidence frees no key
-  file: aggregate/finish.go
+  file: aggregate/call_finish.go
   old: " || !e.Unknown.SendEnded"
   new: ""
   test: aggregate.TestNoQueryFreesACallThatMayBeRunning
 
 earlier failure frees a call:
   guarantee: The service's evidence frees no key
-  file: aggregate/finish.go
+  file: aggregate/call_finish.go
   old: " || e.hasEarlierRequest()"
   new: ""
   test: aggregate.TestServiceEndsOnlyACallThatHasEndedAndHasItsOwnKey
 
 finding frees a call:
   guarantee: A producer's finding settles a call only as a success
-  file: aggregate/finish.go
+  file: aggregate/call_finish.go
   old: "\tcase r.Outcome != events.OutcomeSucceeded:\n"
   new: ""
   test: aggregate.TestFindingSettlesOnlyAnUnknownCallAsASuccess
 
 search frees an abandoned call:
   guarantee: Finding nothing frees a key only
-  file: aggregate/callend.go
+  file: aggregate/call_finish.go
   old: "ended.Ending, ended.SendEnded, ended.EndedAt = d.Ending,"
   new: "ended.Ending, ended.SendEnded, ended.EndedAt = events.EndingComplete,"
   test: aggregate.TestFindingNothingNeedsEveryCondition
 
 search counts from its report:
   guarantee: Finding nothing frees a key only
-  file: aggregate/callend.go
+  file: aggregate/call_finish.go
   old: "t.s.CallCheck(c.Caller, e, c.SearchedAt)"
   new: "t.s.CallCheck(c.Caller, e, t.in.At)"
   test: aggregate/internal/explorer.TestEveryShortHistoryOfCalls
 
 window counts from the deadline:
   guarantee: Finding nothing frees a key only
-  file: aggregate/callend.go
+  file: aggregate/call_finish.go
   old: "cmp.Or(e.Unknown.EndedAt, e.Unknown.Since)"
   new: "cmp.Or(e.Unknown.Since, e.Unknown.EndedAt)"
   test: aggregate.TestFindingNothingNeedsEveryCondition
@@ -1528,7 +1528,7 @@ search ignores the policy:
 
 revoked call runs after collection:
   guarantee: A collected call runs again only
-  file: aggregate/collectedcall.go
+  file: aggregate/call.go
   old: "kept == nil || kept.Revoked"
   new: "kept == nil"
   test: aggregate.TestCollectedCallKeepsItsKey
@@ -1537,49 +1537,49 @@ revoked call runs after collection:
 
 resubmission outwaits its rival:
   guarantee: A rival is judged as of the time of the request
-  file: aggregate/rivals.go
+  file: aggregate/businesskey_rivals.go
   old: "rivalDone: rival.isUnnamed}"
   new: "rivalDone: func(r rival) bool { return r.holdsKeyNow() && r.isUnnamed() }}"
   test: aggregate/internal/explorer.TestEveryShortHistory
 
 rival under a former key is overlooked:
   guarantee: A rival is found under the key of every version
-  file: aggregate/rivals.go
+  file: aggregate/businesskey_rivals.go
   old: "range s.possibleKeys(e)"
   new: "range []string{e.BusinessKey()}"
   test: aggregate/internal/explorer.TestEveryShortHistory
 
 disputed effect does not take the new key:
   guarantee: A rival is found under the key of every version
-  file: aggregate/versionkeys.go
+  file: aggregate/businesskey_versions.go
   old: "if s.Format() < 6 || old.Settled == nil {"
   new: "if true {"
   test: aggregate/internal/explorer.TestEveryShortHistory
 
 naming one holder is enough:
   guarantee: While an effect holds a business key
-  file: aggregate/unique.go
+  file: aggregate/businesskey.go
   old: named < len(others)
   new: named == 0
   test: aggregate.TestDuplicateNeedsEveryHolderNamed
 
 key is not checked at admission:
   guarantee: While an effect holds a business key
-  file: aggregate/admit.go
+  file: aggregate/admission.go
   old: if t.s.isUnapprovedDuplicate(e, t.in.At) {
   new: if false {
   test: aggregate.TestBusinessKeyAllowsOnlyOneEffect
 
 failure with a cost releases the key:
   guarantee: A key is released only as its contract declares
-  file: aggregate/happened.go
+  file: aggregate/retry.go
   old: ' && !d.CostInvalid && isZeroCost(d.Cost)'
   new: ''
   test: aggregate.TestOutcomeDeterminesBusinessKeyRelease
 
 duplicate reveals the original to anyone:
   guarantee: A key is computed only from exposed fields
-  file: aggregate/duplicate.go
+  file: aggregate/businesskey_rivals.go
   old: 'case d.SameProducer && c.Actor() == e.Actor():'
   new: 'case c.Actor() == e.Actor():'
   test: aggregate.TestDuplicateRevealsOriginalOnlyToAuthorizedCallers
@@ -1593,7 +1593,7 @@ returned payment is repaid after its repayment was released:
 
 returned payment is repaid across a gap:
   guarantee: A returned payment has the advice
-  file: aggregate/undone.go
+  file: aggregate/businesskey_release.go
   old: 'case s.precedesGap(e), '
   new: 'case '
   test: aggregate.TestAdviceAfterReleasedKey
@@ -1614,14 +1614,14 @@ older step keeps its advice after the key has lapsed:
 
 return with a fee is ignored:
   guarantee: A report of a return takes a released key back
-  file: aggregate/undone.go
+  file: aggregate/businesskey_release.go
   old: ' && isZeroCost(proven)'
   new: ''
   test: aggregate.TestFreeFailureAgreesWithReleasedKey
 
 twin waits for approval:
   guarantee: Two equal requests do not wait for approval together
-  file: aggregate/lifts.go
+  file: aggregate/approval_lifts.go
   old: "t.s.hasRival(e, forRequest, t.in.At)"
   new: "false"
   test: aggregate.TestTwinOfWaitingEffectIsRefused
@@ -1716,14 +1716,14 @@ ancestors' budgets are not checked:
 
 limit ignores the new effect's cost:
   guarantee: No admission exceeds a limit over time
-  file: aggregate/tasklimit.go
+  file: aggregate/budget_limit.go
   old: c.used(at)+want > l.Max
   new: c.used(at) >= l.Max
   test: aggregate.TestLimitsHoldUnderRandomCommands
 
 any approval lifts a limit:
   guarantee: No admission exceeds a limit over time
-  file: aggregate/tasklimit.go
+  file: aggregate/budget_limit.go
   old: return e.liftedControls().HasLimit(x.TaskID, x.TaskLimit)
   new: return x.IsSoft() && e.Permit.Authorization.Kind == events.AuthorizationApproval
   test: aggregate.TestSoftLimitRequiresApproval
@@ -1737,28 +1737,28 @@ report counts hidden effects:
 
 stale amendment is applied:
   guarantee: An amendment never revives
-  file: aggregate/amendtask.go
+  file: aggregate/task.go
   old: r != 0 && r != task.Revision()
   new: r > task.Revision()
   test: aggregate.TestAmendBudget
 
 amendment revives an expired task:
   guarantee: An amendment never revives
-  file: aggregate/amendtask.go
+  file: aggregate/task.go
   old: t.checkTaskOpen(chain, "task_id"); refusal != nil
   new: t.checkTaskOpen(chain, "task_id"); refusal != nil && refusal.Code != wire.Expired
   test: aggregate.TestAmendExpiry
 
 unknown effect releases its reservation:
   guarantee: An unknown effect keeps its reservation
-  file: aggregate/evolve.go
+  file: aggregate/core_apply.go
   old: s.addUnknown(e.Tenant, e.reservation(), +1)
   new: s.addReserved(e.Tenant, e.reservation(), -1)
   test: aggregate.TestRulesHoldUnderRandomCommands
 
 admitted twice:
   guarantee: Of any number of concurrent admissions
-  file: aggregate/admit.go
+  file: aggregate/admission.go
   old: 'case e.State == wire.StatePermitted:'
   new: 'case e.State == wire.StatePermitted, e.State == wire.StateAdmitted:'
   test: aggregate.TestEveryCommandInEveryState
@@ -1772,7 +1772,7 @@ approval fits another binding:
 
 child task drops required guarantees:
   guarantee: A task's required guarantees apply
-  file: aggregate/prepare.go
+  file: aggregate/request.go
   old: requiredGuarantees(r.Require, chain)
   new: requiredGuarantees(r.Require, chain[:1])
   test: aggregate.TestRequiredGuarantees
@@ -1814,84 +1814,84 @@ replies reach executors:
 
 new user inherits a name's tasks:
   guarantee: A user who receives a former user's name
-  file: aggregate/identity.go
+  file: aggregate/user.go
   old: t.Holds(name) && s.isOwnerSince(name, granted)
   new: t.Holds(name)
   test: aggregate.TestReassignedNameInheritsNothing
 
 second account signs in:
   guarantee: Single sign-on accepts only
-  file: aggregate/account.go
+  file: aggregate/user.go
   old: 'case pinned != events.Account{}:'
   new: 'case false:'
   test: aggregate.TestFirstAccountStaysPinned
 
 older revision is applied:
   guarantee: An older revision of the configuration
-  file: aggregate/configrevision.go
+  file: aggregate/configuration.go
   old: revision <= s.head.ConfigRevision
   new: revision == s.head.ConfigRevision
   test: aggregate.TestLowerConfigRevisionCannotUndoHigher
 
 expired user's effect is sent:
   guarantee: After a user expires
-  file: aggregate/sendcheck.go
+  file: aggregate/sending.go
   old: user.Expired(at) || op == nil
   new: op == nil
   test: aggregate.TestUserExpiryStopsEffectsAndRequests
 
 subject is not sealed:
   guarantee: The subject on whose behalf
-  file: aggregate/context.go
+  file: aggregate/request_binding.go
   old: ' {"subject", ctx.Subject, c.Subject},'
   new: ''
   test: aggregate.TestSubjectIsVisibleToPolicyAndAudit
 
 payload refers to a hidden effect:
   guarantee: A payload can refer to another effect
-  file: aggregate/reference.go
+  file: aggregate/request_reference.go
   old: '!t.s.MaySee(c.Caller, named)'
   new: named == nil
   test: aggregate.TestPayloadCanReferOnlyToVisibleEffects
 
 effect is sent after its reference was revised:
   guarantee: An effect meets its operation's conditions
-  file: aggregate/sendcheck.go
+  file: aggregate/sending.go
   old: if s.reliesOnRevised(e) {
   new: if false {
   test: aggregate.TestRevisedReferenceStopsTheEffect
 
 claim skips the authorization:
   guarantee: An effect is not sent if its authorization ends
-  file: aggregate/claim.go
+  file: aggregate/sending.go
   old: t.s.endReason(e, t.in.At)
   new: t.s.lapseReason(e, t.in.At)
   test: aggregate.TestRemovingApproverRevokesApprovals
 
 full quota refuses work that is admitted at once:
   guarantee: Work is not refused, lost or held
-  file: aggregate/quota.go
+  file: aggregate/budget.go
   old: "return refusal == nil"
   new: "return false && refusal == nil"
   test: aggregate.TestFullQuotaRefusesOnlyWorkThatWouldWait
 
 full quota refuses a replacement:
   guarantee: Work is not refused, lost or held
-  file: aggregate/quota.go
+  file: aggregate/budget.go
   old: "case t.displaced.isBeforeAdmission():"
   new: "case false:"
   test: aggregate.TestFullQuotaLetsStepsContinue
 
 limit of one resource stops the queue:
   guarantee: Work is not refused, lost or held
-  file: aggregate/quota.go
+  file: aggregate/budget.go
   old: "if len(all) == 0 {"
   new: "if len(all) >= 0 {"
   test: aggregate.TestFullQuotaRefusesOnlyWorkThatWouldWait
 
 full quota denies the work of a whole task:
   guarantee: Work is not refused, lost or held
-  file: aggregate/quota.go
+  file: aggregate/budget.go
   old: "x.Per != events.PerResource || isLiftable"
   new: "isLiftable"
   test: aggregate.TestFullQuotaRefusesOnlyWorkThatWouldWait
@@ -1905,7 +1905,7 @@ paused task stops the queue:
 
 paused copy stops the queue:
   guarantee: Work is not refused, lost or held
-  file: aggregate/prepare.go
+  file: aggregate/request.go
   old: "c.refusingPause(t.s, e.Operation(), e.Prepared.Binding.OperationVersion, e.TaskID())"
   new: "t.s.PauseOf(e)"
   test: aggregate.TestNarrowPauseDoesNotKeepARefusedRequestQueued
@@ -1926,56 +1926,56 @@ wider pause does not stop the queue:
 
 claim ignores a pause:
   guarantee: After a pause is acknowledged
-  file: aggregate/claim.go
+  file: aggregate/sending.go
   old: pausedError(t.s.PauseOf(e))
   new: pausedError(nil)
   test: aggregate.TestPauseAndQuorumInvariantsHold
 
 resubmission ignores a pause:
   guarantee: After a pause is acknowledged
-  file: aggregate/resubmit.go
+  file: aggregate/unknown_resubmit.go
   old: pausedError(s.PauseOf(e))
   new: pausedError(nil)
   test: aggregate.TestPauseLetsInFlightWorkFinish
 
 automatic pause comes one send late:
   guarantee: '`pause_after_unknown` pauses'
-  file: aggregate/autopause.go
+  file: aggregate/pause.go
   old: count < threshold
   new: count <= threshold
   test: aggregate.TestConsecutiveUnknownsPauseOperation
 
 hold grants two probes at once:
   guarantee: After `hold_after` failed sends in a row
-  file: aggregate/holdprobe.go
+  file: aggregate/pause_hold.go
   old: h.Probe == "" && at >= h.ProbeTime(resource)
   new: at >= h.ProbeTime(resource)
   test: aggregate.TestHoldGrantsOnlyProbes
 
 hold is ended by a success from before the outage:
   guarantee: After `hold_after` failed sends in a row
-  file: aggregate/hold.go
+  file: aggregate/pause_hold.go
   old: h.clearBefore(claim)
   new: h, _ = Hold{}, claim
   test: aggregate.TestEarlierSendsDoNotChangeHold
 
 versions share a hold:
   guarantee: A failing version does not hold a newer one
-  file: aggregate/hold.go
+  file: aggregate/pause_hold.go
   old: strconv.FormatInt(version, 10)
   new: strconv.FormatInt(0*version, 10)
   test: aggregate.TestEachVersionHasItsOwnHold
 
 resume releases an older version:
   guarantee: A failing version does not hold a newer one
-  file: aggregate/hold.go
+  file: aggregate/pause_hold.go
   old: h = s.HoldOfVersion(name, version)
   new: h = Hold{}
   test: aggregate.TestResumeOnlyProbesOlderVersion
 
 upgrade releases a held backlog:
   guarantee: A failing version does not hold a newer one
-  file: aggregate/hold.go
+  file: aggregate/pause_hold.go
   old: inherit(t.Operation, t.Version)
   new: _ = t
   test: aggregate.TestUpgradeKeepsBacklogHeld
@@ -1989,49 +1989,49 @@ versions share a requested delay:
 
 backlog keeps its old rate:
   guarantee: The newest version's `rate` and `hold_after` apply
-  file: aggregate/pacing.go
+  file: aggregate/sending.go
   old: cmp.Or(newest.Rate, own.Rate)
   new: cmp.Or(own.Rate, newest.Rate)
   test: dispatcher.TestNewVersionChangesRate
 
 backlog ignores a new hold_after:
   guarantee: The newest version's `rate` and `hold_after` apply
-  file: aggregate/pacing.go
+  file: aggregate/sending.go
   old: cmp.Or(newest.HoldAfter, own.HoldAfter)
   new: own.HoldAfter
   test: dispatcher.TestNewVersionHoldsOlderBacklog
 
 one approver counts twice:
   guarantee: No effect is permitted, admitted or claimed with fewer
-  file: aggregate/quorum.go
+  file: aggregate/approval.go
   old: if !b.hasSigned(u) {
   new: if true {
   test: aggregate.TestPauseAndQuorumInvariantsHold
 
 new ledger limits permits:
   guarantee: In a new ledger, an admitted effect waits
-  file: aggregate/permit.go
+  file: aggregate/admission.go
   old: limits.PermitTTLMS == 0 && h.CreatedIn < 5
   new: limits.PermitTTLMS == 0
   test: cmd/effectd/internal/e2e.TestPaymentsWaitThroughOutageAndRestart
 
 upgrade lifts the permit TTL:
   guarantee: A ledger that was created before log format 5
-  file: aggregate/permit.go
+  file: aggregate/admission.go
   old: h.CreatedIn < 5
   new: h.Format < 5
   test: aggregate.TestUpgradeKeepsTheDefaultPermitTTL
 
 repeat admits for another subject:
   guarantee: A repeated request admits an effect only
-  file: aggregate/repeatcontext.go
+  file: aggregate/repeat.go
   old: name == "session" ||
   new: name == "subject" || name == "session" ||
   test: aggregate.TestRepeatAdmitsOrSaysWhyNot
 
 earlier approver is not named:
   guarantee: An accepted effect that loses an approval
-  file: aggregate/denialcause.go
+  file: aggregate/unsent.go
   old: return !slices.Contains(auth.Approvals, a.StatementSHA256)
   new: return true
   test: aggregate.TestLateDenialNamesItsCause
@@ -2059,7 +2059,7 @@ backlog ignores the rate:
 
 quorum is not rechecked:
   guarantee: No effect is permitted, admitted or claimed with fewer
-  file: aggregate/sendcheck.go
+  file: aggregate/sending.go
   old: s.lacksQuorum(e, u, at)
   new: 'false'
   test: aggregate.TestQuorumIsRecheckedAtAdmissionAndClaim
@@ -2068,7 +2068,7 @@ quorum is not rechecked:
 
 revoked token stays valid:
   guarantee: A revoked token gets no further reply
-  file: aggregate/token.go
+  file: aggregate/user.go
   old: if !match(t) {
   new: if true {
   test: aggregate.TestTokenIsValidUntilRevokedOrExpired
@@ -2091,7 +2091,7 @@ fork replaces an intact log:
 
 restored ledger derives another key:
   guarantee: A copy of a ledger writes and sends nothing
-  file: aggregate/idempotencykey.go
+  file: aggregate/request_binding.go
   old: if s.Format() < 2 {
   new: if true {
   test: aggregate.TestIdempotencyKeyIsStableAcrossRestores
@@ -2135,7 +2135,7 @@ lost anchor is ignored:
 
 wait follows a replacement:
   guarantee: A wait follows the node's own attempts
-  file: aggregate/step.go
+  file: aggregate/retry.go
   old: "c.Retry.By != \"\" && c.Retry.Previous"
   new: "c.Retry.Previous"
   test: projector.TestWaitFollowsLedgerRetries

@@ -1,0 +1,333 @@
+package aggregate
+
+import (
+	"time"
+
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// permitTTLBeforeFormat5 is the default permit TTL of a ledger that was created before log format 5.
+const permitTTLBeforeFormat5 = 5 * time.Minute
+
+// WithDefaultPermitTTL returns the limits with an unset permit TTL replaced by this ledger's
+// default. A ledger that was created in log format 5 or later has no default. An older ledger keeps
+// its five minutes after an upgrade, because its owner may rely on them.
+func (h Head) WithDefaultPermitTTL(limits events.Limits) events.Limits {
+	if limits.PermitTTLMS == 0 && h.CreatedIn < 5 {
+		limits.PermitTTLMS = permitTTLBeforeFormat5.Milliseconds()
+	}
+	return limits
+}
+
+// issuePolicyPermit returns a permit for a new effect if the policy allows the effect to be
+// committed. Otherwise it returns nil.
+func (t *draft) issuePolicyPermit(e *Effect, chain []*Task, secrets Credential) *events.Permit {
+	decision := t.verdict.commit
+	if !decision.Allow {
+		return nil
+	}
+	return t.buildPermit(e, chain, secrets, events.Authorization{
+		V: events.Format, Kind: events.AuthorizationPolicy, PolicyRevision: t.s.rules.revision, PolicySHA256: t.s.rules.digest,
+		CedarRequest: t.verdict.request, Determining: decision.Determining, Decision: "allow", Errors: t.s.loggableErrors(decision.Failed),
+	})
+}
+
+// buildPermit builds a single-use permit that is valid only for the given effect and its binding.
+func (t *draft) buildPermit(e *Effect, chain []*Task, secrets Credential, a events.Authorization) *events.Permit {
+	bound := t.boundCredential(secrets, t.s.contract(&e.Prepared.Binding).Contract)
+	return &events.Permit{V: events.Format, ID: events.PermitID(t.nextID()), EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest,
+		CredentialSHA256: bound.SHA256, QueryCredentialSHA256: bound.QuerySHA256, Authorization: a, MaxCost: e.Prepared.Binding.MaxCost,
+		ExpiresAt: t.s.permitExpiry(e, chain, a.Approver, t.in.At)}
+}
+
+// PermitExpiry returns the time at which e expires if the approver completes its approval at the
+// given time. The effect must be claimed before then.
+func (s *State) PermitExpiry(e *Effect, approver events.Actor, at events.Instant) events.Instant {
+	return s.permitExpiry(e, s.taskWithAncestors(e.Tenant, e.TaskID()), approver, at)
+}
+
+// permitExpiry returns the expiry of a permit that is issued at the given time. `approver` is empty
+// if the policy issues the permit.
+func (s *State) permitExpiry(e *Effect, chain []*Task, approver events.Actor, at events.Instant) events.Instant {
+	expires := e.Prepared.Binding.ExpiresAt
+	if ttl := s.head.Limits.PermitTTLMS; ttl > 0 {
+		expires = min(expires, at.Add(time.Duration(ttl)*time.Millisecond))
+	}
+	// The producer's expiry may have changed since the effect was prepared.
+	for _, name := range [...]events.Actor{e.Actor(), approver} {
+		if user, _ := s.User(name); user.ExpiresAt != 0 {
+			expires = min(expires, user.ExpiresAt)
+		}
+	}
+	for _, task := range chain {
+		expires = min(expires, task.ExpiresAt)
+	}
+	if i := s.contract(&e.Prepared.Binding).Contract.Idempotency; i != nil && i.Retention > 0 {
+		expires = min(expires, at.Add(i.Retention))
+	}
+	return expires
+}
+
+// policyContext returns the policy's view of an effect, which includes only exposed payload fields.
+func (s *State) policyContext(e *Effect, contract *operation.Contract) policy.Context {
+	p := e.Prepared // e need not escape
+	b, versions := &p.Binding, s.versions(contract.Name)
+	return policy.Context{Target: b.Resource, Task: b.TaskID, Version: b.OperationVersion, MaxCost: b.MaxCost, Auth: e.Prepared.Context.Auth, Subject: e.Prepared.Context.Subject,
+		Exposed: func() map[string]any { return contract.ExposedOf(p) }, Lacks: versions.Lack, Free: versions.Free, Supports: contract.GuaranteesIn(s.Format())}
+}
+
+// maxUncheckedLines is the largest number of lines for which a reservation skips the size check. A
+// reservation with more lines is encoded to check that it fits in a log record. Typical task trees
+// do not produce that many lines.
+const maxUncheckedLines = 6
+
+// decide consumes the permit of a prepared effect (specification section 7).
+func (c Admit) decide(t *draft) *wire.Error {
+	if _, refusal := t.requireUser(c.Caller, events.RoleProducer); refusal != nil {
+		return refusal
+	}
+	e, refusal := t.findOwnEffect(c.Caller, c.Request.EffectID)
+	if refusal != nil {
+		return refusal
+	}
+	waiting := e.isBeforeAdmission()
+	fields := differingContextFields(&e.Prepared.Context, c.Request.SealedContext)
+	hasOtherSource := t.s.hasOtherAuthSource(e, c.TokenID)
+	isMismatch := len(fields) > 0 || hasOtherSource
+	if waiting && !hasOtherSource && c.Request.SealedContext == (wire.SealedContext{}) {
+		return missingContextError(fields)
+	}
+	if waiting && isMismatch {
+		t.terminateEffect(e, events.SystemActor, events.ReasonContextMismatch)
+		return contextMismatchError(fields, hasOtherSource)
+	}
+	t.d.Repeat = true
+	if e.State == wire.StateRefused {
+		return RefusalError(e.Refused.Reason)
+	}
+	if isMismatch {
+		return nil
+	}
+	if c.Request.BindingDigest != e.Prepared.BindingDigest {
+		return wire.FieldError(wire.BindingMismatch, "binding_digest", "the digest does not match this effect's binding")
+	}
+	switch {
+	case e.State == wire.StatePermitted:
+		return t.admit(e)
+	case !waiting:
+		return nil
+	}
+	e = t.recordLapse(e)
+	if e.State == wire.StateRefused {
+		return RefusalError(e.Refused.Reason)
+	}
+	return wire.NewError(wire.PermitRequired, "the effect is waiting for approval")
+}
+
+// recordLapse ends an effect if it has expired or if its task, operation or run has been closed.
+// Queries already report such an effect as ended, so the log must record the same reason rather
+// than let a command end the effect for a different one.
+func (t *draft) recordLapse(e *Effect) *Effect {
+	if !e.isBeforeAdmission() {
+		return e
+	}
+	if reason := t.s.lapseReason(e, t.in.At); reason != "" {
+		return t.terminateEffect(e, events.SystemActor, reason)
+	}
+	return e
+}
+
+// admit checks a permitted effect at ledger time and emits the event that consumes the permit. If
+// there is not enough budget or capacity, the effect stays permitted. An effect that is no longer
+// authorized is refused.
+func (t *draft) admit(e *Effect) *wire.Error { return t.admitAs(e, e.Actor()) }
+
+func (t *draft) admitAs(e *Effect, actor events.Actor) *wire.Error {
+	return t.admitUnlessPaused(e, actor, t.s.PauseOf(e))
+}
+
+func (t *draft) admitUnlessPaused(e *Effect, actor events.Actor, pause *wire.Pause) *wire.Error {
+	if reason := t.s.endReason(e, t.in.At); reason != "" {
+		t.terminateEffect(e, events.SystemActor, reason)
+		return RefusalError(reason)
+	}
+	if refusal := pausedError(pause); refusal != nil {
+		return refusal
+	}
+	return t.consumePermit(e, actor)
+}
+
+// consumePermit admits an authorized effect, provided that its run, budgets and limits allow it.
+// Otherwise it records why admission was refused.
+//
+// If the effect is a duplicate that has not been approved, consumePermit ends it. An effect gets
+// only one permit, and this effect's permit does not cover a duplicate.
+func (t *draft) consumePermit(e *Effect, actor events.Actor) *wire.Error {
+	if t.s.isUnapprovedDuplicate(e, t.in.At) {
+		t.terminateEffect(e, events.SystemActor, events.ReasonDuplicate)
+		return RefusalError(events.ReasonDuplicate)
+	}
+	admitted, refusal := t.buildAdmittedEvent(e)
+	if refusal != nil {
+		return t.refuseAdmission(e, refusal)
+	}
+	t.emitEffectEvent(e, actor, admitted)
+	t.d.Repeat = false
+	return nil
+}
+
+// buildAdmittedEvent builds the event that admits a permitted effect, without emitting it.
+//
+// Do not reword the errors that this method and [draft.reserve] return for log format 1. When a
+// format 1 log is replayed, these errors are recomputed and stored in [Effect.AdmitError], so their
+// text is part of the state digest.
+func (t *draft) buildAdmittedEvent(e *Effect) (admitted events.Admitted, refusal *wire.Error) {
+	if run := t.s.Run(e.Tenant, e.Prepared.Context.RunID); run != nil && run.Outcome != "" {
+		return admitted, wire.FieldError(wire.RunFinished, "run_id", t.refusalText("the run has its outcome", "the run has already finished"))
+	}
+	chain := t.s.taskWithAncestors(e.Tenant, e.TaskID())
+	lines, refusal := t.reserve(e, chain)
+	if refusal != nil {
+		return admitted, refusal
+	}
+	if refusal := t.checkLimits(e, chain); refusal != nil {
+		return admitted, refusal
+	}
+	reservation := events.Reservation{ReservationID: events.ReservationID(t.nextID()), Lines: lines}
+	admitted = events.Admitted{
+		PermitID: e.Permit.ID,
+		Intent: events.Intent{V: events.Format, BindingDigest: e.Prepared.BindingDigest, PermitSHA256: e.PermitSHA256,
+			AuthorizationSHA256: events.DigestOf(&e.Permit.Authorization), ContextSHA256: e.Prepared.Binding.ContextSHA256,
+			IdempotencyKey: e.Prepared.Binding.IdempotencyKey, Reservation: reservation},
+		ReservationID: reservation.ReservationID, Reservation: lines,
+	}
+	if len(lines) > maxUncheckedLines && t.exceedsRecordLimit(t.maxEventSize(eventEnvelope{actor: e.Actor(), effect: e}, admitted)) {
+		return admitted, wire.NewError(wire.RecordTooLarge, t.refusalText(
+			"the reservation in task and ancestors exceeds the record limit of the ledger",
+			t.recordTooLarge("", "the record that reserves budget in the task and its ancestors").Message))
+	}
+	return admitted, nil
+}
+
+// refusalText selects the text of an admission refusal according to the log format.
+func (t *draft) refusalText(format1, current string) string {
+	if t.s.Format() < formatWithAdmissionRefusals {
+		return format1
+	}
+	return current
+}
+
+// NotAdmitted describes the most recent recorded refusal to admit an effect that has a permit.
+type NotAdmitted struct {
+	events.AdmissionRefused
+	At    events.Instant `json:"at"`
+	Times int            `json:"times"` // number of recorded refusals
+}
+
+// MaxAdmissionRefusals is the maximum number of refusals recorded for one effect, so that a
+// retrying producer cannot fill the log. A refusal with the same reason as the previous one is not
+// recorded.
+const MaxAdmissionRefusals = 8
+
+// refuseAdmission records why a permitted effect was not admitted, so that the reason is still
+// visible after the effect expires. It returns the refusal.
+func (t *draft) refuseAdmission(e *Effect, why *wire.Error) *wire.Error {
+	last := e.NotAdmitted
+	if t.s.Format() < 2 || last != nil && (last.Times >= MaxAdmissionRefusals || last.Code == string(why.Code) && last.Field == why.Field) {
+		return why
+	}
+	refused := events.AdmissionRefused{Code: string(why.Code), Field: why.Field, Message: why.Message}
+	if t.s.Format() >= 5 {
+		refused.Shortfall = why.Shortfall
+	}
+	t.emitEffectEvent(e, events.SystemActor, refused)
+	t.d.Repeat = false
+	return why
+}
+
+// applyAdmissionRefused applies an AdmissionRefused event to the effect.
+func (e *Effect) applyAdmissionRefused(d events.AdmissionRefused, at events.Instant) {
+	times := 1
+	if e.NotAdmitted != nil {
+		times += e.NotAdmitted.Times
+	}
+	e.NotAdmitted = &NotAdmitted{AdmissionRefused: d, At: at, Times: times}
+}
+
+// admitErrorView returns the reason why an effect was not admitted. It returns nil if the effect
+// was admitted or its admission was never refused.
+func (e *Effect) admitErrorView(shown wire.State) *wire.AdmitError {
+	if shown != wire.StatePermitted && shown != wire.StateRefused {
+		return nil
+	}
+	if n := e.NotAdmitted; n != nil {
+		return &wire.AdmitError{Code: wire.Code(n.Code), Message: prefixField(n.Field, n.Message), At: n.At, Shortfall: n.Shortfall}
+	}
+	return e.AdmitError
+}
+
+// forecastRefusal returns the reason why an effect that is waiting for approval would not be
+// admitted if it were approved now, or nil.
+func (s *State) forecastRefusal(e *Effect, at events.Instant) *wire.AdmitError {
+	view := func(refusal *wire.Error) *wire.AdmitError {
+		return &wire.AdmitError{Code: refusal.Code, Message: prefixField(refusal.Field, refusal.Message), Shortfall: refusal.Shortfall}
+	}
+	if !s.allowsDuplicates(e) && s.hasRival(e, forAdmission, at) {
+		return view(RefusalError(events.ReasonDuplicate))
+	}
+	if refusal := pausedError(s.PauseOf(e)); refusal != nil {
+		return view(refusal)
+	}
+	chain := s.taskWithAncestors(e.Tenant, e.TaskID())
+	if _, refusal := (&draft{s: s}).reserve(e, chain); refusal != nil {
+		return view(refusal)
+	}
+	for _, x := range s.findLimitViolations(e, chain, at) {
+		if !x.IsSoft() || !s.canRequestApproval(e) {
+			return view(x.toError(at, s.head.Clock))
+		}
+	}
+	return nil
+}
+
+// prefixField prefixes an error message with the name of the request field that caused the error.
+func prefixField(field, message string) string {
+	if field == "" {
+		return message
+	}
+	return field + ": " + message
+}
+
+// RefuseForRoom refuses a command because the ledger is out of capacity. If the command would have
+// admitted an effect, the refusal is recorded.
+type RefuseForRoom struct {
+	Of  Command
+	Why *wire.Error
+}
+
+func (c RefuseForRoom) decide(t *draft) *wire.Error {
+	var e *Effect
+	switch of := c.Of.(type) {
+	case Admit:
+		if e = t.s.Effect(of.Request.EffectID); e == nil || e.Actor() != of.Actor() {
+			return c.Why
+		}
+	case Prepare:
+		c.Why = t.s.ExplainUndecided(of, c.Why, t.in.At)
+		known := t.s.Causal(of.Tenant, *of.Request.RunID, *of.Request.CausalID)
+		if known != nil && known.Principal == of.Principal && known.Retry == nil {
+			if attempts := t.s.step(known); of.matches(t.s, attempts) {
+				e = t.s.Effect(attempts.latest().EffectID)
+			}
+		}
+	default: // no other command admits an effect
+	}
+	if e == nil || e.State != wire.StatePermitted {
+		return c.Why
+	}
+	t.d.EffectID, t.d.Repeat = e.ID, true
+	return t.refuseAdmission(e, c.Why)
+}

@@ -1,0 +1,146 @@
+package aggregate_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/audit"
+	"github.com/effectd/effectd/aggregate/rehearsal"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// submitAcceptedJob submits the step and reports that the service accepted the request as a job.
+func (w retryFixture) submitAcceptedJob() events.EffectID {
+	report := w.Report(w.submitAndClaim(), events.OutcomeSucceeded, nil)
+	report.Result.Means, report.Result.ProviderRef = events.MeansAccepted, "job_7"
+	report.Result.Evidence.Result = events.Raw(`{"status":"queued"}`)
+	return w.mustDo(report)
+}
+
+func TestAcceptedJobIsPolledWithBackoff(t *testing.T) {
+	w := newRetryFixture(t)
+	id := w.submitAcceptedJob()
+	var seconds []int
+	for since := w.At; w.State.Effect(id).Polling != nil; {
+		startAutoAttempt(t, w.World, id)
+		seconds = append(seconds, int(w.At.Sub(since)/time.Second))
+		end := w.End(id, events.OutcomeSucceeded, false)
+		end.Result.Means = events.MeansAccepted
+		w.mustDo(end)
+	}
+	if want := []int{1, 3, 7, 15, 31, 63, 127, 255, 511, 600}; !slices.Equal(seconds, want) {
+		t.Errorf("polled after %v seconds, want %v", seconds, want)
+	}
+	if next, _ := w.State.NextAuto(); next != "" {
+		t.Error("the job is polled after auto_for")
+	}
+	if n := len(w.State.Effect(id).Attempts); n > 8 {
+		t.Errorf("the record keeps %d polls", n)
+	}
+	if d := mustSucceed(t, w.Do(w.Start(rehearsal.Operator, id, ""))); d.AttemptID == "" {
+		t.Error("the polls used up the operator's attempts")
+	}
+}
+
+func TestPollingSurvivesEvictionAndEndsAtCompletion(t *testing.T) {
+	w := newRetryFixture(t)
+	id := w.submitAcceptedJob()
+	w.Tick(48 * time.Hour) // Simulate two days of downtime.
+	w.mustDo(aggregate.Collect{Limit: 10})
+	stored := map[aggregate.Key]string{}
+	storeRecords(w.State, recordKeys(w.State), stored)
+	snapshot := newMemSnapshot(w.State, stored)
+	restarted, err := aggregate.Restore(snapshot, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	evicted := w.State.Branch()
+	evicted.Evict(snapshot, 0)
+	for _, s := range []*aggregate.State{restarted, evicted} {
+		if next, _ := s.NextAuto(); next != id || !s.InMemory(id) {
+			t.Fatalf("the next poll is for %q", next)
+		}
+	}
+	w.mustDo(aggregate.AutoAttempt{EffectID: id, Dispatcher: w.Dispatcher()})
+	end := w.End(id, events.OutcomeFailed, false)
+	end.Result.Evidence.Result = events.Raw(`{"status":"bounced"}`)
+	w.mustDo(end)
+	if v := w.view(id); v.Completion == nil || string(v.Result) != `{"status":"bounced"}` {
+		t.Errorf("%+v", v)
+	}
+	w.Tick(time.Second)
+	if w.mustDo(aggregate.Collect{Limit: 10}); w.State.Effect(id) != nil {
+		t.Error("the completed job is not collected")
+	}
+}
+
+func TestCompletionStopsPolling(t *testing.T) {
+	w := newRetryFixture(t)
+	id := w.mustDo(w.Settle(rehearsal.Operator, w.submitAcceptedJob(), events.OutcomeSucceeded))
+	if next, _ := w.State.NextAuto(); next != "" || string(w.view(id).Result) != `{"status":"queued"}` {
+		t.Errorf("next poll %q, result %s", next, w.view(id).Result)
+	}
+}
+
+// newLedgerWithAcceptedJob returns a test ledger and the ID of an effect that the service has
+// accepted as a job. Webhooks refer to that job as "job_1".
+func newLedgerWithAcceptedJob(t *testing.T) (*rehearsal.World, events.EffectID) {
+	w := rehearsal.New()
+	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.Charge(9).Text + `secrets: [HOOK]
+webhook:
+  verify: {scheme: stripe, secret: HOOK}
+  provider_ref: request.json.id
+  rules: [{when: request.json.paid, outcome: succeeded}]
+`)}))
+	id := mustSucceed(t, w.Do(submitCharge("1"))).EffectID
+	wantRefusal(t, w.Do(aggregate.ReportWebhook{EffectID: id, Result: aggregate.Result{Outcome: events.OutcomeSucceeded}}), wire.UnknownEffect)
+	mustSucceed(t, w.Do(w.Claim(id)))
+	report := w.Report(id, events.OutcomeSucceeded, nil)
+	report.Result.Means, report.Result.ProviderRef = events.MeansAccepted, "job_1"
+	mustSucceed(t, w.Do(report))
+	return w, id
+}
+
+func TestWebhookFindsEvictedEffectByReference(t *testing.T) {
+	w, id := newLedgerWithAcceptedJob(t)
+	stored := map[aggregate.Key]string{}
+	storeRecords(w.State, recordKeys(w.State), stored)
+	snapshot := newMemSnapshot(w.State, stored)
+	w.State = w.State.Branch()
+	if w.State.Evict(snapshot, 0); w.State.InMemory(id) {
+		t.Fatal("the effect is still in memory, so the test is ineffective")
+	}
+	if found := append(w.State.EffectsWithReference("charge", "job_"), w.State.EffectsWithReference("note", "job_1")...); len(found) > 0 {
+		t.Error("another reference or operation matches")
+	}
+	for _, repeat := range []bool{false, true} {
+		if found := w.State.EffectsWithReference("charge", "job_1"); len(found) != 1 || found[0].ID != id {
+			t.Fatalf("found %d effects", len(found))
+		}
+		d := mustSucceed(t, w.Do(aggregate.ReportWebhook{EffectID: id, Result: aggregate.Result{Outcome: events.OutcomeSucceeded, Means: events.MeansCompleted}}))
+		if d.Repeat != repeat || w.State.Effect(id).Completion == nil {
+			t.Errorf("repeat: %v, events: %v", d.Repeat, d.Events)
+		}
+	}
+	checkAudit(t, w)
+}
+
+func TestWebhookWithUndeclaredOutcomeIsRejected(t *testing.T) {
+	w, id := newLedgerWithAcceptedJob(t)
+	for _, o := range []events.Outcome{events.OutcomeUnknown, events.OutcomeFailed, events.OutcomeNoEffect} {
+		wantRefusal(t, w.Do(aggregate.ReportWebhook{EffectID: id, Result: aggregate.Result{Outcome: o}}), wire.InvalidRequest)
+	}
+	forged := w.Report(id, events.OutcomeNoEffect, nil)
+	forged.Result.Evidence.Source = aggregate.SourceWebhook
+	mustSucceed(t, w.Do(forged))
+	a := audit.New()
+	for i := range w.Entries {
+		a.Body(w.Entries[i].Body)
+	}
+	if first := a.Report().First; first == nil || first.Code != audit.ContractMismatch {
+		t.Errorf("the audit finds %v", first)
+	}
+}

@@ -1,0 +1,445 @@
+package aggregate
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// decide withdraws one of the caller's own effects, provided that it has not been claimed yet.
+func (c Withdraw) decide(t *draft) *wire.Error {
+	if _, refusal := t.requireUser(c.Caller, events.RoleProducer); refusal != nil {
+		return refusal
+	}
+	e, refusal := t.findOwnEffect(c.Caller, c.EffectID)
+	if refusal != nil {
+		return refusal
+	}
+	return t.cancelUnclaimed(e, c.Actor(), events.ReasonWithdrawn, c.Reason)
+}
+
+// cancelUnclaimed cancels an effect that has not been claimed yet. Once an effect has been claimed,
+// it is too late to cancel it, but a step that could be retried can still be ended.
+func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Reason, why string) *wire.Error {
+	if refusal := checkReason(why); refusal != nil {
+		return refusal
+	}
+	attempts := t.s.step(e.causalRecord())
+	if latest := t.s.Effect(attempts.latest().EffectID); latest != nil && t.standsForItsStep(latest, attempts, actor, reason) {
+		e, t.d.EffectID = latest, latest.ID
+	}
+	e = t.recordLapse(e)
+	switch {
+	case e.ReplacedBy != "":
+		return wire.NewError(wire.TooLate, "the effect has been replaced, so nothing was stopped; the step's latest attempt is effect "+
+			string(attempts.latest().EffectID))
+	case e.isStopped():
+		return t.withdrawCorrections(e, attempts, actor, why)
+	case e.MayHaveBeenSent() && !e.State.Terminal() && t.s.keepsTrying(e):
+		if e.StepEnded == nil {
+			t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
+		}
+		return wire.NewError(wire.TooLate, "it is too late to stop this attempt, because it may have been sent; nothing was undone, but the step will not be retried")
+	case e.State == wire.StateRefused && e.Refused.Reason == reason,
+		e.State == wire.StateSettled && e.Settled.Reason == reason,
+		e.StepEnded != nil && e.StepEnded.Reason == reason:
+		t.d.Repeat = true
+		return nil
+	case e.isBeforeClaim():
+		t.terminateEffectWithDetail(e, actor, reason, why)
+		return nil
+	}
+	message := "it is too late to stop the effect, because it has already been claimed for sending or has ended; nothing was undone"
+	switch latest := attempts.latest().EffectID; {
+	case latest != e.ID:
+		message += ", and the step's latest attempt is effect " + string(latest)
+	case t.s.Format() >= 7 && !e.hasEnded() && !e.IsCall() && !t.s.isGuarded(e) && e.StepEnded == nil:
+		message += "; if the attempt comes to nothing, an operator can request it again unless you withdraw it then"
+	case t.s.isRevokedAfterExpiry(e, reason):
+		t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
+		return nil
+	case t.s.isOnlyReissuable(e, attempts, t.in.At):
+		t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
+		message += ", but no operator can request it again"
+	case !t.s.canHaveNextAttempt(attempts, e, t.in.At):
+		if t.s.Format() < 5 && reason == events.ReasonRevoked && e.hasExpired() {
+			message += ", and revoking a step that has expired requires log format 5, so run effectd ledger upgrade"
+		}
+	case t.s.Format() < 4:
+		message += ", and the step can still be retried; ending the step requires log format 4, so run effectd ledger upgrade"
+	default:
+		t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
+		return nil
+	}
+	return wire.NewError(wire.TooLate, message)
+}
+
+// isOnlyReissuable reports whether an operator could send the request of e again, although it is not retryable.
+func (s *State) isOnlyReissuable(e *Effect, attempts step, at events.Instant) bool {
+	switch {
+	case e.IsCall(), s.canHaveNextAttempt(attempts, e, at):
+		return false
+	case e.wasDeniedOutright() && s.survivesPolicyDenial(e): // an obstacle may not last
+		return e.StepEnded == nil
+	}
+	return s.reissueObstacle(e, at) == ""
+}
+
+// standsForItsStep reports whether cancelling any attempt of a step acts on the latest. A step is usually
+// named by its first attempt, and its producer may not know of the others.
+func (t *draft) standsForItsStep(latest *Effect, attempts step, by events.Actor, reason events.Reason) bool {
+	isForeign := reason == events.ReasonWithdrawn && latest.Actor() != by // producers share the steps of calls
+	if t.s.Format() < 4 || isForeign {
+		return false
+	}
+	return latest.StepEnded != nil || latest.retriedBy() != "" || t.s.keepsTrying(latest) ||
+		t.s.canHaveNextAttempt(attempts, latest, t.in.At) || t.s.isRevokedAfterExpiry(latest, reason)
+}
+
+// isRevokedAfterExpiry reports whether a cancellation for the given reason ends the step of the expired
+// effect e, whether or not it could be retried. That is how an operator gives up a dropped step.
+func (s *State) isRevokedAfterExpiry(e *Effect, reason events.Reason) bool {
+	return s.Format() >= 5 && reason == events.ReasonRevoked && e.hasExpired() && e.StepEnded == nil
+}
+
+// hasExpired reports whether the log records that e expired before it was claimed.
+func (e *Effect) hasExpired() bool {
+	if e.Refused != nil {
+		return e.Refused.Reason == events.ReasonExpired
+	}
+	return e.Settled != nil && e.Settled.Reason == events.ReasonExpired
+}
+
+// neverClaimed begins the evidence of an effect that ends between its admission and its claim.
+const neverClaimed = "never claimed, so never sent"
+
+// terminateEffect terminates an effect that has not been claimed. If the effect has not been
+// admitted yet, it is refused. Otherwise, it is settled as `no_effect`, which releases its
+// reservation.
+func (t *draft) terminateEffect(e *Effect, actor events.Actor, reason events.Reason) *Effect {
+	cause := ""
+	if !t.isEvaluating(e) {
+		cause = t.s.explainEnd(e, reason, t.in.At)
+	}
+	return t.terminateEffectWithDetail(e, actor, reason, cause)
+}
+
+// terminateEffectWithDetail is like [draft.terminateEffect], and also records the actor's
+// explanation.
+func (t *draft) terminateEffectWithDetail(e *Effect, actor events.Actor, reason events.Reason, why string) *Effect {
+	if e.State != wire.StateAdmitted {
+		refused := events.Refused{Reason: reason, Detail: why, By: nonSystemActor(actor)}
+		if failed := t.denialErrors(e, reason); len(failed) > 0 {
+			refused.Errors = &failed
+		}
+		if reason == events.ReasonPolicyDenied {
+			refused.Refusal = t.policyRefusal(e)
+		}
+		if refused.Refusal != nil {
+			refused.Detail = "" // the policies are the explanation, and both might not fit
+		}
+		return t.emitEffectEvent(e, actor, trimPolicyErrors(refused))
+	}
+	detail := neverClaimed
+	if why != "" {
+		detail += ": " + why
+	}
+	return t.emitEffectEvent(e, actor, events.Settled{Outcome: events.OutcomeNoEffect, Reason: reason,
+		Evidence: events.Evidence{Source: "ledger", At: t.in.At, Detail: detail}, Cost: events.Amounts{}})
+}
+
+// nonSystemActor returns the given actor, or "" if the actor is the ledger itself.
+func nonSystemActor(a events.Actor) events.Actor {
+	if a == events.SystemActor {
+		return ""
+	}
+	return a
+}
+
+// This file closes a step permanently (invariant A34).
+
+// decide revokes a step in the caller's tenant.
+func (c Revoke) decide(t *draft) *wire.Error {
+	if _, refusal := t.requireUser(c.Caller, events.RoleOperator); refusal != nil {
+		return refusal
+	}
+	if t.s.Format() < 7 {
+		return c.revokeAttempt(t)
+	}
+	named := c.findAttempt(t.s)
+	if named == nil || named.Tenant != c.Tenant {
+		return wire.NoSuchEffect()
+	}
+	if refusal := checkReason(c.Reason); refusal != nil {
+		return refusal
+	}
+	attempts := t.s.step(named)
+	t.d.EffectID = attempts.latest().EffectID
+	e := t.s.Effect(t.d.EffectID)
+	if e == nil {
+		return c.closeCollected(t, attempts)
+	}
+	switch e = t.recordLapse(e); {
+	case e.isBeforeClaim():
+		t.terminateEffectWithDetail(e, c.Actor(), events.ReasonRevoked, c.Reason)
+		return nil
+	case e.isRevoked():
+		t.d.Repeat = true
+	default:
+		e = t.emitEffectEvent(e, c.Actor(), c.event())
+	}
+	if !t.s.hasComeToNothing(e, attempts) {
+		return tooLateToRevoke()
+	}
+	return nil
+}
+
+func (c Revoke) event() events.StepEnded {
+	return events.StepEnded{By: c.Actor(), Detail: c.Reason, Reason: events.ReasonRevoked}
+}
+
+func tooLateToRevoke() *wire.Error {
+	return wire.NewError(wire.TooLate, "it is too late to stop the effect, because it has been claimed for sending, and its action has happened "+
+		"or may have; nothing was undone, but the step gets no further attempt")
+}
+
+// findAttempt returns the record of the live or collected attempt that c names, or nil.
+func (c Revoke) findAttempt(s *State) *Causal {
+	if known := s.findAttempt(c.EffectID); known != nil {
+		return known
+	}
+	if known := s.Causal(c.Tenant, c.RunID, c.CausalID); known != nil && known.EffectID == c.EffectID {
+		return known
+	}
+	return nil
+}
+
+// closeCollected revokes a step whose latest attempt has been collected. Without a [NotDone] record, nobody
+// can continue such a step, and nothing reports it.
+func (c Revoke) closeCollected(t *draft, attempts step) *wire.Error {
+	latest := attempts.latest()
+	n := findRecord(t.s, t.s.notDone, KindNotDone, string(latest.EffectID))
+	didNothing := t.s.hasCollectedComeToNothing(attempts)
+	isOpen := n != nil && !n.Revoked
+	isClosable := didNothing || t.s.stoppedCollected(latest) != nil
+	t.d.Collected, t.d.Repeat = latest, true
+	if isOpen && isClosable {
+		t.emit(eventEnvelope{actor: c.Actor(), collected: latest, operation: n.Operation}, c.event())
+		t.d.Repeat = false
+	}
+	if !didNothing {
+		return tooLateToRevoke()
+	}
+	return nil
+}
+
+// revokeAttempt is [Revoke.decide] before log format 7.
+func (c Revoke) revokeAttempt(t *draft) *wire.Error {
+	e, refusal := t.findTenantEffect(c.Caller, c.EffectID)
+	if refusal != nil {
+		return c.revokeCollected(t)
+	}
+	return t.cancelUnclaimed(e, c.Actor(), events.ReasonRevoked, c.Reason)
+}
+
+// isRevoked reports whether an operator has revoked e, before or after it ended.
+func (e *Effect) isRevoked() bool { return e.hasEndedAs(events.ReasonRevoked) }
+
+// hasEndedAs reports whether e, or its step, has the given reason in the log.
+func (e *Effect) hasEndedAs(r events.Reason) bool {
+	if e.StepEnded != nil && e.StepEnded.Reason == r {
+		return true
+	}
+	return e.loggedReason() == r
+}
+
+// loggedReason returns why e was refused or settled, or "".
+func (e *Effect) loggedReason() events.Reason {
+	switch {
+	case e.Refused != nil:
+		return e.Refused.Reason
+	case e.Settled != nil:
+		return e.Settled.Reason
+	}
+	return ""
+}
+
+// This file decides which denials close a step, and which leave it open for a later policy (invariant A33).
+
+// isClosed reports whether e has ended in a way after which nobody can send its request.
+func (s *State) isClosed(e *Effect) bool {
+	if e.wasDeniedOutright() && !s.survivesPolicyDenial(e) {
+		return true
+	}
+	return e.isRevoked() || e.hasEndedAs(events.ReasonApprovalDenied) || e.hasEndedAs(events.ReasonDuplicate)
+}
+
+// wasDeniedOutright reports whether the policy denied e without ever having accepted it.
+func (e *Effect) wasDeniedOutright() bool {
+	return e.loggedReason() == events.ReasonPolicyDenied && e.Permit == nil && !e.IsUndecided
+}
+
+// survivesPolicyDenial reports whether e's step can have another attempt after the policy has denied it. That
+// attempt passes the policy again, and the business key shows whether another step has done the work.
+func (s *State) survivesPolicyDenial(e *Effect) bool {
+	return s.Format() >= 8 && !s.lacksBusinessKey(e)
+}
+
+// wasDeniedBeforeFormat8 reports whether e was denied outright, and its key has no record of that. If the record
+// has a later denial, [State.laterStepObstacle] applies instead.
+func (s *State) wasDeniedBeforeFormat8(e *Effect) bool {
+	if !e.wasDeniedOutright() {
+		return false
+	}
+	k := s.keyRecord(e, e.BusinessKey())
+	return k == nil || k.LastForbidden == nil || k.LastForbidden.Position.Less(e.PreparedIn)
+}
+
+// isDeniedOnlyByPolicy reports whether e's step is replaceable in spite of the advice `stop`. A call needs no
+// business key for that, because a program cannot choose another key.
+func (s *State) isDeniedOnlyByPolicy(e *Effect, st *standing, at events.Instant) bool {
+	switch {
+	case st.advice() != wire.AdviceStop, st.reason != events.ReasonPolicyDenied, st.undone != "":
+		return false
+	case !e.IsCall() && !s.survivesPolicyDenial(e):
+		return false
+	}
+	return !s.hasRival(e, forAdvice, at) && !s.mayBeOvertakenUnseen(e, at)
+}
+
+// denialObstacle explains why the step of e cannot continue after the policy has denied it, or returns "" if
+// the cause is a different one.
+func (s *State) denialObstacle(e *Effect, st *standing) string {
+	switch {
+	case e.IsCall(), st.reason != events.ReasonPolicyDenied, !e.wasDeniedOutright():
+		return ""
+	case s.lacksBusinessKey(e):
+		return "it was denied by the policy, and has no business key"
+	case s.Format() < 8:
+		return "it was denied by the policy, and a replacement by its producer requires log format 8 (effectd ledger upgrade)"
+	}
+	return "another effect with its business key may have performed its action, or was denied by an approver"
+}
+
+// This file explains why an effect that the ledger had accepted is no longer authorized. The text is
+// for every reader of the effect, so it names only the effect's own producer, approvers and groups,
+// and the policies that a refusal of the same request would name.
+
+// explainEnd returns the cause of ending an accepted effect for the given reason, or "" if the reason
+// needs no explanation. Log formats before 5 record none.
+func (s *State) explainEnd(e *Effect, reason events.Reason, at events.Instant) string {
+	switch {
+	case s.Format() < 5:
+		return ""
+	case reason == events.ReasonPolicyDenied:
+		return s.explainDenial(e, at)
+	case reason == events.ReasonLimitExceeded:
+		return "it was admitted before the clock was confirmed, and one of its limits is now exceeded"
+	case reason == events.ReasonExpired && e.Permit != nil:
+		// A permit expires with its approver.
+		if u, _ := s.User(e.Permit.Authorization.Approver); u.Expired(at) && u.ExpiresAt == e.Permit.ExpiresAt {
+			return "its approver " + string(e.Permit.Authorization.Approver) + " has expired"
+		}
+	}
+	return ""
+}
+
+// explainDenial returns the cause for which [State.sendRefusal] returns policy_denied.
+func (s *State) explainDenial(e *Effect, at events.Instant) string {
+	producer := "its producer " + string(e.Actor())
+	switch u, known := s.User(e.Actor()); {
+	case !known:
+		return producer + " was removed"
+	case !s.Owned(e):
+		return producer + " was replaced by another user with the same name"
+	case u.Expired(at):
+		return producer + " has expired"
+	case s.isForbidden(e, at) && u.Role != events.RoleProducer:
+		return producer + " no longer has the producer role"
+	case s.isForbidden(e, at):
+		return s.explainForbidden(e, u)
+	}
+	return s.explainRevokedApproval(e, at)
+}
+
+// explainForbidden explains why the policy no longer allows an effect of a valid producer.
+func (s *State) explainForbidden(e *Effect, producer events.User) string {
+	op := s.contract(&e.Prepared.Binding)
+	if op == nil {
+		return ""
+	}
+	revision := fmt.Sprintf("policy revision %d", s.rules.revision)
+	if approval, _ := s.authorize(policy.ActionRequestApproval, producer, op.Contract, s.policyContext(e, op.Contract)); approval.Allow {
+		return revision + " requires an approval, which the effect does not have"
+	}
+	refusal := s.forbiddingPolicies(e)
+	if refusal == nil {
+		return revision + " no longer permits the effect for " + string(e.Actor())
+	}
+	text := revision + " forbids the effect (" + strings.Join(refusal.Policies, ", ") + ")"
+	if refusal.Reason != "" {
+		text += ": " + refusal.Reason
+	}
+	return text
+}
+
+// maxNamedApprovers limits an explanation, so that it fits in the space that is reserved for it.
+const maxNamedApprovers = 3
+
+// explainRevokedApproval names the approvers whose approvals of a permitted effect no longer count.
+func (s *State) explainRevokedApproval(e *Effect, at events.Instant) string {
+	if e.Permit == nil {
+		return ""
+	}
+	auth, b := &e.Permit.Authorization, s.ballot(e, at)
+	counted := slices.DeleteFunc(slices.Clone(e.Approvals), func(a Approval) bool { return !slices.Contains(auth.Approvals, a.StatementSHA256) })
+	var causes []string
+	for _, a := range append(counted, Approval{Approver: auth.Approver, PublicKey: e.Permit.PublicKey, Passkey: e.Permit.WebAuthn != nil}) {
+		if cause := s.explainLostApproval(a, b, at); cause != "" {
+			causes = append(causes, "its approver "+string(a.Approver)+" "+cause)
+		}
+	}
+	if more := len(causes) - maxNamedApprovers; more > 0 {
+		causes = append(causes[:maxNamedApprovers], fmt.Sprintf("%d more of its approvals no longer count", more))
+	}
+	if len(causes) == 0 {
+		// The rules ask for more than they did, or an approver has left one of several groups.
+		names := e.ApprovedBy()
+		return "the approvals of " + joinActors(names[:min(len(names), maxNamedApprovers)], len(names)) +
+			" no longer meet the required number and groups of approvers"
+	}
+	return strings.Join(causes, ", and ")
+}
+
+// explainLostApproval returns what happened to an approver, or "" if the approval still counts.
+func (s *State) explainLostApproval(a Approval, b ballot, at events.Instant) string {
+	switch u, known := s.User(a.Approver); {
+	case !known:
+		return "was removed"
+	case u.Role != events.RoleApprover:
+		return "no longer has the approver role"
+	case u.Expired(at):
+		return "has expired"
+	case !s.rules.hasSigningKey(u, a.PublicKey, a.Passkey):
+		return "no longer has the key or passkey that signed the approval"
+	case !b.isEligible(u):
+		return "is no longer in a group that may approve the effect"
+	}
+	return ""
+}
+
+// joinActors lists the first names out of a total.
+func joinActors(names []events.Actor, total int) string {
+	parts := make([]string, len(names))
+	for i, name := range names {
+		parts[i] = string(name)
+	}
+	if total > len(names) {
+		parts = append(parts, fmt.Sprintf("%d more", total-len(names)))
+	}
+	return strings.Join(parts, " and ")
+}
