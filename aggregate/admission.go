@@ -312,7 +312,8 @@ func (c RefuseForRoom) decide(t *draft) *wire.Error {
 	var e *Effect
 	switch of := c.Of.(type) {
 	case Admit:
-		if e = t.s.Effect(of.Request.EffectID); e == nil || e.Actor() != of.Actor() {
+		e = t.s.Effect(of.Request.EffectID)
+		if e == nil || e.Actor() != of.Actor() {
 			return c.Why
 		}
 	case Prepare:

@@ -69,7 +69,8 @@ func (s *State) ownStanding(e *Effect, attempts step, at events.Instant) standin
 		st.reason, st.free = e.Settled.Reason, e.failedWithoutCost()
 		st.Accepted, st.unproven = st.Accepted || e.hasLateJob(), e.hasLateJob() || e.KeyState == keyKept
 	case e.isBeforeAdmission():
-		if st.reason = s.lapseReason(e, at); st.reason != "" {
+		st.reason = s.lapseReason(e, at)
+		if st.reason != "" {
 			st.State = wire.StateRefused
 		}
 	}

@@ -360,7 +360,8 @@ func (s *State) lacksQuorum(e *Effect, approver events.User, at events.Instant) 
 // recordApproval records a verified approval for an effect that will still need more approvals
 // afterwards.
 func (t *draft) recordApproval(e *Effect, c Approve, u events.User, b ballot) {
-	if t.d.Repeat = b.hasSigned(u); !t.d.Repeat {
+	t.d.Repeat = b.hasSigned(u)
+	if !t.d.Repeat {
 		t.emitEffectEvent(e, c.Actor(), events.Approved{UserID: u.Identity(), Statement: c.Signed.Statement, Signature: c.Signed.Signature,
 			PublicKey: c.Signed.PublicKey, WebAuthn: c.Signed.WebAuthn, Batch: c.Signed.Batch})
 	}
@@ -388,7 +389,8 @@ func (s *State) addApprovalsToView(e *Effect, p *wire.Permit, at events.Instant)
 	default:
 		return
 	}
-	if p.Approvals = &signed; s.Format() < 3 {
+	p.Approvals = &signed
+	if s.Format() < 3 {
 		p.Approvals, p.Needed = nil, 0
 	}
 }

@@ -34,7 +34,8 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 		BlockedBy: s.forecastRefusal(e, at), PermitMS: s.PermitExpiry(e, c.Actor(), at).Sub(at).Milliseconds(),
 		Statement:     approval.Text(),
 		DenyStatement: s.buildApprovalStatement(e, policy.DecisionDeny, c.Actor(), at).Text()}
-	if p.Tool, p.Guarded = s.toolOf(e); p.Tool != "" && contract.MCP != nil {
+	p.Tool, p.Guarded = s.toolOf(e)
+	if p.Tool != "" && contract.MCP != nil {
 		p.Directory = contract.MCP.Dir
 	}
 	changes, byPolicy := s.describeEarlierChanges(e, p.Replaces), s.approvalReason(producer, contract, seen)

@@ -29,7 +29,8 @@ type DismissDenials struct {
 
 func (c Dismiss) decide(t *draft) *wire.Error {
 	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
-	if refusal = cmp.Or(refusal, t.requireFormat(6, ""), checkReason(c.Reason)); refusal != nil {
+	refusal = cmp.Or(refusal, t.requireFormat(6, ""), checkReason(c.Reason))
+	if refusal != nil {
 		return refusal
 	}
 	about, refusal := c.find(t, user)
@@ -99,7 +100,8 @@ func endsDismissal(old *Effect, data events.Data) bool {
 
 func (c DismissDenials) decide(t *draft) *wire.Error {
 	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
-	if refusal = cmp.Or(refusal, t.requireFormat(6, ""), checkReason(c.Reason)); refusal != nil {
+	refusal = cmp.Or(refusal, t.requireFormat(6, ""), checkReason(c.Reason))
+	if refusal != nil {
 		return refusal
 	}
 	contract := &operation.Contract{} // only a policy for every operation applies

@@ -69,7 +69,8 @@ func (b *bucket) isCapped() bool { return b.Amount >= events.MaxAmount && !b.Exa
 func (b *bucket) grow(amount int64, format int) {
 	isKnown := format >= 4 && !b.isCapped()
 	b.Amount += amount
-	if b.Exact = isKnown && events.MaxAmount <= b.Amount && b.Amount <= 2*events.MaxAmount; !b.Exact {
+	b.Exact = isKnown && events.MaxAmount <= b.Amount && b.Amount <= 2*events.MaxAmount
+	if !b.Exact {
 		b.Amount = clampAmount(b.Amount)
 	}
 }
@@ -96,11 +97,13 @@ func (c *counter) used(at events.Instant) int64 {
 // that no effect is admitted or settled before then. It returns zero if the amount held by
 // unsettled effects already exceeds the given amount.
 func (c *counter) usageDropTime(amount int64, at events.Instant) events.Instant {
-	if amount -= c.Held; amount < 0 {
+	amount -= c.Held
+	if amount < 0 {
 		return 0
 	}
 	for _, b := range slices.Backward(c.activeBuckets(at)) {
-		if amount -= b.Amount; amount < 0 {
+		amount -= b.Amount
+		if amount < 0 {
 			return b.Until
 		}
 	}
@@ -151,7 +154,8 @@ func (c *counter) subtract(cost bucket) {
 	c.Buckets = slices.Clone(c.Buckets)
 	b := &c.Buckets[i]
 	b.Amount -= cost.Amount
-	if b.Exact = b.Amount >= events.MaxAmount; b.Amount <= 0 {
+	b.Exact = b.Amount >= events.MaxAmount
+	if b.Amount <= 0 {
 		c.Buckets = slices.Delete(c.Buckets, i, i+1)
 	}
 }
@@ -383,7 +387,8 @@ func (s *State) countUsage(old, e *Effect, cost, released events.Amounts) {
 				continue
 			}
 			s.updateCounter(counterKey(task, l, e.limitScope()), func(c *counter) {
-				if c.Held += held; held > 0 {
+				c.Held += held
+				if held > 0 {
 					return
 				}
 				counted := s.countedCost(old, e, task, l)
@@ -394,7 +399,8 @@ func (s *State) countUsage(old, e *Effect, cost, released events.Amounts) {
 				}
 				// The number of effects is released only when a tool error is settled.
 				isReleasable := l.Unit != UnitEffects || e.CountsAsSent
-				if counted.Amount = clampAmount(counted.Amount + spent - returned); s.Format() >= 4 && isReleasable && spent+returned > 0 {
+				counted.Amount = clampAmount(counted.Amount + spent - returned)
+				if s.Format() >= 4 && isReleasable && spent+returned > 0 {
 					e.Counted = append(slices.DeleteFunc(slices.Clone(e.Counted), counted.hasSameCounter), counted)
 				}
 			})

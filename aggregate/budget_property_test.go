@@ -166,7 +166,8 @@ func (o *limitOracle) checkEvent(ev *events.Event) error {
 	case events.Corrected:
 		e.costs = append(e.costs, oracleCost{o.events, d.Charged}, oracleCost{o.events, negated(d.Released)})
 	case events.Settled:
-		if e.holds = false; d.Outcome != events.OutcomeNoEffect {
+		e.holds = false
+		if d.Outcome != events.OutcomeNoEffect {
 			e.costs = append(e.costs, oracleCost{o.events, d.Cost}, oracleCost{o.events, events.Amounts{"effects": 1}})
 		}
 	case events.Completed:

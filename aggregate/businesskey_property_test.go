@@ -150,7 +150,8 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 	case events.Admitted:
 		k.checkAdmission(t, ev, b)
 	case events.Dispatched:
-		if b.sent = true; b.business == "" && k.kind(b.version) != billHasNoKey {
+		b.sent = true
+		if b.business == "" && k.kind(b.version) != billHasNoKey {
 			t.Fatalf("%s is claimed without a key, although its operation has one", ev.EffectID)
 		}
 		for id, rival := range k.otherKeyHolders(b, ev.Time) {
@@ -160,15 +161,18 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		}
 	case events.Refused:
 		isAlreadySent := slices.ContainsFunc(b.keys, func(key string) bool { return k.sent[key] || k.sent[string(ev.Tenant)+key] })
-		if b.waitsUntil = 0; d.Reason == events.ReasonDuplicate && !isAlreadySent {
-			if k.seen["refused"]++; len(k.otherKeyHolders(b, ev.Time)) == 0 && !k.hasTwinOrLapsedHolder(b, ev.Time) && !k.hasDisputedRival(b) {
+		b.waitsUntil = 0
+		if d.Reason == events.ReasonDuplicate && !isAlreadySent {
+			k.seen["refused"]++
+			if len(k.otherKeyHolders(b, ev.Time)) == 0 && !k.hasTwinOrLapsedHolder(b, ev.Time) && !k.hasDisputedRival(b) {
 				t.Fatalf("%s is refused although its key is free", ev.EffectID)
 			}
 		}
 	case events.Unknown:
 		b.possible, b.sent = true, true
 	case events.EvidenceUnapplied:
-		if b.unapplied = true; b.sent && !b.possible {
+		b.unapplied = true
+		if b.sent && !b.possible {
 			b.possible, b.disputedAt, b.until = true, k.clock, 0
 			if d.Cause != events.UnappliedCollected {
 				b.recordOutcome(k, ev.Time, "", false)
@@ -182,7 +186,8 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		b.recordOutcome(k, ev.Time, d.Outcome, d.Cost["usd_cents"] == 0 && d.Cost["bytes"] == 0 && !d.CostInvalid)
 		b.possible = b.possible || d.Late && b.resubmitted
 	case events.Corroborated:
-		if b.job = d.Means == events.MeansAccepted; !b.job && b.finished && b.outcome == events.OutcomeSucceeded && !b.possible {
+		b.job = d.Means == events.MeansAccepted
+		if !b.job && b.finished && b.outcome == events.OutcomeSucceeded && !b.possible {
 			b.possible, b.disputedAt = true, k.clock
 			b.recordOutcome(k, ev.Time, "", false)
 		}
@@ -198,7 +203,8 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 	case events.ReconcileStarted:
 		b.resubmitted = b.resubmitted || d.Method == events.MethodResubmitSameKey
 	case events.Completed:
-		if b.pending = false; b.raised && d.Outcome == events.OutcomeNoEffect {
+		b.pending = false
+		if b.raised && d.Outcome == events.OutcomeNoEffect {
 			b.possible, b.disputedAt = true, k.clock
 		}
 		b.recordOutcome(k, ev.Time, d.Outcome, d.ZeroCost)
@@ -216,7 +222,8 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 			b.running, b.pending, b.finished = false, b.pending && !b.manual, b.manual && b.job
 			b.recordOutcome(k, ev.Time, "", false)
 		}
-		if b.raised = b.raised || len(d.Charged) > 0; d.ReleaseKey {
+		b.raised = b.raised || len(d.Charged) > 0
+		if d.ReleaseKey {
 			k.seen["released by an operator"]++
 			b.possible = false
 		} else if !b.possible && d.Cost["usd_cents"] > 0 {
@@ -229,7 +236,8 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 
 func (k *keyChecker) checkAdmission(t rapid.TB, ev *events.Event, b *trackedBill) {
 	rivals := k.otherKeyHolders(b, ev.Time)
-	if b.possible = true; len(rivals) == 0 {
+	b.possible = true
+	if len(rivals) == 0 {
 		for _, other := range k.bills {
 			if other.business == b.business && other.until != 0 {
 				k.seen["after within"]++
@@ -258,8 +266,10 @@ func (b *trackedBill) recordOutcome(k *keyChecker, at events.Instant, o events.O
 	if b.pending {
 		return
 	}
-	if b.succeeded = b.succeeded || o == events.OutcomeSucceeded; b.succeeded {
-		if b.until = 0; k.kind(b.version) < billHoldsKeyForever && !b.running {
+	b.succeeded = b.succeeded || o == events.OutcomeSucceeded
+	if b.succeeded {
+		b.until = 0
+		if k.kind(b.version) < billHoldsKeyForever && !b.running {
 			b.until = at.Add(rehearsal.BillWithin)
 		}
 	}

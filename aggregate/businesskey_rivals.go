@@ -352,10 +352,12 @@ func (s *State) pendingDuplicate(c Caller, e *Effect, at events.Instant) *wire.D
 		d.Unsettled = d.Unsettled || h.kind == rivalOpen || s.Effect(h.EffectID).Accepted()
 	}
 	first := s.Effect(d.EffectID)
-	if d.Collected = first == nil; d.Collected {
+	d.Collected = first == nil
+	if d.Collected {
 		return d
 	}
-	if d.State = first.State; s.MaySee(c, first) {
+	d.State = first.State
+	if s.MaySee(c, first) {
 		d.Effect = s.View(first, at)
 		d.Exposed = exposedFields(s.policyContext(first, s.contract(&first.Prepared.Binding).Contract))
 	}

@@ -470,7 +470,8 @@ func TestUnansweredApprovalIsRetryableSinceFormat5(t *testing.T) {
 			first := w.mustDo(request)
 			approval := w.Approve(rehearsal.Approver, first)
 			w.upgradeLog()
-			if w.At = w.view(first).ExpiresAt; c.isSwept {
+			w.At = w.view(first).ExpiresAt
+			if c.isSwept {
 				w.mustDo(aggregate.Sweep{Limit: 10})
 			}
 			w.wantAdvice(first, c.want)

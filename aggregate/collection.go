@@ -378,7 +378,8 @@ func (c Revoke) revokeCollected(t *draft) *wire.Error {
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	if t.d.EffectID, t.d.Collected, t.d.Repeat = n.EffectID, known, n.Revoked; !n.Revoked {
+	t.d.EffectID, t.d.Collected, t.d.Repeat = n.EffectID, known, n.Revoked
+	if !n.Revoked {
 		t.emit(eventEnvelope{actor: c.Actor(), collected: known, operation: n.Operation},
 			events.StepEnded{By: c.Actor(), Detail: c.Reason, Reason: events.ReasonRevoked})
 	}

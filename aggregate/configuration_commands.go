@@ -63,7 +63,8 @@ func (c ChangeKey) decide(t *draft) *wire.Error {
 	if t.s.Format() < 2 {
 		return wire.NewError(wire.Unsupported, "rotating a key requires log format 2; run effectd ledger upgrade")
 	}
-	if t.d.Repeat = slices.Contains(h.Keys, c.KeyChanged); !t.d.Repeat {
+	t.d.Repeat = slices.Contains(h.Keys, c.KeyChanged)
+	if !t.d.Repeat {
 		t.emit(systemSubject, c.KeyChanged)
 	}
 	return nil

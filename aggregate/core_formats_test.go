@@ -116,7 +116,8 @@ func checkFormatStaysReadable(t *testing.T, format int, absent ...events.Type) {
 		w := rehearsal.Walker{World: rehearsal.NewInFormat(format)}
 		w.Pick = pick
 		w.Calm = w.Pick(4) > 0
-		if w.Controls = format >= 3 && w.Pick(2) == 0; w.Controls {
+		w.Controls = format >= 3 && w.Pick(2) == 0
+		if w.Controls {
 			w.AddControls()
 		}
 		for range 20 + w.Pick(250) {

@@ -62,7 +62,8 @@ func (c Correct) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
 	}
 	n := len(e.Corrections)
-	if t.d.Repeat = n > 0 && e.Corrections[n-1].Statement == signed.Statement; t.d.Repeat {
+	t.d.Repeat = n > 0 && e.Corrections[n-1].Statement == signed.Statement
+	if t.d.Repeat {
 		return nil
 	}
 	if statement.Number != n+1 {

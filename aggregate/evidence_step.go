@@ -165,7 +165,8 @@ func (c Acknowledge) acknowledgeCollected(t *draft, user events.User, u *Unappli
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	if t.d.EffectID, t.d.Collected, t.d.Repeat = u.EffectID, known, !u.Open; u.Open {
+	t.d.EffectID, t.d.Collected, t.d.Repeat = u.EffectID, known, !u.Open
+	if u.Open {
 		t.emit(eventEnvelope{actor: c.Actor(), collected: known, operation: u.Operation}, events.Acknowledged{By: c.Actor(), Reason: c.Reason})
 	}
 	return nil
@@ -184,7 +185,8 @@ func (s *State) foldUnapplied(ev *events.Event, pos events.Position) {
 	if raises && !next.Open {
 		next.Unapplied = wire.Unapplied{Cause: d.Cause, Since: ev.Time}
 	}
-	if next.Open = raises; raises {
+	next.Open = raises
+	if raises {
 		next.Raised = pos
 		next.Seen = append(slices.Clip(next.Seen[max(0, len(next.Seen)+1-maxSeenFingerprints):]), d.Fingerprint)
 	}

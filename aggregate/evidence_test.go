@@ -18,7 +18,8 @@ import (
 func (w retryFixture) report(id events.EffectID, o events.Outcome, ref string, cents int64) aggregate.Decision {
 	w.t.Helper()
 	cmd := w.Report(id, o, nil)
-	if cmd.Result.ProviderRef = ref; cents >= 0 {
+	cmd.Result.ProviderRef = ref
+	if cents >= 0 {
 		cmd.Result.Cost = usdCents(cents)
 	}
 	return mustSucceed(w.t, w.Do(cmd))

@@ -45,7 +45,8 @@ func (c Pause) decide(t *draft) *wire.Error {
 	if strings.TrimSpace(c.Reason) == "" {
 		return wire.FieldError(wire.InvalidRequest, "reason", "is required")
 	}
-	if t.d.Repeat = t.s.rules.pauses[key] != nil; t.d.Repeat {
+	t.d.Repeat = t.s.rules.pauses[key] != nil
+	if t.d.Repeat {
 		return nil
 	}
 	if refusal := t.s.checkScopeExists(key); refusal != nil {

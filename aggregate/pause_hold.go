@@ -293,7 +293,8 @@ func (h *Head) setHold(name events.OperationName, hold Hold) {
 	// The map is shared with other branches.
 	holds := make(map[events.OperationName]Hold, len(h.Holds)+1)
 	maps.Copy(holds, h.Holds)
-	if holds[name] = hold; len(hold.Failed) == 0 {
+	holds[name] = hold
+	if len(hold.Failed) == 0 {
 		delete(holds, name)
 	}
 	h.Holds = holds

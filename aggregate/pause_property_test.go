@@ -139,7 +139,8 @@ func (c *controlsChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		c.seen["automatic pause"] += int(d.AfterUnknown)
 	case events.Resumed:
 		delete(c.pauses, scope(d.Principal))
-		if c.seen["resume"]++; ev.Operation == "charge" {
+		c.seen["resume"]++
+		if ev.Operation == "charge" {
 			c.unknowns[ev.Tenant] = 0
 		}
 	case events.Prepared:

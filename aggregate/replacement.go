@@ -585,7 +585,8 @@ func (c Prepare) maxCostIfValid(t *draft, e *Effect) events.Amounts {
 
 // withdrawCorrections withdraws the stopped attempt e, so that no correction that is waiting is applied.
 func (t *draft) withdrawCorrections(e *Effect, attempts step, by events.Actor, why string) *wire.Error {
-	if t.d.Repeat = e.Stop.IsWithdrawn; !t.d.Repeat {
+	t.d.Repeat = e.Stop.IsWithdrawn
+	if !t.d.Repeat {
 		t.emitEffectEvent(e, by, events.StepEnded{By: by, Detail: why, Reason: events.ReasonWithdrawn})
 	}
 	if t.s.hasComeToNothing(e, attempts) {

@@ -384,7 +384,8 @@ func TestRequiredGuarantees(t *testing.T) {
 			case 2:
 				id, parent := events.TaskID(fmt.Sprintf("task-%d", len(tasks))), tasks[pick(len(tasks))]
 				child := w.OpenTask([]aggregate.Caller{rehearsal.Producer, rehearsal.Operator}[pick(2)], id, parent, events.Amounts{}, rehearsal.Producer)
-				if child.Request.Require = some(); w.Do(child).Refusal == nil {
+				child.Request.Require = some()
+				if w.Do(child).Refusal == nil {
 					tasks, wanted[id] = append(tasks, id), slices.Concat(child.Request.Require, wanted[parent])
 				}
 			case 3:
@@ -427,7 +428,8 @@ func TestRequiredGuarantees(t *testing.T) {
 					}
 				}
 				if e.Admission != nil && w.State.Under(w.State.Task("main", e.TaskID()), strictTask) {
-					if admitted++; !g.query || !g.absence {
+					admitted++
+					if !g.query || !g.absence {
 						t.Fatalf("%s was admitted below a task that requires query and conclusive_absence: %+v", e.Operation(), g)
 					}
 				}

@@ -67,10 +67,12 @@ func (s *State) Evaluate(c Prepare) Prepare {
 		t.s = s.Reading()
 	}
 	var refusal *wire.Error
-	if x.references, refusal = t.resolveReferences(c, contract); refusal != nil {
+	x.references, refusal = t.resolveReferences(c, contract)
+	if refusal != nil {
 		return c
 	}
-	if x.terms = c.computeTerms(contract, x.keyed, x.references); x.terms.refusal != nil {
+	x.terms = c.computeTerms(contract, x.keyed, x.references)
+	if x.terms.refusal != nil {
 		return c
 	}
 	e := &Effect{Prepared: &events.Prepared{Context: s.sealContext(user, c.TokenID, c.Request.SealedContext),

@@ -50,7 +50,8 @@ func TestPayloadCanReferOnlyToVisibleEffects(t *testing.T) {
 		t.Errorf("pending approval = %+v, want one reference to the succeeded charge", p)
 	}
 	var refusal *wire.Error
-	if refusal = prepareRefund(rehearsal.Producer, "none", "01JZ8M6B7C8D9E0F1G2H3J4K5M").Refusal; refusal == nil || refusal.Field != "payload/charge" {
+	refusal = prepareRefund(rehearsal.Producer, "none", "01JZ8M6B7C8D9E0F1G2H3J4K5M").Refusal
+	if refusal == nil || refusal.Field != "payload/charge" {
 		t.Errorf("refusal = %+v, want the field payload/charge", refusal)
 	}
 	a := audit.New()

@@ -55,7 +55,8 @@ func TestLimitsRefuseNewEffects(t *testing.T) {
 			for i := range 8 {
 				cmd := submitCharge(fmt.Sprint(i))
 				cmd.Admit = false
-				if last = w.Do(cmd); last.Refusal != nil {
+				last = w.Do(cmd)
+				if last.Refusal != nil {
 					break
 				}
 			}

@@ -102,7 +102,8 @@ func (c RecordAlreadySent) decide(t *draft) *wire.Error {
 	d.BusinessKeys = slices.DeleteFunc(slices.Clone(c.BusinessKeys), func(key string) bool {
 		return c.isRedundant(t.s.sentKey(sentBusinessKeyID(c.Tenant, c.Operation, key)))
 	})
-	if t.d.Repeat = len(d.IdempotencyKeys)+len(d.BusinessKeys) == 0; t.d.Repeat {
+	t.d.Repeat = len(d.IdempotencyKeys)+len(d.BusinessKeys) == 0
+	if t.d.Repeat {
 		return nil
 	}
 	if len(d.BusinessKeys) > 0 && !c.Remove {

@@ -226,7 +226,8 @@ func TestRecheckResumesAcrossSweeps(t *testing.T) {
 		if len(d.Events) > 2 {
 			t.Fatalf("%d events", len(d.Events))
 		}
-		if next = d.Next; next == "" {
+		next = d.Next
+		if next == "" {
 			break
 		}
 	}
@@ -245,7 +246,8 @@ func TestRecheckIsBounded(t *testing.T) {
 	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: rehearsal.Policy + "\n// as before"}))
 	rounds, next := 1, events.EffectID("")
 	for ; ; rounds++ {
-		if next = mustSucceed(t, w.Do(aggregate.Sweep{Limit: 1, Recheck: true, From: next})).Next; next == "" {
+		next = mustSucceed(t, w.Do(aggregate.Sweep{Limit: 1, Recheck: true, From: next})).Next
+		if next == "" {
 			break
 		}
 	}
@@ -336,7 +338,8 @@ func TestReferencesAreFixedAtPrepare(t *testing.T) {
 			t.Errorf("%s: %+v, resource %s", p.Context.CausalID, got, p.Binding.Resource)
 		}
 		unbound := p.Binding
-		if unbound.References = nil; events.DigestOf(&unbound) == p.BindingDigest {
+		unbound.References = nil
+		if events.DigestOf(&unbound) == p.BindingDigest {
 			t.Error("the binding digest does not cover the references")
 		}
 	}

@@ -36,7 +36,8 @@ func (s *State) step(c *Causal) step {
 func (s *State) readStep(c *Causal) step {
 	first := c
 	if c.Retry != nil {
-		if first = s.Causal(c.Tenant, c.RunID, c.Retry.FirstCausalID); first == nil {
+		first = s.Causal(c.Tenant, c.RunID, c.Retry.FirstCausalID)
+		if first == nil {
 			return step{c} // reading the record failed; State.Unread reports the error
 		}
 	}
@@ -206,7 +207,8 @@ func (t *draft) stopStepIfInDoubt(c *Causal) {
 	if !latest.isBeforeClaim() || !t.s.isContradicted(attempts) {
 		return
 	}
-	if latest = t.recordLapse(latest); latest.isBeforeClaim() {
+	latest = t.recordLapse(latest)
+	if latest.isBeforeClaim() {
 		t.terminateEffect(latest, events.SystemActor, events.ReasonContradicted)
 	}
 }

@@ -31,7 +31,8 @@ type RetryByOperator struct {
 
 func (c RetryByOperator) decide(t *draft) *wire.Error {
 	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
-	if refusal = cmp.Or(refusal, t.requireFormat(6, "")); refusal != nil {
+	refusal = cmp.Or(refusal, t.requireFormat(6, ""))
+	if refusal != nil {
 		return refusal
 	}
 	if c.Replace && t.s.Format() < 7 {
@@ -43,7 +44,8 @@ func (c RetryByOperator) decide(t *draft) *wire.Error {
 	}
 	attempts := t.s.step(e.causalRecord())
 	current := attempts[len(attempts)-len(attempts.ledgerRetries())-1:]
-	if e, refusal = t.findOverseenEffect(user, attempts.latest().EffectID, policy.ActionRetry); refusal != nil {
+	e, refusal = t.findOverseenEffect(user, attempts.latest().EffectID, policy.ActionRetry)
+	if refusal != nil {
 		return refusal
 	}
 	if !current.has(c.EffectID) {
@@ -104,7 +106,8 @@ func (c RetryByOperator) retry(t *draft, user events.User, e *Effect) *wire.Erro
 	if refusal := cmp.Or(c.checkSendable(), pausedError(t.s.PauseOf(e))); refusal != nil {
 		return refusal
 	}
-	switch e = t.recordLapse(e); e.State {
+	e = t.recordLapse(e)
+	switch e.State {
 	case wire.StatePermitted:
 		return t.admitAs(e, c.Actor())
 	case wire.StateAdmitted:

@@ -278,7 +278,8 @@ func (c *stepChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		c.seen[string(d.Reason)]++
 		c.noteEnd(ev.EffectID, d.Reason)
 	case events.Prepared:
-		if c.prepared[ev.EffectID] = d; d.Binding.Retry != nil {
+		c.prepared[ev.EffectID] = d
+		if d.Binding.Retry != nil {
 			c.checkNextAttempt(t, &d)
 		}
 	case events.Dispatched:

@@ -153,7 +153,8 @@ func (s *State) sanitizeResult(e *Effect, r Result) Result {
 	if s.Format() >= 4 && e.hasUnnamedRule(r) {
 		r.Evidence.Rule = customRule
 	}
-	if r = r.truncateEvidence(); s.Format() >= 2 {
+	r = r.truncateEvidence()
+	if s.Format() >= 2 {
 		r = r.trimToSize(maxConclusiveEvidenceBytes)
 	}
 	switch {
@@ -183,7 +184,8 @@ func trimPolicyErrors(d events.Refused) events.Refused {
 	const envelopeBytes = 1 << 10
 	for d.Errors != nil && encodedSize(&d) > refusedEventBytes-envelopeBytes {
 		kept := (*d.Errors)[:len(*d.Errors)-1]
-		if d.Errors = &kept; len(kept) == 0 {
+		d.Errors = &kept
+		if len(kept) == 0 {
 			d.Errors = nil
 		}
 	}

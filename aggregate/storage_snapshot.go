@@ -305,7 +305,8 @@ func (s *State) scanRowsWithPrefetch(kind Kind) iter.Seq[Row] {
 		}
 		for next := read(""); next != nil; {
 			p := <-next
-			if next = nil; p.err != nil {
+			next = nil
+			if p.err != nil {
 				s.readErr.set(p.err)
 				return
 			}

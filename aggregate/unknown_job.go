@@ -53,7 +53,8 @@ func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptio
 	}
 	completed := events.Completed{AttemptID: as.attempt, Cost: additionalCost(e, r), CostInvalid: r.CostInvalid, Evidence: r.Evidence, Outcome: r.Outcome,
 		ProviderRef: r.ProviderRef, Reason: r.Reason, ZeroCost: e.failedAtZeroCost(r)}
-	if completed.StatedCost = t.s.statedCost(r); t.s.Format() >= 4 && !e.keepsCostAfter(r) {
+	completed.StatedCost = t.s.statedCost(r)
+	if t.s.Format() >= 4 && !e.keepsCostAfter(r) {
 		completed.Released = releasedCost(e, r.Outcome, completed.StatedCost)
 	}
 	if as.signed != nil {

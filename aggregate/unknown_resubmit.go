@@ -79,7 +79,8 @@ func (s *State) ResubmissionDeadline(e *Effect, at events.Instant) (deadline eve
 		return 0, false
 	}
 	end := s.authorityEnd(e, at, keyExpiry)
-	if deadline = end.Add(-DefaultAttemptDeadline); at >= deadline {
+	deadline = end.Add(-DefaultAttemptDeadline)
+	if at >= deadline {
 		return 0, false
 	}
 	return deadline, end == keyExpiry

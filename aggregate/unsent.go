@@ -183,7 +183,8 @@ func (c Revoke) decide(t *draft) *wire.Error {
 	if e == nil {
 		return c.closeCollected(t, attempts)
 	}
-	switch e = t.recordLapse(e); {
+	e = t.recordLapse(e)
+	switch {
 	case e.isBeforeClaim():
 		t.terminateEffectWithDetail(e, c.Actor(), events.ReasonRevoked, c.Reason)
 		return nil

@@ -168,7 +168,8 @@ func TestRequestQueuedByFormerUserIsRefused(t *testing.T) {
 	cmd := rehearsal.Submit(rehearsal.Producer, "note", `{}`, "run", "1")
 	cmd.Request.TaskID = "fresh"
 	for at, code := range map[events.Instant]wire.Code{asked: wire.Forbidden, w.At: ""} {
-		if cmd.Queued = at; refusalCode(w.Do(cmd)) != code {
+		cmd.Queued = at
+		if refusalCode(w.Do(cmd)) != code {
 			t.Errorf("queued at %s: want %q", at, code)
 		}
 	}

@@ -206,7 +206,8 @@ func (t *Tally) addEffects(e Ending, n int64) {
 	for i := range t.Endings {
 		e.Effects = t.Endings[i].Effects
 		if t.Endings[i] == e {
-			if t.Endings[i].Effects += n; t.Endings[i].Effects == 0 {
+			t.Endings[i].Effects += n
+			if t.Endings[i].Effects == 0 {
 				t.Endings = slices.Delete(t.Endings, i, i+1)
 			}
 			return

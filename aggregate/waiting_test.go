@@ -63,7 +63,8 @@ func TestEvictingTheBacklogChangesNothing(t *testing.T) {
 		var traces [2]aggregate.Trace
 		var snapshot *rehearsal.Snapshot
 		for step := range 150 {
-			switch evicting.State = evicting.State.Branch(); {
+			evicting.State = evicting.State.Branch()
+			switch {
 			case step%30 == 29:
 				var err error
 				if evicting.State, err = aggregate.Restore(rehearsal.NewSnapshot(plain.State), 0); err != nil {
@@ -158,7 +159,8 @@ func TestUnreadableBacklogNeverChangesADecision(t *testing.T) {
 			for allowed, hasFailed := 0, true; hasFailed; allowed += 1 + allowed/8 {
 				reads := 0
 				snapshot.BeforeRead = func() error {
-					if reads++; reads == allowed+1 {
+					reads++
+					if reads == allowed+1 {
 						return errors.New("the disk is gone")
 					}
 					return nil
@@ -166,7 +168,8 @@ func TestUnreadableBacklogNeverChangesADecision(t *testing.T) {
 				s := w.State.Branch()
 				s.Evict(snapshot, 0)
 				got := s.Decide(c, in)
-				if hasFailed = reads > allowed; hasFailed != (s.Unread() != nil) || !hasFailed && !reflect.DeepEqual(got, want) {
+				hasFailed = reads > allowed
+				if hasFailed != (s.Unread() != nil) || !hasFailed && !reflect.DeepEqual(got, want) {
 					t.Fatalf("run %d, step %d: %T with %d good reads gave %+v and %v, want %+v", run, step, c, allowed, got, s.Unread(), want)
 				}
 			}

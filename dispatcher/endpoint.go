@@ -107,7 +107,8 @@ func newEndpoint(serviceURL string, t *operation.Transport, secrets operation.He
 	}
 	ca := []byte(secrets[t.TLS.CA])
 	if t.TLS.CA != "" {
-		if client.RootCAs = x509.NewCertPool(); !client.RootCAs.AppendCertsFromPEM(ca) {
+		client.RootCAs = x509.NewCertPool()
+		if !client.RootCAs.AppendCertsFromPEM(ca) {
 			return nil, fmt.Errorf("tls.ca: secret %s does not contain a PEM certificate", t.TLS.CA)
 		}
 	}

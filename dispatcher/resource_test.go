@@ -253,7 +253,8 @@ func TestEachResourceKeepsItsPace(t *testing.T) {
 		count := func(account string, change int) {
 			mu.Lock()
 			defer mu.Unlock()
-			if running[account] += change; running[account] > 2 {
+			running[account] += change
+			if running[account] > 2 {
 				t.Errorf("account %s has %d requests in flight, want at most 2", account, running[account])
 			}
 		}

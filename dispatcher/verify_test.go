@@ -41,7 +41,8 @@ func TestVerifyDetectsDigestMismatch(t *testing.T) {
 		}
 	}
 	e := *good
-	if e.Permit = nil; verifyAdmission(w.State, &e) == nil {
+	e.Permit = nil
+	if verifyAdmission(w.State, &e) == nil {
 		t.Error("an admission without a permit passed verification")
 	}
 }

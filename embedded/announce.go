@@ -66,7 +66,8 @@ func (a *announcer) writeNodeFile(last nodefile.Reload) error {
 func (a *announcer) publishVerdict(v trust.Verdict) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.verdict = v; a.info == nil {
+	a.verdict = v
+	if a.info == nil {
 		return
 	}
 	if err := a.write(); err != nil {

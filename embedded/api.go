@@ -25,7 +25,8 @@ func (a apiNode) Authenticate(ctx context.Context, token events.Digest) *wire.Er
 	_, refusal := a.lookupTokenUser(token)
 	// Another node may have just issued the token, so catch up with the log and check again.
 	if refusal != nil && a.node.connections.IsShared() {
-		if refusal = a.catchUp(ctx); refusal == nil {
+		refusal = a.catchUp(ctx)
+		if refusal == nil {
 			_, refusal = a.lookupTokenUser(token)
 		}
 	}

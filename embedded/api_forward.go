@@ -113,7 +113,8 @@ func (a apiNode) serveForwarded(ctx context.Context, m *nats.Msg) {
 	r := endpoint.Request{Verb: wire.Verb(m.Header.Get(headerVerb)), Body: m.Data, Header: m.Header}
 	respond := func(reply any, refusal *wire.Error) error {
 		var out nats.Msg
-		if out.Data, refusal = httpapi.Encode(reply, refusal); refusal != nil {
+		out.Data, refusal = httpapi.Encode(reply, refusal)
+		if refusal != nil {
 			out.Header = nats.Header{wire.HeaderError: {string(refusal.Code)}}
 		}
 		return m.RespondMsg(&out)

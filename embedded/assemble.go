@@ -66,7 +66,8 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	if n.store, err = openStore(ctx, d, n.connections, n.js, n.ledger, n.monitor); err != nil {
 		return nil, err
 	}
-	if n.keys = n.newKeyFollower(); n.store.isConsistent() {
+	n.keys = n.newKeyFollower()
+	if n.store.isConsistent() {
 		n.keys.fetch(ctx)
 	}
 	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter, keyring: n.keyring,

@@ -145,7 +145,8 @@ func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, r wire.At
 	if usage := n.describeFullQueue(c.Tenant); usage != "" {
 		reply.Items = append(reply.Items, attention.FullQueue(s.Head().Time, usage))
 	}
-	if outage = cmp.Or(outage, n.queue.outage.Load()); outage != nil {
+	outage = cmp.Or(outage, n.queue.outage.Load())
+	if outage != nil {
 		reply.Items = append(reply.Items, outage.item())
 	}
 	return reply, nil

@@ -148,7 +148,8 @@ func (n *Node) configureSSO(c *console.Config) error {
 		return nil
 	}
 	var err error
-	if c.LocalToken, err = home.Token(h.ConsoleTokenFile()); c.LocalToken == "" {
+	c.LocalToken, err = home.Token(h.ConsoleTokenFile())
+	if c.LocalToken == "" {
 		return fmt.Errorf("console: %w", err)
 	}
 	if err != nil { // a full disk must not keep the node from starting

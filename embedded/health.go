@@ -101,7 +101,8 @@ func (n *Node) problems(v *monitor.View) []monitor.Problem {
 		all = append(all, n.monitor.Appends.Problems(v.State.Seq())...)
 	}
 	all = append(all, n.monitor.Queue.Problems(v.Now)...)
-	if v.Problems = all; !v.ExplainsRefusals() {
+	v.Problems = all
+	if !v.ExplainsRefusals() {
 		all = append(all, n.monitor.Refusals.Problems()...)
 	}
 	return all

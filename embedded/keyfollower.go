@@ -80,7 +80,8 @@ func (f *keyFollower) fetch(ctx context.Context) {
 		unwritten = ring.Install(h, u, site.Now().Wall)
 		return !u.LacksHeadKey(h) && !u.LacksPayloadKey(h)
 	})
-	if f.failure = errors.Join(unwritten, err); found {
+	f.failure = errors.Join(unwritten, err)
+	if found {
 		f.dir.Options.Logger.Info("fetched the ledger's current keys")
 	}
 }

@@ -143,7 +143,8 @@ func (s *logServer) readPage(ctx context.Context, log eventlog.Log, from uint64,
 	}
 	size := 0
 	for _, e := range entries {
-		if size += len(e.Body); size > maxLogPageBytes && len(page.Items) > 0 {
+		size += len(e.Body)
+		if size > maxLogPageBytes && len(page.Items) > 0 {
 			break
 		}
 		page.Items = append(page.Items, e.Body)

@@ -37,7 +37,8 @@ func (n *Node) addRequestToEffect(get endpoint.Serve) endpoint.Serve {
 		mayBeOutdated := isWaiting(request) || newest.Denial != nil
 		if mayBeOutdated && refusal == nil {
 			reply, refusal = get(ctx, r)
-			if effect = effectIn(reply, refusal); effect == nil {
+			effect = effectIn(reply, refusal)
+			if effect == nil {
 				return reply, refusal
 			}
 		}

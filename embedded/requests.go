@@ -173,7 +173,8 @@ func (rs *requestServer) acquire(who inFlightKey) bool {
 func (rs *requestServer) release(who inFlightKey) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if rs.inFlight[who]--; rs.inFlight[who] == 0 {
+	rs.inFlight[who]--
+	if rs.inFlight[who] == 0 {
 		delete(rs.inFlight, who)
 	}
 }

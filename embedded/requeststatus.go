@@ -48,7 +48,8 @@ func (n *Node) addRequestStatus(get endpoint.Serve) endpoint.Serve {
 			case isQueued:
 				n.queue.intake.AwaitDecision(waiting, query)
 			}
-			switch reply, refusal = get(waiting, r); {
+			reply, refusal = get(waiting, r)
+			switch {
 			case !isUnknown(refusal), status == nil:
 				return reply, refusal
 			case !isQueued:

@@ -93,7 +93,8 @@ func (n sharedStanding) Standing() projector.Standing {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	v := n.healthSnapshot()
-	if v.Feed = n.feed.Status(ctx); v.Feed.Behind == 0 {
+	v.Feed = n.feed.Status(ctx)
+	if v.Feed.Behind == 0 {
 		v.FeedLate = 0
 	}
 	s := projector.Standing{Trusted: v.Distrusted == "", Reason: v.Distrusted, ClockTrusted: !v.IsBlockedByClock(), Standby: v.IsStandby, Dispatching: v.Dispatching,

@@ -98,7 +98,8 @@ func openStore(ctx context.Context, d *site.Directory, conns *site.Connections, 
 	}
 	d.OnRelease(func(context.Context) error { return s.projection.Close() })
 	var mark anchor.Mark
-	if s.anchor, mark, s.anchorErr = trust.OpenAnchor(d); s.anchor != nil {
+	s.anchor, mark, s.anchorErr = trust.OpenAnchor(d)
+	if s.anchor != nil {
 		d.OnRelease(func(context.Context) error { return s.anchor.Close() })
 	}
 	s.isAnchorMissing = !site.PathExists(filepath.Join(site.AnchorDir(d.Options, d.Home), "anchor"))
@@ -310,7 +311,8 @@ func (s *store) pollForDamage(ctx context.Context, first, every time.Duration, c
 			s.ledger.Fail(err)
 			return
 		}
-		if next = every; err != nil { // the check could not run, so retry sooner
+		next = every
+		if err != nil { // the check could not run, so retry sooner
 			next = min(every, streamCheckInterval)
 		}
 	}
@@ -320,7 +322,8 @@ func (s *store) pollForDamage(ctx context.Context, first, every time.Duration, c
 // chain and the encoding. It passes the duration of each batch to the callback.
 func (s *store) verifyEntries(ctx context.Context, end uint64, took func(time.Duration)) error {
 	for seq := uint64(1); seq <= end && ctx.Err() == nil; {
-		if seq = max(seq, s.log.First()); seq > end { // archived entries are scrubbed separately
+		seq = max(seq, s.log.First())
+		if seq > end { // archived entries are scrubbed separately
 			break
 		}
 		began := time.Now()

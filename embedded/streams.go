@@ -100,7 +100,8 @@ func (q *requestQueue) status(ctx context.Context) wire.Intake {
 	if !q.ledger.HasWriter() {
 		s.Reason = "this node is a standby, and only the leader processes queued requests"
 	}
-	if s.Serving = s.Reason == ""; !s.Serving {
+	s.Serving = s.Reason == ""
+	if !s.Serving {
 		return s
 	}
 	var err error

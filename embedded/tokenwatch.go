@@ -52,7 +52,8 @@ func (w *tokenWatch) check(isValid func(events.Digest) bool) {
 			(*cancel)()
 		}
 	}
-	if w.isArmed = len(w.requests) > 0; w.isArmed {
+	w.isArmed = len(w.requests) > 0
+	if w.isArmed {
 		time.AfterFunc(tokenCheckInterval, func() { w.check(isValid) })
 	}
 }

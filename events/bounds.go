@@ -19,7 +19,8 @@ func findBoundsViolation(raw []byte, depth int) (problem string, offset int) {
 		case c == '"':
 			i += jsonStringLen(raw[i:])
 		case c == '{' || c == '[':
-			if level++; level > depth {
+			level++
+			if level > depth {
 				return "nested more than " + strconv.Itoa(depth) + " levels deep", i
 			}
 			i++

@@ -172,7 +172,8 @@ func decodeString(r *reader, p unsafe.Pointer) bool {
 func decodeBool(r *reader, p unsafe.Pointer) bool {
 	rest, is := bytes.CutPrefix(r.rest, []byte("true"))
 	if !is {
-		if rest, is = bytes.CutPrefix(r.rest, []byte("false")); !is {
+		rest, is = bytes.CutPrefix(r.rest, []byte("false"))
+		if !is {
 			return false
 		}
 	}

@@ -160,7 +160,8 @@ func appendMap[K ~string, V any](dst []byte, m map[K]V, value func([]byte, V) ([
 	var few [4]member
 	members := few[:0]
 	for name, v := range m {
-		if members = append(members, member{string(name), v}); len(members) == len(m) {
+		members = append(members, member{string(name), v})
+		if len(members) == len(m) {
 			// exit early, because detecting the end of a map costs as much as another iteration
 			break
 		}
@@ -236,7 +237,8 @@ func newPointerEncoder(elem encoder) encoder {
 		return nil
 	}
 	return func(dst []byte, p unsafe.Pointer) ([]byte, error) {
-		if p = *(*unsafe.Pointer)(p); p == nil {
+		p = *(*unsafe.Pointer)(p)
+		if p == nil {
 			return append(dst, "null"...), nil
 		}
 		return elem(dst, p)

@@ -66,7 +66,8 @@ func decodeEntireInput[T any](decode decoder, text []byte, v *T) bool {
 	defer readerPool.Put(r)
 	r.rest = text
 	ok := decode(r, unsafe.Pointer(v)) && len(r.rest) == 0
-	if r.rest = nil; !ok {
+	r.rest = nil
+	if !ok {
 		*v = *new(T)
 	}
 	return ok

@@ -78,13 +78,16 @@ func skipPlainObject(b []byte, depth int) (rest []byte, ok bool) {
 			return nil, false
 		}
 		last = name
-		if rest, ok = cutByte(rest, ':'); !ok {
+		rest, ok = cutByte(rest, ':')
+		if !ok {
 			return nil, false
 		}
-		if rest, ok = skipPlainValue(rest, depth); !ok {
+		rest, ok = skipPlainValue(rest, depth)
+		if !ok {
 			return nil, false
 		}
-		if b, ok = cutByte(rest, ','); !ok {
+		b, ok = cutByte(rest, ',')
+		if !ok {
 			return cutByte(rest, '}')
 		}
 	}
@@ -99,14 +102,16 @@ func skipPlainArray(b []byte, depth int) (rest []byte, ok bool) {
 		if !ok {
 			return nil, false
 		}
-		if b, ok = cutByte(rest, ','); !ok {
+		b, ok = cutByte(rest, ',')
+		if !ok {
 			return cutByte(rest, ']')
 		}
 	}
 }
 
 func cutPlainString(b []byte) (text, rest []byte, ok bool) {
-	if b, ok = cutByte(b, '"'); !ok {
+	b, ok = cutByte(b, '"')
+	if !ok {
 		return nil, nil, false
 	}
 	if i := plainPrefixLen(b); i < len(b) && b[i] == '"' {

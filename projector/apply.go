@@ -79,7 +79,8 @@ func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, err
 		touched, err := p.applyNext(&entries[i])
 		charged := appendChargedEffects(append(p.backlog.charged, last...), p.base, touched)
 		changes := appendChanges(p.backlog.changes, p.base, &entries[i])
-		if unread = cmp.Or(unread, p.base.Unread()); unread != nil {
+		unread = cmp.Or(unread, p.base.Unread())
+		if unread != nil {
 			// A stored record could not be read, so undo everything that this call has applied. The
 			// records that these entries touched will be written again later.
 			p.base, p.trace, p.backlog = p.State().Branch(), savedTrace, savedBacklog

@@ -35,13 +35,15 @@ func TestChangedRecordIsStoredOnce(t *testing.T) {
 		if !ok {
 			break
 		}
-		if written[string(key)]++; written[string(key)] > 1 {
+		written[string(key)]++
+		if written[string(key)] > 1 {
 			t.Errorf("key %q is written %d times", key, written[string(key)])
 		}
 		if key[0] == tablePosition {
 			_, rest, _ := cutName(key[1:])
 			all, err := decodePositions(rest, value)
-			if positions += len(all); err != nil {
+			positions += len(all)
+			if err != nil {
 				t.Error(err)
 			}
 		}
@@ -185,7 +187,8 @@ func TestBacklogIsBounded(t *testing.T) {
 		t.Helper()
 		for _, e := range w.entries[p.State().Seq():][:90] {
 			mustApply(t, p, e)
-			if peak = max(peak, p.backlog.events); p.backlog.isFull() || len(p.backlog.entries) == 0 && len(p.backlog.touched) > 0 {
+			peak = max(peak, p.backlog.events)
+			if p.backlog.isFull() || len(p.backlog.entries) == 0 && len(p.backlog.touched) > 0 {
 				t.Fatalf("%d events are not stored", p.backlog.events)
 			}
 		}

@@ -61,7 +61,8 @@ func (q *Queries) changes(ctx context.Context, c aggregate.Caller, r wire.Change
 		if page, cursor, err = p.renderChanges(c, cursor, list, limit); err != nil {
 			return nil, newUnavailableError(err)
 		}
-		switch page.Incomplete = page.Incomplete || isLost; {
+		page.Incomplete = page.Incomplete || isLost
+		switch {
 		case len(page.Items) > 0 || page.Incomplete:
 			return page, nil
 		case waiting.Err() != nil && ctx.Err() != nil:
@@ -74,7 +75,8 @@ func (q *Queries) changes(ctx context.Context, c aggregate.Caller, r wire.Change
 			continue
 		case woken == nil:
 			var leave func()
-			if woken, leave = p.recent.watch(c); woken == nil {
+			woken, leave = p.recent.watch(c)
+			if woken == nil {
 				return nil, wire.NewError(wire.QuotaExceeded, "too many requests are waiting for changes; retry with the same cursor")
 			}
 			defer leave()

@@ -28,7 +28,8 @@ func (l entrySlice) Read(_ context.Context, from uint64, _ int) ([]events.Stored
 
 func walkRandomly(seed uint64, entries int) entrySlice {
 	w := rehearsal.Walker{World: rehearsal.New(), Calm: seed%4 != 3, Pick: rand.New(rand.NewPCG(seed, 7)).IntN}
-	if w.Controls = seed%2 == 1; w.Controls {
+	w.Controls = seed%2 == 1
+	if w.Controls {
 		w.AddControls()
 	}
 	for len(w.Entries) < entries {
@@ -99,7 +100,8 @@ func askEverything(l entrySlice, from, to replay.Moment) map[string][]byte {
 		for cursor := ""; ; {
 			page := to.List(part, events.EffectID(cursor), 16)
 			add(page, "list", part, cursor)
-			if cursor = page.Cursor; cursor == "" {
+			cursor = page.Cursor
+			if cursor == "" {
 				break
 			}
 		}

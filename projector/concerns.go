@@ -56,7 +56,8 @@ func (p *Projection) Concerns(ctx context.Context, c *aggregate.Caller,
 	waits func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait) ([]ConcernGroup, *aggregate.State, error) {
 	var reader aggregate.Caller // the zero value stands for the owner
 	if c != nil {
-		if reader = *c; reader == (aggregate.Caller{}) {
+		reader = *c
+		if reader == (aggregate.Caller{}) {
 			return nil, p.State(), nil
 		}
 	}

@@ -48,7 +48,8 @@ func runScenario(t *testing.T, w *simulatedLedger, window int, files vfs.FS, ope
 			if err := p.Close(); err != nil {
 				return err
 			}
-			if p = opened(); p.State().Seq() != e.Seq {
+			p = opened()
+			if p.State().Seq() != e.Seq {
 				t.Fatalf("closed at entry %d, opened at %d", e.Seq, p.State().Seq())
 			}
 		}
@@ -148,7 +149,8 @@ func checkCrashAtEachWrite(t *testing.T, w *simulatedLedger, window int, seed ui
 		if err := runScenario(t, w, window, c.wrap(disk), func(bool) {}); err != nil {
 			t.Fatal(err)
 		}
-		if reached = left[0] != nil; reached {
+		reached = left[0] != nil
+		if reached {
 			for i, files := range left {
 				// a newer directory entry may have survived the crash while an older one was lost
 				if i == 1 {

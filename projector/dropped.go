@@ -22,7 +22,8 @@ import (
 func (p *Projection) Dropped(ctx context.Context, c *aggregate.Caller) ([]aggregate.DroppedSteps, error) {
 	var reader aggregate.Caller // the zero value stands for the owner
 	if c != nil {
-		if reader = *c; reader == (aggregate.Caller{}) {
+		reader = *c
+		if reader == (aggregate.Caller{}) {
 			return nil, nil
 		}
 	}

@@ -264,7 +264,8 @@ func TestRecordsAreStoredInSeparateFiles(t *testing.T) {
 	found := 0
 	for _, file := range slices.Concat(levels...) {
 		if from, to := file.Smallest.UserKey[0], file.Largest.UserKey[0]; from <= effects && effects <= to {
-			if found++; from != to {
+			found++
+			if from != to {
 				t.Errorf("a file has the tables %c to %c", from, to)
 			}
 		}

@@ -43,7 +43,8 @@ func writeFieldRows(b *pebble.Batch, s *aggregate.State, entries []events.Stored
 		for j := range entries[i].Events {
 			ev := &entries[i].Events[j]
 			var isPrepared bool
-			if d, isPrepared = ev.Data.(events.Prepared); !isPrepared {
+			d, isPrepared = ev.Data.(events.Prepared)
+			if !isPrepared {
 				continue
 			}
 			row = spendingGroup{operation: d.Binding.Operation, version: d.Binding.OperationVersion, principal: d.Context.Principal}.append(row[:0])

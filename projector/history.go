@@ -67,7 +67,8 @@ func (q *Queries) history(ctx context.Context, c aggregate.Caller, r wire.Histor
 		} else {
 			ev, redacted = redactPayload(ev)
 		}
-		if size += n; size > maxPageBytes && len(out.Items) > 0 {
+		size += n
+		if size > maxPageBytes && len(out.Items) > 0 {
 			out.Cursor, isFull = out.Items[len(out.Items)-1].Position.String(), true
 			continue
 		}

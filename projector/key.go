@@ -155,7 +155,8 @@ func traceKey(seq uint64) []byte { return binary.BigEndian.AppendUint64([]byte{t
 func prefixEnd(prefix []byte) []byte {
 	end := append([]byte(nil), prefix...)
 	for i := len(end) - 1; i >= 0; i-- {
-		if end[i]++; end[i] != 0 {
+		end[i]++
+		if end[i] != 0 {
 			return end[:i+1]
 		}
 	}

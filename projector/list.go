@@ -134,7 +134,8 @@ func (q *Queries) fillPage(ctx context.Context, f *filter, before events.EffectI
 		var readErr error
 		visit := func(id events.EffectID, value []byte) bool {
 			out, err := excludes(id, value)
-			if readErr = err; out || err != nil {
+			readErr = err
+			if out || err != nil {
 				return err == nil && page.skip(id)
 			}
 			return page.add(id)
@@ -183,7 +184,8 @@ func newPage[T comparable](s *aggregate.State, f *filter, limit int, show func(*
 // countScanned counts an effect toward the page's scan limit. It returns false if the limit has
 // already been reached.
 func (p *page[T]) countScanned() bool {
-	if p.scanned++; p.scanned > maxScannedPerPage {
+	p.scanned++
+	if p.scanned > maxScannedPerPage {
 		p.Cursor, p.isStopped = p.filter.encodeCursor(p.last), true
 		return false
 	}

@@ -101,7 +101,8 @@ func (x *survey) surveyNotDone() (complete bool, _ error) {
 		case len(value) == 0:
 			return x.add(id, nil)
 		default:
-			if v = x.filter.collectedMatch(x.state, id, x.now); v != nil {
+			v = x.filter.collectedMatch(x.state, id, x.now)
+			if v != nil {
 				x.visit(v)
 			}
 		}

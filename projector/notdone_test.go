@@ -110,7 +110,8 @@ func checkNotDone(t *testing.T, w *rehearsal.World, p *Projection, seen map[stri
 				continue
 			}
 			e := w.State.Effect(n.EffectID)
-			if want = append(want, n.EffectID); n.IsDropped(w.At) {
+			want = append(want, n.EffectID)
+			if n.IsDropped(w.At) {
 				total.Add(n)
 			}
 			for situation, occurs := range map[string]bool{"dropped": n.IsDropped(w.At), "not dropped": !n.IsDropped(w.At), "collected": e == nil, "keyed": n.BusinessKey != ""} {

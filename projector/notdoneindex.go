@@ -308,7 +308,8 @@ func (d *notDoneDecoder) decode(b []byte) (*notDoneGroup, error) {
 	}
 	var numbers [5]uint64
 	for i := range numbers {
-		if numbers[i], b, ok = cutNumber(b); !ok {
+		numbers[i], b, ok = cutNumber(b)
+		if !ok {
 			return nil, errMalformedName
 		}
 	}

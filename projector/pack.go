@@ -67,7 +67,8 @@ func newDictionaries() *dictionaries { return &dictionaries{known: map[uint64]*d
 func (d *dictionaries) maybeAddDictionary(b *pebble.Batch, s *aggregate.State, changed map[aggregate.Key]struct{}) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.cooldown--; d.last > 0 && (d.cooldown > 0 || d.last == maxDictionaries || d.out*minCompressionRatio <= d.in) {
+	d.cooldown--
+	if d.last > 0 && (d.cooldown > 0 || d.last == maxDictionaries || d.out*minCompressionRatio <= d.in) {
 		return nil
 	}
 	sample := findLongestRecord(s, changed)
@@ -101,7 +102,8 @@ func findLongestRecord(s *aggregate.State, changed map[aggregate.Key]struct{}) (
 				sample = bytes.Clone(value)
 			}
 		})
-		if looked++; looked == 16 {
+		looked++
+		if looked == 16 {
 			break
 		}
 	}

@@ -55,7 +55,8 @@ func TestRecordsAreCompressed(t *testing.T) {
 		w.createSettledEffect()
 	}
 	mustApply(t, p, w.entries[p.State().Seq():]...)
-	if stored, whole, dictionaries = measureRecordSizes(t, p); dictionaries != 1 || stored*2 > whole {
+	stored, whole, dictionaries = measureRecordSizes(t, p)
+	if dictionaries != 1 || stored*2 > whole {
 		t.Errorf("after a restart, %d bytes of records take %d, with %d dictionaries", whole, stored, dictionaries)
 	}
 	if mustDigest(t, p) != computeRebuiltDigest(t, w, uint64(len(w.entries))) {

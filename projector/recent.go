@@ -64,7 +64,8 @@ func (r *recentChanges) add(entries []events.Stored, changes []ownedChange) {
 		own := r.of(c.producer)
 		own.changes = append(own.changes, c.change)
 	}
-	if r.added += len(entries) + len(changes); r.added >= r.window {
+	r.added += len(entries) + len(changes)
+	if r.added >= r.window {
 		r.trim()
 	}
 }

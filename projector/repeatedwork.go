@@ -37,7 +37,8 @@ func (x *concernList) markRepeatedWork(page []*wire.Effect) error {
 	err := scanNewestFirst(x.rows, []span{later}, func(id events.EffectID, summary []byte) bool {
 		if len(summary) > 0 {
 			v, err := x.filter.summaries.decode(tenant, summary)
-			if rowErr = err; err != nil {
+			rowErr = err
+			if err != nil {
 				return false
 			}
 			if !sketches[workSketch{v.Operation, v.Resource, v.CausalID}] && !sketches[workSketch{v.Operation, v.Resource, ""}] {

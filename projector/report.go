@@ -242,7 +242,8 @@ func (rs *reportScan) coverage(g spendingGroup) (c policy.Coverage) {
 	for _, task := range [...]events.TaskID{"", g.task} {
 		key := spendingGroup{operation: g.operation, version: g.version, task: task}
 		var known bool
-		if c, known = rs.coverages[key]; !known {
+		c, known = rs.coverages[key]
+		if !known {
 			c = rs.state.Observable(rs.user, g.operation, g.version, task)
 			rs.coverages[key] = c
 		}
@@ -274,7 +275,8 @@ func (rs *reportScan) add(at events.Instant, g spendingGroup, s spendingSums) {
 	}
 	chain := rs.taskAncestry(g.task)
 	for i, task := range chain {
-		if row.TaskID, row.Parent = task, ""; i+1 < len(chain) {
+		row.TaskID, row.Parent = task, ""
+		if i+1 < len(chain) {
 			row.Parent = chain[i+1]
 		}
 		rs.table.add(at, row, s)
@@ -312,7 +314,8 @@ func newReportTable(c aggregate.Caller, r wire.ReportRequest, zone *time.Locatio
 	if r.Cursor != "" {
 		raw, err := base64.RawURLEncoding.DecodeString(r.Cursor)
 		var ours bool
-		if t.after, ours = strings.CutPrefix(string(raw), t.digest); err != nil || !ours {
+		t.after, ours = strings.CutPrefix(string(raw), t.digest)
+		if err != nil || !ours {
 			return nil, wire.FieldError(wire.InvalidRequest, "cursor", "is not a valid cursor for this query")
 		}
 	}
@@ -330,7 +333,8 @@ func (t *reportTable) addTotals(s spendingSums) {
 
 // dateOf returns the date of a time in the report's zone, such as 2026-01-31.
 func (t *reportTable) dateOf(at events.Instant) string {
-	if at = t.clock.WallTime(at); at < t.dayStart || at >= t.dayEnd {
+	at = t.clock.WallTime(at)
+	if at < t.dayStart || at >= t.dayEnd {
 		local := at.Time().In(t.zone)
 		year, month, day := local.Date()
 		t.date = local.Format(time.DateOnly)
@@ -414,7 +418,8 @@ func (t *reportTable) buildPage() *wire.Report {
 	}
 	keys, size := t.trim(), 0
 	for _, k := range keys {
-		if size += len(events.CanonicalOf(t.rows[k])); size > maxReportBytes {
+		size += len(events.CanonicalOf(t.rows[k]))
+		if size > maxReportBytes {
 			break
 		}
 		out.Items = append(out.Items, *t.rows[k])

@@ -111,7 +111,8 @@ func (w *simulatedLedger) expectedReport(r wire.ReportRequest) (rows []wire.Repo
 					case wire.ByPrincipal:
 						key.Principal = c.row.Principal
 					case wire.ByTask:
-						if key.TaskID = task; i+1 < len(chain) {
+						key.TaskID = task
+						if i+1 < len(chain) {
 							key.Parent = chain[i+1]
 						}
 					}
@@ -311,7 +312,8 @@ func TestReportEdgeCases(t *testing.T) {
 		entry.Events, encoded = append(entry.Events, d.Events...), append(encoded, d.Encoded...)
 	}
 	w.entries, w.at = append(w.entries, events.SealEncoded(entry, encoded)), w.at.Add(time.Second)
-	if w.state = w.replayEntries(entry.Seq); w.state.Effect(ids[0]) != nil || w.state.Task("main", "root").Accounts["usd_cents"].Spent != 7 {
+	w.state = w.replayEntries(entry.Seq)
+	if w.state.Effect(ids[0]) != nil || w.state.Task("main", "root").Accounts["usd_cents"].Spent != 7 {
 		t.Fatal("the entry did not charge and collect the effect")
 	}
 	p, q := newPopulatedProjection(t, w)
@@ -518,7 +520,8 @@ func buildMonthOfSpending(b *testing.B, n int) *Queries {
 	}
 	for i := range 11 {
 		c := w.newOpenTaskCommand("all", time.Duration(1000-i)*time.Hour).(aggregate.OpenTask)
-		if c.Request.Budgets = (events.Amounts{"usd_cents": 1 << 40, "effects": 1 << 40}); i > 0 {
+		c.Request.Budgets = (events.Amounts{"usd_cents": 1 << 40, "effects": 1 << 40})
+		if i > 0 {
 			c.Request.TaskID, c.Request.Parent = events.TaskID(fmt.Sprint("team", i%10)), "all"
 		}
 		w.mustExecute(c)

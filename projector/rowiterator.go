@@ -52,7 +52,8 @@ func (r *rowIterator) load(there bool) {
 		return
 	}
 	r.key = r.it.Key()
-	if r.value, r.err = r.it.ValueAndErr(); r.err != nil {
+	r.value, r.err = r.it.ValueAndErr()
+	if r.err != nil {
 		return
 	}
 	if r.key[0] != tablePosition {

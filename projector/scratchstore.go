@@ -97,7 +97,8 @@ func (s *scratchStore) markDirty(state *aggregate.State, keys []aggregate.Key) e
 // the state.
 func (s *scratchStore) waitAndEvict(state *aggregate.State) error {
 	err := <-s.storing
-	if s.storing = nil; err != nil {
+	s.storing = nil
+	if err != nil {
 		return fmt.Errorf("%s: %w", s.dir.Dir(), err)
 	}
 	head := s.stored.Head()
@@ -282,7 +283,8 @@ func (s *scratchStore) Close() (err error) {
 	if s.closed {
 		return nil
 	}
-	if s.closed = true; s.dir == nil {
+	s.closed = true
+	if s.dir == nil {
 		return nil
 	}
 	if s.storing != nil {

@@ -36,7 +36,8 @@ func (t *subtree) load(s *aggregate.State) {
 		if task.Parent != "" && t.contains(task.Parent) {
 			t.tasks = append(t.tasks, task.ID)
 		}
-		if scanned++; scanned > maxScannedTasks || len(t.tasks) > maxMergedTasks {
+		scanned++
+		if scanned > maxScannedTasks || len(t.tasks) > maxMergedTasks {
 			t.tasks = nil
 		}
 		return t.tasks != nil

@@ -133,7 +133,8 @@ func (d *summaryDecoder) decodeItems(b []byte) error {
 // read from the store.
 func (f *filter) isExcludedBySummary(rows pebble.Reader, id events.EffectID, value []byte) (_ bool, err error) {
 	if len(value) == 0 {
-		if value, err = getOptional(rows, append(creationIndexPrefix(f.caller.Tenant), id...)); len(value) == 0 {
+		value, err = getOptional(rows, append(creationIndexPrefix(f.caller.Tenant), id...))
+		if len(value) == 0 {
 			return false, err
 		}
 	}

@@ -47,7 +47,8 @@ func (q *Queries) TaskHistory(ctx context.Context, c aggregate.Caller, id events
 		}
 		for valid := it.Last(); valid && err == nil && len(positions) < most; valid = it.Prev() {
 			var at events.Position
-			if at, err = parsePositionKey(it.Key()[len(prefix):]); !until.Less(at) {
+			at, err = parsePositionKey(it.Key()[len(prefix):])
+			if !until.Less(at) {
 				positions = append(positions, at)
 			}
 		}

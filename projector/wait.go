@@ -109,7 +109,8 @@ func (p *Projection) Await(ctx context.Context, seen *wire.Effect, done func(*wi
 		if later == "" {
 			return v, state.Unread()
 		}
-		if seen, err = p.effectView(state, later); seen == nil {
+		seen, err = p.effectView(state, later)
+		if seen == nil {
 			return v, err
 		}
 	}

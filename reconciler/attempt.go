@@ -159,7 +159,8 @@ func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Findin
 	}
 	switch {
 	case !found.Matched && isQuery && isUnanswered(response.Status, verdict):
-		if evidence.Detail = describeUnanswered(response.Status); verdict.Aborted {
+		evidence.Detail = describeUnanswered(response.Status)
+		if verdict.Aborted {
 			evidence.Detail = fmt.Sprintf("the query was answered with status %d, but %s", response.Status, verdict.NoMatch())
 		}
 		return r.newInconclusiveResult(evidence), false, true

@@ -153,7 +153,8 @@ reconcile:
 		b := newFixtureWithContract(t, job, "")
 		var urls []string
 		b.respond = func(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
-			if urls = append(urls, call.URL); len(urls) < 4 {
+			urls = append(urls, call.URL)
+			if len(urls) < 4 {
 				return operation.Response{Status: 202, Body: []byte(`{"id":"j7"}`)}, nil
 			}
 			return operation.Response{Status: 200}, nil

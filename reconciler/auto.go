@@ -108,7 +108,8 @@ func (a *autoRunner) queue(ctx context.Context, e *aggregate.Effect) {
 		q = &autoQueue{}
 		a.queues[e.Operation()] = q
 	}
-	if a.active[e.ID] = true; e.Polling == nil {
+	a.active[e.ID] = true
+	if e.Polling == nil {
 		q.unknown = append(q.unknown, e.ID)
 	} else {
 		q.jobs = append(q.jobs, e.ID)

@@ -67,7 +67,8 @@ func (a *Audit) Report() Report {
 	if a.isPartial {
 		return r
 	}
-	if r.State = a.state; r.Before == 0 {
+	r.State = a.state
+	if r.Before == 0 {
 		r.Digest = a.state.Digest()
 	}
 	r.Open += int64(len(a.effects.pending))
@@ -126,7 +127,8 @@ func (a *Audit) Entry(stored events.Stored) {
 // [Digest].
 func (a *Audit) Next(d Digested) {
 	e := &d.Stored
-	if a.at = (events.Position{Seq: e.Seq}); a.recheckVerified(e) {
+	a.at = (events.Position{Seq: e.Seq})
+	if a.recheckVerified(e) {
 		return
 	}
 	a.report.Entries++

@@ -40,7 +40,8 @@ func (s memStore) Relieve(state *aggregate.State) error {
 }
 
 func (s memStore) Put(key string, value []byte) error {
-	if s[key] = bytes.Clone(value); value == nil {
+	s[key] = bytes.Clone(value)
+	if value == nil {
 		delete(s, key)
 	}
 	return nil

@@ -289,7 +289,8 @@ func (a *Audit) updateBusinessKeyHold(e *effectRecord, retakes bool) {
 	if retakes {
 		h.Contradicted = a.at
 	}
-	if k.Holds[e.ID] = h; e.Key == keyReleased {
+	k.Holds[e.ID] = h
+	if e.Key == keyReleased {
 		delete(k.Holds, e.ID)
 	}
 	a.keys.markChanged(name, k)

@@ -36,7 +36,8 @@ func (a *Audit) checkContradicted(ev *events.Event, e *effectRecord, d events.Co
 	}
 	e.noteJob(d)
 	e.OtherSuccess = e.OtherSuccess || d.Outcome == events.OutcomeSucceeded && slices.Contains(d.Differs, events.DiffersInProviderRef)
-	if e.Alarm = true; d.PutsInDoubt() {
+	e.Alarm = true
+	if d.PutsInDoubt() {
 		a.putStepInDoubt(e)
 	}
 }

@@ -43,7 +43,8 @@ func TestAuditDetectsResultThatItsRuleCannotGive(t *testing.T) {
 	for format := 3; format <= events.NewestLogFormat; format++ {
 		setCost := func(n int64, named string) func(*events.Settled) {
 			return func(s *events.Settled) {
-				if s.Cost = cents(n); format >= 4 {
+				s.Cost = cents(n)
+				if format >= 4 {
 					s.StatedCost = s.Cost
 				}
 				if named != "" {

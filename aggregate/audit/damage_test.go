@@ -52,7 +52,8 @@ func findEvent[T events.Data](d *tamperedLog, id events.EffectID, n int) (entry,
 		for j := range d.log[i].Events {
 			ev := &d.log[i].Events[j]
 			if _, is := ev.Data.(T); is && ev.EffectID == id {
-				if n--; n < 0 {
+				n--
+				if n < 0 {
 					return i, j
 				}
 			}

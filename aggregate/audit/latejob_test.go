@@ -193,7 +193,8 @@ func TestLateJobsUnderRandomEvidence(t *testing.T) {
 		var sent []aggregate.Correct
 		correct := func(c aggregate.Correct) {
 			story += fmt.Sprintf(", correction %v/%v", c.ReleaseKey, c.JobFinished)
-			if sent = append(sent, c); len(p.Do(c).Events) > 0 && c.JobFinished {
+			sent = append(sent, c)
+			if len(p.Do(c).Events) > 0 && c.JobFinished {
 				for job := range isRunning {
 					isRunning[job] = false
 				}

@@ -235,7 +235,8 @@ func (a *Audit) adjustLimitReservations(e *effectRecord, sign int64) {
 	a.eachUsage(e, func(id events.TaskID, t *task, l limit) {
 		if amount := reservedAmount(e.Lines, id, l.Terms.Unit); amount != 0 {
 			u := a.getOrCreateUsage(l.usageName(e))
-			if u.Held += sign * amount; sign < 0 {
+			u.Held += sign * amount
+			if sign < 0 {
 				a.dropEndedCosts(u, t, l)
 			}
 		}

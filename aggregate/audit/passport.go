@@ -130,7 +130,8 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 		a.checkFreshID(string(ev.EffectID), "effect_id")
 		// A passport does not state the log format, so infer it from how the idempotency key was
 		// derived.
-		if a.head.Format = 2; d.Binding.IdempotencyKey == a.format1IdempotencyKey(&d.Binding) {
+		a.head.Format = 2
+		if d.Binding.IdempotencyKey == a.format1IdempotencyKey(&d.Binding) {
 			a.head.Format = 1
 		}
 		a.checkBindingDigests(ev, &d, &s)

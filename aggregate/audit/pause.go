@@ -114,7 +114,8 @@ func (a *Audit) countSendResult(ev *events.Event, e *effectRecord) {
 			p.Unknowns = map[string]int64{}
 		}
 		key := scopeKey(e.Tenant, b.Operation, "", "")
-		if p.Unknowns[key]++; p.Unknowns[key] >= c.PauseAfterUnknown && !p.InForce[key] {
+		p.Unknowns[key]++
+		if p.Unknowns[key] >= c.PauseAfterUnknown && !p.InForce[key] {
 			p.due = key
 		}
 	}

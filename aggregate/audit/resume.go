@@ -135,7 +135,8 @@ func (a *Audit) recheckVerified(e *events.Stored) bool {
 		return false
 	}
 	before := a.lastReread
-	if a.lastReread = (entryRef{e.Seq, e.SHA256}); before.Seq != 0 && e.Seq <= a.resumeSeq {
+	a.lastReread = (entryRef{e.Seq, e.SHA256})
+	if before.Seq != 0 && e.Seq <= a.resumeSeq {
 		a.check(ruleSequence, e.Seq == before.Seq+1, SequenceGap, fmt.Sprintf("entry %d is out of sequence: the previous entry is %d", e.Seq, before.Seq))
 		a.check(ruleChain, e.Prev == before.SHA256, ChainBroken, "the entry's \"prev\" field does not match the hash of the "+
 			"previous entry")

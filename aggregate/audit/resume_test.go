@@ -48,7 +48,8 @@ func TestResumedAuditMatchesFullAudit(t *testing.T) {
 	seed := tiertest.Seed(t)
 	for run := range uint64(20) {
 		w := rehearsal.Walker{World: rehearsal.New(), Calm: run%2 == 0}
-		if w.Controls = run%4 < 2; w.Controls {
+		w.Controls = run%4 < 2
+		if w.Controls {
 			w.AddControls()
 		}
 		w.Pick = rand.New(rand.NewPCG(run, 2*seed)).IntN

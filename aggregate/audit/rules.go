@@ -145,7 +145,8 @@ func (a *Audit) checkLedgerOpened(d events.LedgerOpened) {
 		a.head.GapsBeforeFormat7 = a.head.Gaps
 	}
 	hadSharedHolds := a.head.Format < 7
-	if a.head.Format, a.rules.format = format, format; len(a.rules.generations) == 0 {
+	a.head.Format, a.rules.format = format, format
+	if len(a.rules.generations) == 0 {
 		a.rules.recordNewUsers(nil)
 	}
 	if hadSharedHolds && format >= 7 {
@@ -184,7 +185,8 @@ func (a *Audit) checkPolicyChanged(d events.PolicyChanged) {
 	p, err := policy.Parse([]byte(d.Policy), nil)
 	a.check(ruleChanges, err == nil, RulesInvalid, "the policy cannot be parsed")
 	a.rules.revision, a.rules.digest, a.rules.policy = d.Revision, d.PolicySHA256, p
-	if a.rules.hasQuorums = a.head.Format >= 3 && p.HasQuorums(); a.rules.hasQuorums {
+	a.rules.hasQuorums = a.head.Format >= 3 && p.HasQuorums()
+	if a.rules.hasQuorums {
 		a.check(ruleChanges, p.CheckQuorums() == nil, RulesInvalid, "the policy has an invalid @approvals or @approvers annotation")
 	}
 }

@@ -84,7 +84,8 @@ func newRecordCache[T any](in *spillStore, kind string, rests func(*T) bool) rec
 
 // resume restores the records that were in memory when an audit was saved.
 func (r *recordCache[T]) resume(held map[string]*T) {
-	if r.resumed = true; held != nil {
+	r.resumed = true
+	if held != nil {
 		r.inMemory = held
 	}
 	for name := range r.inMemory {
@@ -132,7 +133,8 @@ func (r *recordCache[T]) load(name string) *T {
 			err = r.restore(v)
 		}
 	}
-	if r.store.err = err; err != nil || value == nil {
+	r.store.err = err
+	if err != nil || value == nil {
 		return nil
 	}
 	return v

@@ -36,7 +36,8 @@ func (e *Endpoints) AcceptInOrder(ctx context.Context, c aggregate.Caller, reque
 		o, refusal := e.do(ctx, c, sequence{commands[0], commands[1:]})
 		// If the entry was too large, the first request may still fit alone.
 		isTooLarge := o.State == nil && refusal.Code == wire.RecordTooLarge
-		if last = len(o.preceding); !isTooLarge && !o.asksForInput() {
+		last = len(o.preceding)
+		if !isTooLarge && !o.asksForInput() {
 			return countAccepted(last, denialOf(o, refusal))
 		}
 	}

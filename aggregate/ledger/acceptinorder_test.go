@@ -144,7 +144,8 @@ type recordingPayloads struct {
 
 func (p *recordingPayloads) Seal(_ context.Context, c aggregate.Prepare) (aggregate.Sealing, *wire.Error) {
 	sealing := rehearsal.Sealing(&c.Request)
-	if sealing.Stored = c.Sealing.PayloadSHA256 != ""; sealing.Stored {
+	sealing.Stored = c.Sealing.PayloadSHA256 != ""
+	if sealing.Stored {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.stored = append(p.stored, string(*c.Request.CausalID))

@@ -34,7 +34,8 @@ func TestCachedStateMatchesAppliedEntry(t *testing.T) {
 			}
 			want, changed := state.Trace(trace)
 			got, touched := handed.Trace(trace)
-			if trace = want; got != want || fmt.Sprint(touched) != fmt.Sprint(changed) || handed.Digest() != state.Digest() {
+			trace = want
+			if got != want || fmt.Sprint(touched) != fmt.Sprint(changed) || handed.Digest() != state.Digest() {
 				t.Errorf("entry %d: touched %v, want %v", last.Seq, touched, changed)
 			}
 			if w.Folded(last.SHA256) != nil {

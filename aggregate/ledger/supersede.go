@@ -57,7 +57,8 @@ func (e *Endpoints) supersede(ctx context.Context, cmd *aggregate.Prepare) (Outc
 		if refusal != nil || !o.Seal {
 			return o, refusal
 		}
-		if cmd.Sealing, refusal = e.payloads.Seal(context.WithoutCancel(ctx), *cmd); refusal != nil {
+		cmd.Sealing, refusal = e.payloads.Seal(context.WithoutCancel(ctx), *cmd)
+		if refusal != nil {
 			return o, refusal
 		}
 	}

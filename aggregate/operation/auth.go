@@ -140,7 +140,8 @@ func (c *compiler) parseSigV4(out *Auth, n *node, l *exprCompiler) {
 		}
 	}
 	role := s.requireField("role_arn")
-	if out.RoleARN = c.parseLiteral(role); out.RoleARN != "" && !roleARNPattern.MatchString(out.RoleARN) {
+	out.RoleARN = c.parseLiteral(role)
+	if out.RoleARN != "" && !roleARNPattern.MatchString(out.RoleARN) {
 		c.errorf(role, "must be the literal ARN of a role, such as arn:aws:iam::123456789012:role/payments")
 	}
 	out.WebIdentityToken = c.parseSecretName(s.requireField("web_identity_token"), l, nil)
@@ -163,8 +164,11 @@ func (c *compiler) parseBasicAuth(out *Auth, n *node, l *exprCompiler) {
 	// Without a password the user name is the credential, so it must be a secret.
 	if user != nil && (s.get("password") == nil || secretNameStylePattern.MatchString(user.text) || slices.Contains(l.secrets, user.text)) {
 		out.User.Secret = c.parseSecretName(user, l, checkUsername)
-	} else if out.User.Literal = c.parseLiteral(user); strings.Contains(out.User.Literal, ":") {
-		c.errorf(user, "a user name cannot contain a colon")
+	} else {
+		out.User.Literal = c.parseLiteral(user)
+		if strings.Contains(out.User.Literal, ":") {
+			c.errorf(user, "a user name cannot contain a colon")
+		}
 	}
 	out.Password = c.parseSecretName(s.get("password"), l, nil)
 }

@@ -260,7 +260,8 @@ func (r *rule) extract(v *scope, scrubber func(limit int) *Scrubber) (Verdict, b
 		out.Cost[term.unit] = amount
 		named.setCost(term.unit, amount)
 	}
-	if out.Named = named.canonicalJSON(); out.Named == nil && len(r.audit)+len(r.cleanup) > 0 {
+	out.Named = named.canonicalJSON()
+	if out.Named == nil && len(r.audit)+len(r.cleanup) > 0 {
 		return Verdict{Nameless: r.name, Lacks: "audit produces values that are too long to record in the log"}, false
 	}
 	if r.result != nil && !v.Shredded {
@@ -291,7 +292,8 @@ func (r *rule) evaluateResult(v *scope, scrubber func(limit int) *Scrubber) (res
 		return nil, ""
 	}
 	native = scrubber(len(events.CanonicalOf(native))).scrubValue(native)
-	if result = events.CanonicalOf(native); len(result) > events.MaxResult {
+	result = events.CanonicalOf(native)
+	if len(result) > events.MaxResult {
 		return nil, fmt.Sprintf("%s.result is larger than %d bytes", r.name, events.MaxResult)
 	}
 	return result, ""

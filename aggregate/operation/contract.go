@@ -343,7 +343,8 @@ func (c *compiler) parseContract(root *node) *Contract {
 	if n := s.get("payload"); n != nil {
 		out.Payload = c.parseEnumValue(n, PayloadPlain, PayloadProtected)
 	}
-	if out.graph, out.Input = c.compileInputSchema(c.inputOf(s)); out.graph != nil {
+	out.graph, out.Input = c.compileInputSchema(c.inputOf(s))
+	if out.graph != nil {
 		out.schema = out.graph.root
 	}
 	c.inputSchema = s.get("input")

@@ -171,7 +171,8 @@ func (c *Contract) Hold(secret func(name string) (string, bool)) Held {
 		// between two reads.
 		for range maxRereads {
 			before := out
-			if out = c.readSecrets(secret); maps.Equal(out, before) {
+			out = c.readSecrets(secret)
+			if maps.Equal(out, before) {
 				break
 			}
 		}

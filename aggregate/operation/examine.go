@@ -229,7 +229,8 @@ func (x *examiner) choosePrecondition(s sample) (chosen events.Raw) {
 	}
 	for _, filler := range []any{"x1", "1", int64(1), string(events.ZeroDigest)} {
 		in := x.sampleInput(s)
-		if in.Precondition = x.samplePrecondition(filler); x.CheckPrecondition(in.Precondition) != nil {
+		in.Precondition = x.samplePrecondition(filler)
+		if x.CheckPrecondition(in.Precondition) != nil {
 			continue
 		}
 		if len(x.tryBuildRequests(in)) == 0 {

@@ -156,7 +156,8 @@ func (l *exprCompiler) compile(source string, s varSet, results ...types.Kind) (
 	}
 	result := checked.OutputType()
 	wantsTime := slices.Contains(results, types.TimestampKind)
-	if p.convert = l.format >= 3 && !wantsTime; p.convert {
+	p.convert = l.format >= 3 && !wantsTime
+	if p.convert {
 		result = plainType(result)
 		for _, t := range checked.NativeRep().TypeMap() {
 			p.convertDeep = p.convertDeep || plainType(t) != t

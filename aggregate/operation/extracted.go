@@ -41,7 +41,8 @@ func (x *extractedValues) setCost(unit events.Unit, value any) {
 // setInvalidCost records an invalid cost value as a string.
 func (x *extractedValues) setInvalidCost(unit events.Unit, value ref.Val, scrub func(string) string) {
 	text, err := toTemplateText(value)
-	if text = scrub(text); err != nil || len(text) > maxInvalidCostLen {
+	text = scrub(text)
+	if err != nil || len(text) > maxInvalidCostLen {
 		x.setCost(unit, nil)
 		return
 	}

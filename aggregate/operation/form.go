@@ -66,7 +66,8 @@ func (f *formEncoder) add(name string, value any, inList bool) error {
 	}
 	// Check the size after every parameter. Each nested item repeats its parent's name, so a long
 	// name can make the body grow very quickly.
-	if f.out = append(f.out, name+"="+url.QueryEscape(text)...); len(f.out) > maxBodyBytes {
+	f.out = append(f.out, name+"="+url.QueryEscape(text)...)
+	if len(f.out) > maxBodyBytes {
 		return errBodyTooLong
 	}
 	return nil

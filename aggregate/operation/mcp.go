@@ -110,11 +110,13 @@ func (c *compiler) parseStdioServer(out *MCP, s, top section, l *exprCompiler) {
 		c.errorf(s.get("command"), "the first item must be the absolute path of the executable")
 	}
 	if dir := s.get("dir"); dir != nil {
-		if out.Dir = literal(dir); !path.IsAbs(out.Dir) {
+		out.Dir = literal(dir)
+		if !path.IsAbs(out.Dir) {
 			c.errorf(dir, "must be the absolute path of a directory")
 		}
 	}
-	if out.SecretsInEnv = c.parseEnumValue(s.get("secrets_in"), "env") != ""; out.SecretsInEnv {
+	out.SecretsInEnv = c.parseEnumValue(s.get("secrets_in"), "env") != ""
+	if out.SecretsInEnv {
 		c.checkEnvNames(top.get("secrets"))
 	}
 	for _, f := range c.parseMapFields(s.get("env"), maxListItems) {

@@ -13,7 +13,8 @@ import (
 // parameters become part of the URL, they must not contain secrets or unexposed payload fields
 // (invariant O4).
 func (c *compiler) parseParams(r *request, n *node, l *exprCompiler, exposes []string) {
-	if r.params = c.compileExpression(n, l, contentVars, types.MapKind); r.params == nil {
+	r.params = c.compileExpression(n, l, contentVars, types.MapKind)
+	if r.params == nil {
 		return
 	}
 	c.checkExposed(n, r.params, exposes)

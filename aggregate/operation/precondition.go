@@ -142,7 +142,8 @@ func parseEntityTags(list string) (tags []string) {
 	ignored := func(r rune) bool { return r == '"' || unicode.IsSpace(r) || r != '/' && r != '%' && isDeceptive(r) }
 	for tag := range strings.SplitSeq(list, ",") {
 		tag = strings.TrimPrefix(strings.TrimFunc(tag, ignored), "W/")
-		if tag = strings.TrimFunc(tag, ignored); tag != "" {
+		tag = strings.TrimFunc(tag, ignored)
+		if tag != "" {
 			tags = append(tags, tag)
 		}
 	}

@@ -6,7 +6,8 @@ import "slices"
 // effects.
 func (c *compiler) parseReadOnly(out *Contract, s section) {
 	n := s.get("read_only")
-	if out.ReadOnly = c.parseBoolValue(n); !out.ReadOnly {
+	out.ReadOnly = c.parseBoolValue(n)
+	if !out.ReadOnly {
 		return
 	}
 	if cost := s.get("cost"); cost == nil || len(cost.fields) > 0 {

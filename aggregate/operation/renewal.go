@@ -11,7 +11,8 @@ var credentialIdentityPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:/@+
 // parseRenewal parses `credential_identity`. The caller must have parsed all requests already.
 func (c *compiler) parseRenewal(out *Contract, n *node) {
 	out.exchangesToken = slices.ContainsFunc(out.requests(), func(r *request) bool { return r.exchangedSecret != "" })
-	switch out.CredentialIdentity = c.parseStringValue(n); {
+	out.CredentialIdentity = c.parseStringValue(n)
+	switch {
 	case out.CredentialIdentity == "":
 	case !credentialIdentityPattern.MatchString(out.CredentialIdentity):
 		c.errorf(n, "must be a literal name for the account, such as payments-prod, with at most 128 letters, digits and characters from ._:/@+=-")

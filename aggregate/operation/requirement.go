@@ -86,7 +86,8 @@ func (r *rule) evalRequirements(v *scope, named *extractedValues, scrub func(str
 		if err == nil {
 			recorded, err = toTemplateText(value)
 		}
-		if recorded = scrub(recorded); err != nil || !isRecordable(recorded) {
+		recorded = scrub(recorded)
+		if err != nil || !isRecordable(recorded) {
 			return "audit." + d.name + " does not evaluate to a value that can be recorded"
 		}
 		if named.Audit == nil {

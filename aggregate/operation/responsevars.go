@@ -67,7 +67,8 @@ func (r *responseVars) parseDocument(body *parsedBody, parse func([]byte) (any, 
 	if body.done {
 		return body
 	}
-	if *body = (parsedBody{done: true, defect: r.findTransferDefect()}); body.defect != "" {
+	*body = (parsedBody{done: true, defect: r.findTransferDefect()})
+	if body.defect != "" {
 		return body
 	}
 	value, ok := parse(r.Body)
@@ -130,7 +131,8 @@ var encodedPrefixes = []string{"\x1f\x8b", "\x28\xb5\x2f\xfd", "\x78\x01", "\x78
 // findTransferDefect returns the reason why no variable can be derived from the body, or "".
 func (r *responseVars) findTransferDefect() string {
 	for coding := range strings.SplitSeq(r.Headers["content-encoding"], ",") {
-		if coding = strings.TrimSpace(coding); coding != "" && !strings.EqualFold(coding, "identity") {
+		coding = strings.TrimSpace(coding)
+		if coding != "" && !strings.EqualFold(coding, "identity") {
 			return "a body that has a Content-Encoding, which effectd does not decode"
 		}
 	}

@@ -116,7 +116,8 @@ func (b sampleBuilder) expand(schemas ...*jsonschema.Schema) (all []*jsonschema.
 
 // buildBaseline returns a value that contains every field that the schemas declare.
 func (b sampleBuilder) buildBaseline(depth int, schemas ...*jsonschema.Schema) any {
-	if *b.size++; *b.size > maxSampleSize || depth >= events.MaxDepth {
+	*b.size++
+	if *b.size > maxSampleSize || depth >= events.MaxDepth {
 		return nil
 	}
 	all := b.expand(schemas...)
@@ -325,7 +326,8 @@ func (b sampleBuilder) forEachVariant(v any, path string, depth int, schemas []*
 			less := maps.Clone(v)
 			delete(less, name)
 			emit(less, variation{absent: joinKey(path, name)})
-			if more = more && b.forEachVariant(v[name], joinKey(path, name), depth+1, memberSchemas(all, name), with); !more {
+			more = more && b.forEachVariant(v[name], joinKey(path, name), depth+1, memberSchemas(all, name), with)
+			if !more {
 				return false
 			}
 		}

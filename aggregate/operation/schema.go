@@ -290,7 +290,8 @@ const maxPointerLen = 256
 func formatJSONPointer(path []string) string {
 	out := "payload"
 	for _, step := range path {
-		if out += "/" + pointerEscaper.Replace(step[:min(len(step), maxPointerLen)]); len(out) > maxPointerLen {
+		out += "/" + pointerEscaper.Replace(step[:min(len(step), maxPointerLen)])
+		if len(out) > maxPointerLen {
 			break
 		}
 	}

@@ -193,7 +193,8 @@ func TestSettingDefaultsAndOverrides(t *testing.T) {
 		c.ResponseKeep != 48*time.Hour || !c.ResponseKeepDeclared || c.Reconcile.AutoFor != 168*time.Hour || c.Reconcile.Auto {
 		t.Errorf("got %+v", c)
 	}
-	if c = mustPropose(t, postContract("", "on_unreachable: wait")); !c.WaitsIfUnreachable || !c.HonorsRetryAfter() {
+	c = mustPropose(t, postContract("", "on_unreachable: wait"))
+	if !c.WaitsIfUnreachable || !c.HonorsRetryAfter() {
 		t.Errorf("got %+v", c)
 	}
 	for mismatch, rejected := range map[string]bool{"mismatch: rejected": true, "mismatch_rejected: true": true, "mismatch: replayed": false} {

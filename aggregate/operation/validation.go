@@ -215,7 +215,8 @@ func (val *validation) apply(schema *jsonschema.Schema, v *instance, scope *dyna
 	cycles := val.cycles
 	f := val.evaluate(a)
 	// do not cache a result that depends on where a cycle was entered
-	if val.memo[a] = f; val.cycles != cycles {
+	val.memo[a] = f
+	if val.cycles != cycles {
 		delete(val.memo, a)
 	}
 	return f
@@ -393,7 +394,8 @@ func (v schemaEvaluation) checkItems(items []instance) {
 		least, tooFew = *s.MinContains, &kind.MinContains{}
 	}
 	if matched < least {
-		if v.causes = append(v.causes, failed...); failed == nil {
+		v.causes = append(v.causes, failed...)
+		if failed == nil {
 			v.addViolation(tooFew)
 		}
 	}
@@ -464,8 +466,11 @@ func (v schemaEvaluation) countMatches(alternatives []*jsonschema.Schema, enough
 	for _, s := range alternatives {
 		if f := v.applyInPlace(s); !f.isValid() {
 			failed = append(failed, f)
-		} else if matched++; matched == enough {
-			break
+		} else {
+			matched++
+			if matched == enough {
+				break
+			}
 		}
 	}
 	if matched == 0 {

@@ -91,13 +91,15 @@ func (c *compiler) parseWebhookSignature(n *node, l *exprCompiler) (out WebhookS
 		}
 		return out
 	}
-	if out.Header = c.parseStringValue(s.requireField("header")); strings.ContainsFunc(out.Header, func(r rune) bool { return r <= ' ' || r == ':' || r > '~' }) {
+	out.Header = c.parseStringValue(s.requireField("header"))
+	if strings.ContainsFunc(out.Header, func(r rune) bool { return r <= ' ' || r == ':' || r > '~' }) {
 		c.errorf(s.get("header"), "must be the name of a header, such as X-Hub-Signature-256")
 	}
 	if prefix := s.get("prefix"); prefix != nil && (prefix.shape != stringNode || prefix.text != "") {
 		out.Prefix = c.parseStringValue(prefix)
 	}
-	if out.Encoding = "hex"; s.get("encoding") != nil {
+	out.Encoding = "hex"
+	if s.get("encoding") != nil {
 		out.Encoding = c.parseEnumValue(s.get("encoding"), "hex", "base64")
 	}
 	return out

@@ -158,7 +158,8 @@ func (x *evaluation) evalBinary(n ast.IsNode) (types.Value, *evalError) {
 		return nil, f
 	}
 	b, g := x.evalExpr(sides.Right)
-	if f = moreSevereError(f, g); f != nil {
+	f = moreSevereError(f, g)
+	if f != nil {
 		return nil, f
 	}
 	switch operator {

@@ -28,10 +28,12 @@ func findLongStatement(text string) (line int) {
 				}
 			}
 		}
-		if i = min(i+1, len(text)); size == 0 {
+		i = min(i+1, len(text))
+		if size == 0 {
 			start = from
 		}
-		if size += i - from; size > maxPolicyStatementBytes {
+		size += i - from
+		if size > maxPolicyStatementBytes {
 			return 1 + strings.Count(text[:start], "\n")
 		}
 		if text[from] == ';' {

@@ -43,13 +43,15 @@ func (p *Policy) Refusal(r Request, approvable bool) *events.Refusal {
 		}
 	}
 	slices.Sort(ids)
-	if ids = slices.Compact(ids); len(ids) == 0 {
+	ids = slices.Compact(ids)
+	if len(ids) == 0 {
 		return nil
 	}
 	out, size := &events.Refusal{Reason: truncateEncoded(p.Reason(ids), maxRefusalBytes)}, 0
 	for _, id := range ids {
 		id = truncateEncoded(id, maxErrorLength)
-		if size += encodedLength(id) + len(`"",`); size > maxRefusalBytes {
+		size += encodedLength(id) + len(`"",`)
+		if size > maxRefusalBytes {
 			break
 		}
 		out.Policies = append(out.Policies, id)
@@ -61,7 +63,8 @@ func (p *Policy) Refusal(r Request, approvable bool) *events.Refusal {
 func truncateEncoded(text string, limit int) string {
 	size := 0
 	for i, r := range text {
-		if size += encodedLength(string(r)); size > limit {
+		size += encodedLength(string(r))
+		if size > limit {
 			return text[:i] + "…"
 		}
 	}

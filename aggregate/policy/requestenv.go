@@ -80,7 +80,8 @@ func (e *requestEnv) contextField(name types.String) (types.Value, bool) {
 	}
 	v, seen := e.cache[name]
 	if !seen {
-		if v = e.conv.convertContextField(&e.request.Context, name); e.cache == nil {
+		v = e.conv.convertContextField(&e.request.Context, name)
+		if e.cache == nil {
 			e.cache = map[types.String]types.Value{}
 		}
 		e.cache[name] = v
@@ -138,7 +139,8 @@ func (cv *converter) convertContextField(c *Context, name types.String) types.Va
 func (cv *converter) convertTarget(s string) types.String {
 	seen := cv.convertString(s)
 	if folded := normalizeTarget(s); folded != s {
-		if cv.differs = true; cv.folded {
+		cv.differs = true
+		if cv.folded {
 			return types.String(folded)
 		}
 	}

@@ -94,7 +94,8 @@ type meteredValue struct {
 // Equal implements [types.Value]. Once the comparison limit is exceeded, it always returns true, so
 // that the set stops searching for a matching item.
 func (v meteredValue) Equal(other types.Value) bool {
-	if v.meter.left -= v.cost; v.meter.left < 0 {
+	v.meter.left -= v.cost
+	if v.meter.left < 0 {
 		return true
 	}
 	o, ok := other.(meteredValue)

@@ -60,7 +60,8 @@ func NewInFormat(format int) *World {
 	w.At += events.Instant(time.Millisecond)
 	opened := w.State.Branch().Decide(w.startIncarnation(Limits), w.nextInput(0)).Events[0]
 	data := opened.Data.(events.LedgerOpened)
-	if data.Format = format; format == 1 {
+	data.Format = format
+	if format == 1 {
 		data.Format = 0 // log format 1 does not record a format number
 	}
 	opened.Data = data

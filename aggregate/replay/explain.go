@@ -98,7 +98,8 @@ var errRuleMissing = errors.New("the log lacks a rule that the effect used")
 // policyAt returns the policy in force at an event, whose revision may be 0 for unknown. Before log format 3,
 // a policy has no quorums.
 func (c *effectCase) policyAt(at Record, revision int64) (d events.PolicyChanged, hasQuorums bool, err error) {
-	if d.Policy, d.PolicySHA256, d.Revision = c.state.Policy(); d.Revision == revision {
+	d.Policy, d.PolicySHA256, d.Revision = c.state.Policy()
+	if d.Revision == revision {
 		return d, !c.state.IgnoresQuorums(), nil
 	}
 	found, err := c.lookup(topicPolicy, events.Position{}, at.Position)
@@ -135,7 +136,8 @@ func (c *effectCase) findApprovalRules(at Record, revision int64) (*wire.Ruling,
 		return nil, err
 	}
 	commit := p.DecideIn(at.Format, request)
-	if request.Action = policy.ActionRequestApproval; commit.Allow || !p.DecideIn(at.Format, request).Allow {
+	request.Action = policy.ActionRequestApproval
+	if commit.Allow || !p.DecideIn(at.Format, request).Allow {
 		return nil, nil
 	}
 	ruling := &wire.Ruling{Revision: d.Revision, Decision: policy.ActionRequestApproval}

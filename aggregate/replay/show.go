@@ -50,7 +50,8 @@ func (m Moment) buildReplay(part Part, sel *selection) *wire.Replay {
 			out.Users = append(out.Users, u)
 		}
 	}
-	if out.Pauses = s.AllPauses(); part.Tenant != "" {
+	out.Pauses = s.AllPauses()
+	if part.Tenant != "" {
 		out.Pauses = s.Pauses(part.Tenant)
 	}
 	for _, o := range s.Operations() {

@@ -50,7 +50,8 @@ func (e Effects) Write(w io.Writer, list func(add func(*wire.Effect) error) erro
 	if err := list(func(x *wire.Effect) error {
 		row := e.newRow(x)
 		l.include(row)
-		if size += len(row.cells) + len(row.lastCells) + len(row.sending) + rowOverhead; size <= maxKeptBytes {
+		size += len(row.cells) + len(row.lastCells) + len(row.sending) + rowOverhead
+		if size <= maxKeptBytes {
 			kept = append(kept, row)
 		}
 		return nil

@@ -88,7 +88,8 @@ func countWaiting(list func(wire.ListRequest) (wire.List[wire.Effect], error), t
 					w.add(x, task)
 				}
 			}
-			if r.Cursor = page.Cursor; r.Cursor == "" {
+			r.Cursor = page.Cursor
+			if r.Cursor == "" {
 				w.isPartial = w.isPartial || slices.Contains(page.MayOmit, wire.OmitsRestricted)
 				break
 			}

@@ -53,7 +53,8 @@ func describeLookalike(word string) string {
 		if script == "" {
 			continue
 		}
-		if foreign++; strings.ContainsRune(latinLookalikes, r) {
+		foreign++
+		if strings.ContainsRune(latinLookalikes, r) {
 			deceptive++
 		}
 		if !slices.Contains(scripts, script) {

@@ -118,7 +118,8 @@ func (g *cgroup) wait() runResult {
 	g.kill()
 	out.outputErr = g.cmd.Wait()
 	out.status = g.cmd.ProcessState.Sys().(syscall.WaitStatus)
-	if out.allExited = g.waitEmpty(); out.allExited {
+	out.allExited = g.waitEmpty()
+	if out.allExited {
 		g.remove()
 	}
 	return out

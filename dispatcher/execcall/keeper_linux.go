@@ -124,7 +124,8 @@ func (sr *supervisedRun) wait() runResult {
 	if err != nil {
 		out.lostErr = errSupervisorExited
 	}
-	if out.outputErr = sr.cmd.Wait(); !errors.Is(out.outputErr, exec.ErrWaitDelay) {
+	out.outputErr = sr.cmd.Wait()
+	if !errors.Is(out.outputErr, exec.ErrWaitDelay) {
 		out.outputErr = nil // ignore the supervisor's own exit status
 	}
 	return out

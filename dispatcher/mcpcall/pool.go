@@ -103,7 +103,8 @@ func (p *Pool) Open(ctx context.Context, server Server, deadline time.Time) (*Se
 }
 
 func (p *Pool) open(ctx context.Context, server Server, deadline time.Time) (s *Session, isNew bool, err error) {
-	if s, isNew = p.acquire(server); s == nil {
+	s, isNew = p.acquire(server)
+	if s == nil {
 		return nil, true, errClosed
 	}
 	wasRunning := isClosed(s.link.ready)
@@ -151,7 +152,8 @@ func (p *Pool) acquire(server Server) (s *Session, isNew bool) {
 		p.stopIfUnused(l)
 		l = nil
 	}
-	if isNew = l == nil; isNew {
+	isNew = l == nil
+	if isNew {
 		if p.links == nil {
 			p.links = map[string]*serverConn{}
 		}
@@ -205,7 +207,8 @@ func (p *Pool) Restart(label string) {
 func (p *Pool) retire(id string, l *serverConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if l.retired = true; p.links[id] == l {
+	l.retired = true
+	if p.links[id] == l {
 		delete(p.links, id)
 	}
 }
@@ -237,7 +240,8 @@ func (p *Pool) stopIfUnused(l *serverConn) {
 		l.listener.stop()
 		l.listener = nil
 	}
-	switch l.stopped = l.retired; {
+	l.stopped = l.retired
+	switch {
 	case !l.retired:
 	case l.process != nil:
 		l.process.stop()

@@ -198,7 +198,8 @@ func (s *Session) listTools(ctx context.Context, deadline time.Time) error {
 		if err != nil {
 			return err
 		}
-		if size += len(a.Body); size > maxMessageBytes {
+		size += len(a.Body)
+		if size > maxMessageBytes {
 			break
 		}
 		s.Tools, s.toolPages = append(s.Tools, page.Tools...), append(s.toolPages, a.Body)

@@ -103,7 +103,8 @@ func wantRequests(t *testing.T, requests *atomic.Int64, want int64) {
 func overrideSecondClockRead(o *Options, then func() time.Time) {
 	reads := 0
 	o.Now = func() time.Time {
-		if reads++; reads == 2 {
+		reads++
+		if reads == 2 {
 			return then()
 		}
 		return time.Now()

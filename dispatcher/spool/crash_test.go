@@ -107,7 +107,8 @@ func forEachDiskOp(t *testing.T, run func(k int, mem *vfs.MemFS, at func(act fun
 		mem, n := newMemFS(t), 0
 		run(k, mem, func(act func() error) vfs.FS {
 			return errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
-				if n++; n == k {
+				n++
+				if n == k {
 					return act()
 				}
 				return nil
@@ -163,7 +164,8 @@ func TestRetryPutAfterError(t *testing.T) {
 		mem, n, armed := newMemFS(t), 0, false
 		s := mustOpen(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
 			if armed {
-				if n++; n == k {
+				n++
+				if n == k {
 					return errorfs.ErrInjected
 				}
 			}
@@ -191,7 +193,8 @@ func TestRetryRemoveAfterError(t *testing.T) {
 		mem, n, armed := newMemFS(t), 0, false
 		s := mustOpen(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
 			if armed {
-				if n++; n == k {
+				n++
+				if n == k {
 					return errorfs.ErrInjected
 				}
 			}
@@ -219,7 +222,8 @@ func TestPutAfterRestartMakesRecordDurable(t *testing.T) {
 	mem, syncs := newMemFS(t), 0
 	s := mustOpen(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFileSyncData {
-			if syncs++; syncs == 2 { // the second fsync is for the header
+			syncs++
+			if syncs == 2 { // the second fsync is for the header
 				return errorfs.ErrInjected
 			}
 		}

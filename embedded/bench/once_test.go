@@ -152,7 +152,8 @@ func newOnceCalls(ctx context.Context, clients []*client.Client, act func() erro
 		var e wire.Effect
 		key, ran := fmt.Sprint("order-", n), false
 		value, err := client.Once(ctx, "own", key, chargePayload, func(context.Context) (string, error) {
-			if ran = true; act == nil {
+			ran = true
+			if act == nil {
 				return "", nil
 			}
 			return key, act()

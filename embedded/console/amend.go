@@ -72,7 +72,8 @@ func (v *userRequest) handleAmend() {
 	case v.r.PostForm.Has("edit"):
 		body.Form = v.r.PostForm
 	default:
-		if body.Error = v.reviewOrAmend(t); body.Error == nil {
+		body.Error = v.reviewOrAmend(t)
+		if body.Error == nil {
 			return
 		}
 		if body.Error.Code != wire.RevisionMismatch {
@@ -221,7 +222,8 @@ func parseAmendment(t *wire.Task, form url.Values, units words.Units) (r wire.Ta
 		r.Limits = &limits
 	}
 	if isChanged("expires") {
-		if r.ExpiresAt = form.Get("expires"); localTimePattern.MatchString(r.ExpiresAt) {
+		r.ExpiresAt = form.Get("expires")
+		if localTimePattern.MatchString(r.ExpiresAt) {
 			r.ExpiresAt, _ = absoluteTime(r.ExpiresAt, 0, time.UTC) // empty if the date does not exist
 		}
 		if _, err := events.ParseTime(r.ExpiresAt); err != nil {

@@ -134,12 +134,14 @@ func (v *userRequest) loadInbox(q url.Values, limit int) (b inbox) {
 	b.Items, b.Sort = all[b.Before:min(b.Count, b.Before+limit)], o.links(v.r.URL)
 	for _, a := range b.Items {
 		e := s.Effect(a.EffectID)
-		if a.Effect = s.View(e, now); v.isApprover() {
+		a.Effect = s.View(e, now)
+		if v.isApprover() {
 			a.Pending = s.Pending(v.caller(), e, now)
 			a.Call = v.newToolCall(a.Effect, a.Pending.Exposed)
 		}
 	}
-	if b.Start = buildURL("/approvals", "sort", q.Get("sort")); b.Last() < b.Count {
+	b.Start = buildURL("/approvals", "sort", q.Get("sort"))
+	if b.Last() < b.Count {
 		b.Next = buildURL("/approvals", "sort", q.Get("sort"), "cursor", o.rank(all[b.Last()-1].Effect))
 	}
 	return b

@@ -138,7 +138,8 @@ func (v *userRequest) formText(name string) string {
 
 func (v *userRequest) selectBacklog(p *backlogPage) (refusal *wire.Error) {
 	if p.Task != "" {
-		if _, p.TaskError = v.getTask(p.Task); p.TaskError != nil {
+		_, p.TaskError = v.getTask(p.Task)
+		if p.TaskError != nil {
 			return nil //nolint:nilerr // the form shows the error beside its field
 		}
 	}
@@ -149,7 +150,8 @@ func (v *userRequest) selectBacklog(p *backlogPage) (refusal *wire.Error) {
 				respelled.add(x)
 			}
 		})
-		if refusal = cmp.Or(refusal, v.findRespellings(p, &respelled)); refusal != nil {
+		refusal = cmp.Or(refusal, v.findRespellings(p, &respelled))
+		if refusal != nil {
 			return refusal
 		}
 	}
@@ -255,7 +257,8 @@ func (p *backlogPage) listCautions(x *wire.Effect, verdict *wire.StepVerdict) (a
 
 func (v *userRequest) applyToBacklog(p *backlogPage, ids []string) (refusal *wire.Error) {
 	if p.IsRetry {
-		if ids, refusal = v.skipRespellings(p, ids); refusal != nil {
+		ids, refusal = v.skipRespellings(p, ids)
+		if refusal != nil {
 			return refusal
 		}
 	}

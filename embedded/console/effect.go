@@ -165,7 +165,8 @@ func (v *userRequest) loadTimeline(p *effectPage) *wire.Error {
 			p.Redacted = p.Redacted || item.Redacted
 			p.addTimelineStep(v.units, item, &ev)
 		}
-		if r.Cursor = history.Cursor; r.Cursor == "" {
+		r.Cursor = history.Cursor
+		if r.Cursor == "" {
 			return nil
 		}
 	}

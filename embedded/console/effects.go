@@ -127,7 +127,8 @@ func (v *userRequest) loadEffectList(q url.Values) effectsPage {
 	if conditions := slices.DeleteFunc(slices.Clone(q["field"]), func(text string) bool { return text == "" }); len(conditions) > 0 {
 		p.Query["field"] = conditions
 	}
-	if p.Filter, p.Refusal = v.parseFilter(q); p.Refusal != nil {
+	p.Filter, p.Refusal = v.parseFilter(q)
+	if p.Refusal != nil {
 		return p
 	}
 	p.Zone, _ = parseZone(q) // parseFilter has checked it
@@ -184,10 +185,12 @@ func (v *userRequest) loadEffectPage(p *effectsPage, q url.Values) *wire.Error {
 		return refusal
 	}
 	p.Omissions = list.MayOmit
-	if p.Items = list.Items; cursor+list.Cursor == "" && o.isDefault() {
+	p.Items = list.Items
+	if cursor+list.Cursor == "" && o.isDefault() {
 		p.Count, p.IsCounted = len(p.Items), true
 	}
-	if p.IsUnsorted = !o.isDefault(); p.IsCounted {
+	p.IsUnsorted = !o.isDefault()
+	if p.IsCounted {
 		p.Sort = parseOrder(nil, columns...).links(v.r.URL)
 	}
 	if list.Cursor != "" {
@@ -244,7 +247,8 @@ func (v *userRequest) rankEffects(r wire.ListRequest, o order[*wire.Effect], cur
 		if cursor != "" && o.compare(at, after) <= 0 || last != nil && o.compare(at, *last) > 0 {
 			return
 		}
-		if first = append(first, at); len(first) == 4*most {
+		first = append(first, at)
+		if len(first) == 4*most {
 			trim()
 			last = new(first[most-1])
 		}

@@ -158,7 +158,8 @@ func TestInvalidFilterIsExplained(t *testing.T) {
 		"min_cost=1,50&min_unit=usd_cents": "not a valid amount", "min_cost=5": "USD=", "state=paid": "state",
 	} {
 		_, alert, _ := strings.Cut(b.mustGetPage("/effects?"+query), `<p class="said bad" role="alert">`)
-		if alert, _, _ = strings.Cut(alert, "</p>"); !strings.Contains(alert, want) {
+		alert, _, _ = strings.Cut(alert, "</p>")
+		if !strings.Contains(alert, want) {
 			t.Errorf("%s: the page reports %q, want it to mention %q", query, alert, want)
 		}
 		if status, _ := b.get("/effects.csv?" + query); status != 400 {

@@ -114,7 +114,8 @@ func (n longListNode) Ask(r endpoint.Request) (any, *wire.Error) {
 	r.Body = events.CanonicalOf(wire.ListRequest{Limit: 50})
 	reply, refusal := n.Node.Ask(r)
 	list := reply.(*wire.List[*wire.Effect])
-	if list.Items, list.Cursor = slices.Repeat(list.Items, 10), cursor+"x"; len(list.Cursor) == 10 {
+	list.Items, list.Cursor = slices.Repeat(list.Items, 10), cursor+"x"
+	if len(list.Cursor) == 10 {
 		list.Cursor = ""
 	}
 	return list, refusal

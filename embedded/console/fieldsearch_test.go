@@ -39,7 +39,8 @@ func newCustomerFixture(t *testing.T, status int, policy string) (w *fixture, la
 	for i, p := range [][3]string{{"cus_42", "", "A-1"}, {"acme", "cus_42", "A-2"}, {"acme", "cus_42", markup}, {"acme", "cus_7", "A-4"}} {
 		var err error
 		payload := map[string]any{"payee": p[0], "customer": p[1], "number": p[2], "memo": "private", "amount": 1250 * (i + 1)}
-		if last, err = w.submit("shop", "invoice", fmt.Sprint("step-", i), payload, wire.WaitTerminal); last.State != wire.StateSettled {
+		last, err = w.submit("shop", "invoice", fmt.Sprint("step-", i), payload, wire.WaitTerminal)
+		if last.State != wire.StateSettled {
 			t.Fatalf("state = %s, %v, want settled", last.State, err)
 		}
 	}

@@ -47,7 +47,8 @@ func newLargeFixture(t testing.TB, size, pending int) *fixture {
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		var status int
-		if _, _ = fmt.Sscanf(r.URL.Path, "/%d", &status); status == 0 {
+		_, _ = fmt.Sscanf(r.URL.Path, "/%d", &status)
+		if status == 0 {
 			panic(http.ErrAbortHandler)
 		}
 		w.WriteHeader(status)

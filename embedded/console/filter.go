@@ -58,7 +58,8 @@ func (v *userRequest) parseFilter(q url.Values) (wire.ListRequest, *wire.Error) 
 		}
 		r.MinCost = &events.Amounts{unit: n}
 	}
-	if _, refusal = wire.Decode[wire.ListRequest](events.CanonicalOf(r)); refusal != nil && filterLabels[refusal.Field] != "" {
+	_, refusal = wire.Decode[wire.ListRequest](events.CanonicalOf(r))
+	if refusal != nil && filterLabels[refusal.Field] != "" {
 		refusal = wire.FieldError(refusal.Code, filterLabels[refusal.Field], refusal.Message)
 	}
 	return r, refusal

@@ -64,7 +64,8 @@ func (v *userRequest) servePassport() {
 	passport := wire.Passport{V: events.Format}
 	for r := (wire.HistoryRequest{EffectID: id}); refusal == nil; {
 		var page *wire.History
-		if page, refusal = call[*wire.History](v, wire.EffectHistory, r); refusal != nil {
+		page, refusal = call[*wire.History](v, wire.EffectHistory, r)
+		if refusal != nil {
 			break
 		}
 		for _, item := range page.Items {
@@ -78,7 +79,8 @@ func (v *userRequest) servePassport() {
 				passport.Events = append(passport.Events, item)
 			}
 		}
-		if r.Cursor = page.Cursor; r.Cursor == "" {
+		r.Cursor = page.Cursor
+		if r.Cursor == "" {
 			break
 		}
 	}

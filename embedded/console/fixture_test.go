@@ -119,7 +119,8 @@ func newFixture(t testing.TB, edits ...func(*fixture)) *fixture {
 		}
 		w.stop()
 	})
-	if w.url = w.node.Ready().ConsoleURL; w.url == "" {
+	w.url = w.node.Ready().ConsoleURL
+	if w.url == "" {
 		t.Fatal("the node reports no console URL")
 	}
 	w.openTask("shop", 1_000_000)

@@ -37,7 +37,8 @@ func (v *userRequest) forecastShortfalls(all []*approval, stalled []wire.Held) {
 			continue
 		}
 		var after map[forecastCounter]int64
-		if after, a.Shortfall = v.simulateAdmission(a, taken); a.Shortfall == "" && v.isAdmittedOnApproval(a) {
+		after, a.Shortfall = v.simulateAdmission(a, taken)
+		if a.Shortfall == "" && v.isAdmittedOnApproval(a) {
 			maps.Copy(taken, after)
 			keys[key] = true
 		}

@@ -291,7 +291,8 @@ func escapeKeepingNewlines(text string) string {
 func truncate(s string, limit int) string {
 	n := 0
 	for i := range s {
-		if n++; n > limit {
+		n++
+		if n > limit {
 			return s[:i] + "…"
 		}
 	}

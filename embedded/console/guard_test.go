@@ -108,7 +108,8 @@ func TestCrossSiteRequestsAreRejected(t *testing.T) {
 	} {
 		status, text := b.send(http.MethodPost, "/sign-out", c.form, c.headers...)
 		checkResponse(t, c.what, status, c.status, text)
-		if status, text = b.get("/"); status != http.StatusOK {
+		status, text = b.get("/")
+		if status != http.StatusOK {
 			t.Fatalf("%s signed out: %d\n%s", c.what, status, text)
 		}
 	}
@@ -160,7 +161,8 @@ func TestBrowserCanSwitchBetweenSignedInUsers(t *testing.T) {
 	}
 	status, text := b.get("/approvals/sign?effect=" + string(waits.EffectID))
 	checkResponse(t, "an approver", status, http.StatusOK, text, "effectd approve "+string(waits.EffectID)+" --as approver</pre>", "effectd deny "+string(waits.EffectID)+" --as approver", "more than USD 50.00 is looked at", "Switch to main/operator")
-	if _, text = b.get("/approvals/sign?effect=" + string(waits.EffectID) + "&effect=%3Breboot"); strings.Contains(text, ";reboot") {
+	_, text = b.get("/approvals/sign?effect=" + string(waits.EffectID) + "&effect=%3Breboot")
+	if strings.Contains(text, ";reboot") {
 		t.Error("a displayed command contains input from the URL")
 	}
 	status, text = b.post("/switch", url.Values{"token": {b.csrfToken()}, "user": {"main/auditor"}})

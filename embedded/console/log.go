@@ -79,7 +79,8 @@ func (v *userRequest) serveLog() {
 	}
 	slices.Sort(body.Types)
 	filter, next, refusal := v.parseLogFilter(q, body.Types)
-	if body.Refusal = refusal; refusal == nil {
+	body.Refusal = refusal
+	if refusal == nil {
 		cursor, _ := strconv.ParseUint(q.Get("cursor"), 10, 64)
 		if err := v.searchLog(&body, filter, cursor); err != nil {
 			v.logger.Warn("the console cannot read the log", "error", err)
@@ -100,7 +101,8 @@ func (v *userRequest) parseLogFilter(q url.Values, types []events.Type) (replay.
 	next := url.Values{}
 	for _, name := range logParams {
 		for _, text := range q[name] {
-			if text = strings.TrimSpace(strings.ToValidUTF8(text, "\ufffd")); text != "" {
+			text = strings.TrimSpace(strings.ToValidUTF8(text, "\ufffd"))
+			if text != "" {
 				next.Add(name, text)
 			}
 		}
@@ -108,7 +110,8 @@ func (v *userRequest) parseLogFilter(q url.Values, types []events.Type) (replay.
 	f := replay.Filter{Actor: next.Get("actor"), Operation: events.OperationName(next.Get("operation")), Task: events.TaskID(next.Get("task")),
 		Tenant: events.Tenant(next.Get("tenant")), Changes: next.Has("changes")}
 	for _, name := range next["type"] {
-		if f.Types = append(f.Types, events.Type(name)); !slices.Contains(types, events.Type(name)) {
+		f.Types = append(f.Types, events.Type(name))
+		if !slices.Contains(types, events.Type(name)) {
 			return f, nil, wire.FieldError(wire.InvalidRequest, "Event", "there is no such type of event")
 		}
 	}
@@ -159,7 +162,8 @@ func (v *userRequest) searchLog(p *logPage, f replay.Filter, cursor uint64) erro
 	if err != nil {
 		return err
 	}
-	if p.IsNewest = cursor == 0 || cursor >= last; !p.IsNewest {
+	p.IsNewest = cursor == 0 || cursor >= last
+	if !p.IsNewest {
 		last = cursor
 	}
 	p.From, p.To = first, last

@@ -76,7 +76,8 @@ func TestApprovedEffectIsListedWhenItExpiresAfterAdmission(t *testing.T) {
 	a := w.newPasskeyApprover("approver")
 	x := w.sendParcel(wire.WaitNone)
 	a.sign(a.getSigningPage(x))
-	if x = w.awaitTerminal(x); x.Outcome != events.OutcomeNoEffect || x.Reason != events.ReasonExpired {
+	x = w.awaitTerminal(x)
+	if x.Outcome != events.OutcomeNoEffect || x.Reason != events.ReasonExpired {
 		t.Fatalf("want an expired admission: %s", events.CanonicalOf(x))
 	}
 	w.assertText(w.newSignedInBrowser("operator").mustGetPage("/"), `id="lapsed"`, "parcel")

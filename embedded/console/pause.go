@@ -92,7 +92,8 @@ func (v *userRequest) servePauseConfirmation() {
 		body.Choices = v.pauseChoices()
 	} else {
 		var refusal *wire.Error
-		if body.Scope, refusal = parseScope(param); refusal != nil {
+		body.Scope, refusal = parseScope(param)
+		if refusal != nil {
 			v.renderRefusal(refusal)
 			return
 		}

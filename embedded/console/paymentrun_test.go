@@ -68,7 +68,8 @@ func TestBatchIsOneTableWithExceptionsFirst(t *testing.T) {
 		"1 that would not be sent now", "exceeds the budget", "key inv-dear", "3 without a warning, USD 183.00",
 		"USD 60.00 payout supplier/acme key inv-1000 invoice inv-1000 payee acme", "key inv-1001", "key inv-1002"} {
 		var found bool
-		if _, rest, found = strings.Cut(rest, want); !found {
+		_, rest, found = strings.Cut(rest, want)
+		if !found {
 			t.Fatalf("want %q next in:\n%s", want, extractPageText(table))
 		}
 	}

@@ -112,7 +112,8 @@ func (v *userRequest) testCandidatePolicy(p *policyPage) bool {
 	case <-v.r.Context().Done():
 		return false
 	}
-	if p.Err = m.err; m.err != nil {
+	p.Err = m.err
+	if m.err != nil {
 		return true
 	}
 	p.Found = m.found

@@ -105,7 +105,8 @@ func (v *userRequest) latestEffects(r wire.ListRequest, n int) (all []*wire.Effe
 		if refusal != nil {
 			return nil, refusal
 		}
-		if all, r.Cursor = append(all, list.Items...), list.Cursor; r.Cursor == "" || len(list.Items) == 0 {
+		all, r.Cursor = append(all, list.Items...), list.Cursor
+		if r.Cursor == "" || len(list.Items) == 0 {
 			break
 		}
 	}
@@ -125,7 +126,8 @@ func (v *userRequest) forEachEffect(r wire.ListRequest, f func(*wire.Effect) err
 				return err
 			}
 		}
-		if r.Cursor = list.Cursor; r.Cursor == "" {
+		r.Cursor = list.Cursor
+		if r.Cursor == "" {
 			return nil
 		}
 	}

@@ -40,7 +40,8 @@ func explainAdmitError(units words.Units, e *wire.AdmitError) string {
 func formatRefusalSentence(units words.Units, e *wire.Error) string {
 	text, field := strings.TrimSuffix(units.Refusal(e.Field, e.Message, e.Shortfall), "."), e.Field
 	if unit := events.Unit(strings.TrimPrefix(field, "budgets.")); isAboutAmount(e.Code) && field != "" {
-		if field = ""; !strings.Contains(text, inputUnit(units, unit)) {
+		field = ""
+		if !strings.Contains(text, inputUnit(units, unit)) {
 			text += " (in " + inputUnit(units, unit) + ")"
 		}
 	}

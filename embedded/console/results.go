@@ -120,7 +120,8 @@ func newResultsPage(label string, verb wire.Verb, results []actionResult) result
 	for i := range results {
 		r := &results[i]
 		r.Verdict = newVerdict(verb, r.Effect, r.Refusal)
-		if counts[r.Verdict]++; counts[r.Verdict] == 1 {
+		counts[r.Verdict]++
+		if counts[r.Verdict] == 1 {
 			verdicts = append(verdicts, r.Verdict)
 		}
 	}

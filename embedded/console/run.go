@@ -94,7 +94,8 @@ func (v *userRequest) loadRunProgress(id events.RunID) *runProgress {
 	for _, n := range p.ByState {
 		total += int(n)
 	}
-	if p.IsTooLarge = total > maxRunEffects; p.IsTooLarge {
+	p.IsTooLarge = total > maxRunEffects
+	if p.IsTooLarge {
 		return p
 	}
 	var ids []events.EffectID
@@ -102,7 +103,8 @@ func (v *userRequest) loadRunProgress(id events.RunID) *runProgress {
 	if total+len(ids) == 0 {
 		return nil
 	}
-	if p.IsTooLarge = !isComplete || len(ids) > maxRunEffects; p.IsTooLarge {
+	p.IsTooLarge = !isComplete || len(ids) > maxRunEffects
+	if p.IsTooLarge {
 		return p
 	}
 	p.Uncounted = max(0, total-len(ids))

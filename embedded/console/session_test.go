@@ -46,7 +46,8 @@ func TestLinksAndSessionsExpire(t *testing.T) {
 		t.Error("a session outlives twelve hours")
 	}
 	challenge, _ := s.newChallenge()
-	if now = now.Add(time.Minute); s.consumeChallenge(challenge) {
+	now = now.Add(time.Minute)
+	if s.consumeChallenge(challenge) {
 		t.Error("the challenge did not expire")
 	}
 }

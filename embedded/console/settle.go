@@ -34,7 +34,8 @@ func (v *userRequest) handleSettle() {
 			r.Statement, r.WebAuthn = form.Get("statement"), &assertion
 		}
 		var stale *wire.Error
-		if r.UnchangedSince, stale = v.unchangedSince(x); stale != nil {
+		r.UnchangedSince, stale = v.unchangedSince(x)
+		if stale != nil {
 			v.returnToEffect(x.EffectID, false, describeRefusal(v.units, stale))
 			return
 		}

@@ -142,7 +142,8 @@ func (p *spendPage) newReportRequest(by ...wire.Dimension) wire.ReportRequest {
 func (v *userRequest) readFullReport(r wire.ReportRequest) (whole wire.Report, refusal *wire.Error) {
 	whole, _ = wire.ReadWholeReport(r, func(r wire.ReportRequest) (wire.Report, error) {
 		var page *wire.Report
-		if page, refusal = call[*wire.Report](v, wire.LedgerReport, r); refusal != nil {
+		page, refusal = call[*wire.Report](v, wire.LedgerReport, r)
+		if refusal != nil {
 			return wire.Report{}, refusal
 		}
 		return *page, nil
@@ -170,7 +171,8 @@ func (v *userRequest) loadSpending(p *spendPage) *wire.Error {
 	if len(report.Restricted) > 0 {
 		p.Warning = "T" + words.Restriction(report.Restricted)[1:] + "."
 	}
-	if p.Totals = report.Totals; len(p.Totals) == 0 {
+	p.Totals = report.Totals
+	if len(p.Totals) == 0 {
 		return nil
 	}
 	slices.SortStableFunc(p.Totals, func(a, b wire.Spending) int { return v.unitRank(a.Unit) - v.unitRank(b.Unit) })

@@ -76,7 +76,8 @@ func renderLine(line string) string {
 	parts := strings.Split(trimmed, "\t")
 	for i, part := range parts {
 		legible := policy.Legible(part)
-		if parts[i] = string(markLookalikes(legible)); legible != part {
+		parts[i] = string(markLookalikes(legible))
+		if legible != part {
 			parts[i] = escapePattern.ReplaceAllString(parts[i], "<mark>$0</mark>")
 		}
 	}

@@ -61,7 +61,8 @@ func (h *Home) RememberAnchorDir(dir string) (err error) {
 		return err
 	}
 	if isSameDir(dir, h.defaultAnchorDir()) {
-		if h.anchorDir = ""; !exists(h.anchorLocationFile()) {
+		h.anchorDir = ""
+		if !exists(h.anchorLocationFile()) {
 			return nil
 		}
 		return removeFile(h.anchorLocationFile())

@@ -417,7 +417,8 @@ func hostName() string {
 		}
 		return '-'
 	}, strings.ToLower(name))
-	if name = name[:min(len(name), 64)]; !events.ValidToken(name) {
+	name = name[:min(len(name), 64)]
+	if !events.ValidToken(name) {
 		return "node"
 	}
 	return name

@@ -86,7 +86,8 @@ func OpenBegun(dir string) (*Home, error) {
 	if !errors.Is(err, ErrUnfinished) {
 		return h, err
 	}
-	if h = newHome(dir, ""); !exists(h.ConfigFile()) {
+	h = newHome(dir, "")
+	if !exists(h.ConfigFile()) {
 		return nil, err
 	}
 	if err := h.readIdentity(h.unfinishedInitFile()); err != nil {

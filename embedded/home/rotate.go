@@ -50,7 +50,8 @@ func (h *Home) RotateUntil(t events.Tenant, p events.Principal, publicKey string
 	}
 	r := &Rotation{User: users[i], before: users[i], home: h}
 	var seed []byte
-	if r.User.PublicKey = publicKey; publicKey == "" {
+	r.User.PublicKey = publicKey
+	if publicKey == "" {
 		if seed, r.User.PublicKey, err = newSeed(); err != nil {
 			return nil, err
 		}
@@ -62,7 +63,8 @@ func (h *Home) RotateUntil(t events.Tenant, p events.Principal, publicKey string
 	if r.User.PublicKey == r.before.PublicKey {
 		return nil, fmt.Errorf("%s/%s already has this key", t, p)
 	}
-	if r.User.FormerKey, r.User.FormerUntil = "", 0; until != 0 {
+	r.User.FormerKey, r.User.FormerUntil = "", 0
+	if until != 0 {
 		r.User.FormerKey, r.User.FormerUntil = r.before.PublicKey, until
 	}
 	users[i] = r.User

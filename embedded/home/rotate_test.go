@@ -60,7 +60,8 @@ func TestInterruptedRotationKeepsAKey(t *testing.T) {
 	}
 	steps := 0
 	for key := last.User.PublicKey; key != first; key = b.Rotated[key] {
-		if steps++; steps > 3 {
+		steps++
+		if steps > 3 {
 			t.Fatalf("the rotation chain does not lead to the original key: %v", b.Rotated)
 		}
 	}

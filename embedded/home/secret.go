@@ -55,7 +55,8 @@ func parseSecret(saved []byte) (string, error) {
 		return "", ErrNoSecret
 	}
 	secret := strings.TrimSuffix(strings.Join(lines, "\n"), "\r")
-	if secret = trimInvisibleChars(secret); secret == "" {
+	secret = trimInvisibleChars(secret)
+	if secret == "" {
 		return "", ErrNoSecret
 	}
 	return secret, nil
@@ -148,7 +149,8 @@ func Token(file string) (string, error) {
 		token = rand.Text()
 		return token, atomicfile.Write(file, []byte(token+"\n"), secretMode)
 	}
-	if token = strings.TrimSpace(token); errors.Is(err, ErrNoSecret) || err == nil && len(token) < minTokenLength {
+	token = strings.TrimSpace(token)
+	if errors.Is(err, ErrNoSecret) || err == nil && len(token) < minTokenLength {
 		return "", fmt.Errorf("%s: the token must be at least %d characters long; delete the file to generate a new token", file, minTokenLength)
 	}
 	return token, err

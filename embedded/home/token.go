@@ -42,7 +42,8 @@ func (h *Home) QueueToken(c wire.TokenChange) error {
 // DequeueToken removes a token change from the queue, and reports whether the change was present.
 func (h *Home) DequeueToken(c wire.TokenChange) (queued bool, err error) {
 	err = h.Rebase(func(b *Basis) {
-		if queued = slices.Contains(b.Tokens, c); queued {
+		queued = slices.Contains(b.Tokens, c)
+		if queued {
 			b.Tokens = slices.DeleteFunc(slices.Clone(b.Tokens), func(o wire.TokenChange) bool { return o == c })
 		}
 	})

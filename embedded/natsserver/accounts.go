@@ -106,7 +106,8 @@ func (l Layout) members() (all []member, err error) {
 			m.account = users
 		}
 		all = append(all, m)
-		if m.publicKey = l.NextServices[s]; m.publicKey != "" {
+		m.publicKey = l.NextServices[s]
+		if m.publicKey != "" {
 			m.comment += ", next key"
 			all = append(all, m)
 		}

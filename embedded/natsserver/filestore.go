@@ -175,7 +175,8 @@ func forEachFileStore(running *server.Server, f func(*server.FileStoreConfig)) e
 	for _, store := range stores {
 		var config *server.FileStoreConfig
 		withLockedField(store, "fcfg", reflect.Struct, func(v reflect.Value) {
-			if config, _ = v.Addr().Interface().(*server.FileStoreConfig); config != nil {
+			config, _ = v.Addr().Interface().(*server.FileStoreConfig)
+			if config != nil {
 				f(config)
 			}
 		})

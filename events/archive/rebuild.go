@@ -27,7 +27,8 @@ func RebuildManifests(dir string, newest events.Archived, key *checkpoint.Key, s
 	for ref, last := (trustedManifestRef{newest.First, newest.ManifestSHA256}), newest.Last; last > 0; {
 		m, err := readManifestWithDigest(dir, ref.first, ref.sha256)
 		if errors.Is(err, os.ErrNotExist) {
-			if m, _ = r.build(ref.first, last); m == nil || m.sha256 != ref.sha256 {
+			m, _ = r.build(ref.first, last)
+			if m == nil || m.sha256 != ref.sha256 {
 				return rebuilt, err
 			}
 			err = createManifest(dir, m)

@@ -241,7 +241,8 @@ func findFrameEnd(r io.ReaderAt, at, size int64) (int64, bool) {
 		if block>>1&3 == 1 { // an RLE block stores a single byte
 			length = 1
 		}
-		if at += 3 + length; block&1 == 0 {
+		at += 3 + length
+		if block&1 == 0 {
 			continue
 		}
 		if h.HasCheckSum {

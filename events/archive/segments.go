@@ -198,7 +198,8 @@ func measureObjects(url string, newest events.Archived) (segments, size int64, e
 	starting, ending := map[uint64][]archiveFile{}, map[uint64][]archiveFile{} // manifests and segments
 	for _, o := range objects {
 		for _, f := range parseNames(o.Name) {
-			if sizes[f] = o.Size; f.isManifest {
+			sizes[f] = o.Size
+			if f.isManifest {
 				starting[f.first] = append(starting[f.first], f)
 			} else {
 				ending[f.last] = append(ending[f.last], f)

@@ -110,7 +110,8 @@ func (w *Writer) Write(body []byte) (int, error) {
 	if w.failed != nil {
 		return 0, w.failed
 	}
-	if w.text = append(append(w.text, body...), '\n'); len(w.text) >= w.memberBytes {
+	w.text = append(append(w.text, body...), '\n')
+	if len(w.text) >= w.memberBytes {
 		w.startCompression()
 		w.writeMembers(min(runtime.GOMAXPROCS(0), maxCompressors))
 		w.text = make([]byte, 0, w.memberBytes+w.memberBytes/8)
@@ -137,7 +138,8 @@ func (w *Writer) startCompression() {
 func (w *Writer) writeMembers(left int) {
 	for ; len(w.compressing) > left; w.compressing = w.compressing[1:] {
 		m := <-w.compressing[0]
-		if w.failed = cmp.Or(w.failed, m.err); w.failed == nil {
+		w.failed = cmp.Or(w.failed, m.err)
+		if w.failed == nil {
 			_, w.failed = w.out.Write(m.bytes)
 		}
 		if w.failed == nil {

@@ -52,7 +52,8 @@ func ParseText(text string) (Head, error) {
 	var h Head
 	var err error
 	id, ours := strings.CutPrefix(lines[0], originPrefix)
-	if h.LedgerID = events.LedgerID(id); !ours || id == "" {
+	h.LedgerID = events.LedgerID(id)
+	if !ours || id == "" {
 		return bad("the origin line does not identify an effectd ledger")
 	}
 	if h.Size, err = strconv.ParseInt(lines[1], 10, 64); err != nil || h.Size < 1 || h.Size > MaxSize {
@@ -64,7 +65,8 @@ func ParseText(text string) (Head, error) {
 	if h.Position, err = events.ParsePosition(strings.TrimPrefix(lines[3], "position ")); err != nil {
 		return bad("invalid position")
 	}
-	if h.Entry = events.Digest(strings.TrimPrefix(lines[4], "entry ")); !events.ValidDigest(string(h.Entry)) {
+	h.Entry = events.Digest(strings.TrimPrefix(lines[4], "entry "))
+	if !events.ValidDigest(string(h.Entry)) {
 		return bad("invalid entry digest")
 	}
 	if h.Time, err = events.ParseInstant(strings.TrimPrefix(lines[5], "time ")); err != nil {

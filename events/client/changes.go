@@ -35,15 +35,19 @@ func (c *Client) Changes(ctx context.Context, after string) iter.Seq2[wire.Chang
 		for pause, keyRefusals := minBackoff, 0; ; {
 			page, err := c.readChanges(ctx, cursor)
 			if err == nil {
-				if cursor, pause, keyRefusals = page.Cursor, minBackoff, 0; (len(page.Items) > 0 || page.Incomplete) && !yield(page, nil) {
+				cursor, pause, keyRefusals = page.Cursor, minBackoff, 0
+				if (len(page.Items) > 0 || page.Incomplete) && !yield(page, nil) {
 					return
 				}
 				continue
 			}
 			if c.link.IsConnected() || !errors.Is(c.link.LastError(), nats.ErrAuthorization) {
 				keyRefusals = 0
-			} else if keyRefusals++; keyRefusals == maxAuthFailures {
-				err = fmt.Errorf("%w: the user's key is no longer accepted", ErrDenied)
+			} else {
+				keyRefusals++
+				if keyRefusals == maxAuthFailures {
+					err = fmt.Errorf("%w: the user's key is no longer accepted", ErrDenied)
+				}
 			}
 			if isTemporary(err) && wait.For(ctx, pause/2+rand.N(pause)) {
 				pause = min(2*pause, maxBackoff)

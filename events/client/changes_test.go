@@ -25,7 +25,8 @@ func TestChangesRetriesWithLastCursor(t *testing.T) {
 			if err := json.Unmarshal(m.Data, &r); err != nil {
 				t.Error(err)
 			}
-			if sent = append(sent, r.After); script[len(sent)-1] == "" {
+			sent = append(sent, r.After)
+			if script[len(sent)-1] == "" {
 				return nil // the reply is lost
 			}
 			return newReplyMessages(script[len(sent)-1])

@@ -78,7 +78,8 @@ func newHTTPAPIClient(cfg Config) (*Client, error) {
 	if user := events.ActorOf(tenant, name); cfg.User != "" && cfg.User != string(name) && cfg.User != string(user) {
 		return nil, fmt.Errorf("the token belongs to user %s, but the configured user is %s", user, cfg.User)
 	}
-	if t.locate = cfg.CurrentAPIURL; t.locate == nil {
+	t.locate = cfg.CurrentAPIURL
+	if t.locate == nil {
 		t.locate = func() (string, error) { return cfg.APIURL, nil }
 	}
 	t.subjects = wire.APISubject(tenant, name, "")

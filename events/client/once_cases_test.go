@@ -131,7 +131,8 @@ func (c onceCase) newClient(t *testing.T, call map[string]any, hasSign chan<- st
 	})
 	return newFakeClient(0, func(m *nats.Msg) []*nats.Msg {
 		step := c.Ledger[min(requests, len(c.Ledger)-1)]
-		if requests++; requests > len(c.Ledger) && !step.Always {
+		requests++
+		if requests > len(c.Ledger) && !step.Always {
 			t.Fatalf("request %d = %s, want none", requests, m.Data)
 		}
 		var got map[string]any

@@ -91,7 +91,8 @@ func (o *onceCall) judge(err error, scope *onceScope) (_ events.Outcome, isNotCo
 		}
 		doubt = findDoubt(err, isDecline, &scope.sends)
 	}
-	if objection = findObjection(scope, doubt); objection != "" {
+	objection = findObjection(scope, doubt)
+	if objection != "" {
 		return wire.FinishUnknown, false, objection
 	}
 	if isDecline {

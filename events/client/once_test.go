@@ -162,7 +162,8 @@ func TestOnceCanceledAtEachRequest(t *testing.T) {
 			defer cancel()
 			request, ran := -1, false
 			l.isLost = func() bool {
-				if request++; request == at {
+				request++
+				if request == at {
 					cancel()
 				}
 				return request%2 == 1

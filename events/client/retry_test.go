@@ -63,7 +63,8 @@ func TestDoRetriesWithBackoff(t *testing.T) {
 				var verbs []string
 				client := newFakeClient(0, func(m *nats.Msg) []*nats.Msg {
 					verb := m.Subject[strings.LastIndex(m.Subject, ".")+1:]
-					if verbs = append(verbs, verb); len(verbs) > len(c.replies) {
+					verbs = append(verbs, verb)
+					if len(verbs) > len(c.replies) {
 						t.Fatalf("requests %v", verbs)
 					}
 					if verb == "submit" && strings.Contains(string(m.Data), `"retry":true`) != c.retry {

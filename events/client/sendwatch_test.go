@@ -198,7 +198,8 @@ func TestRefusalAfterServiceActsAndDiesProvesNothing(t *testing.T) {
 						service.CloseClientConnections()
 					}
 				})
-				if service.EnableHTTP2 = protocol == "HTTP2"; protocol == "plain" {
+				service.EnableHTTP2 = protocol == "HTTP2"
+				if protocol == "plain" {
 					service.Start()
 				} else {
 					service.StartTLS()

@@ -183,7 +183,8 @@ func (sc *stepCall) interpretReply(e *wire.Effect, err error) (Result, error) {
 		return nil, sc.classifyFailure(err)
 	case !sc.client.link.IsConnected() && errors.Is(sc.client.link.LastError(), nats.ErrAuthorization):
 		sc.lastErr = fmt.Errorf("%w: the user's key is no longer accepted", ErrDenied)
-		if sc.keyRefusals++; sc.keyRefusals == maxAuthFailures {
+		sc.keyRefusals++
+		if sc.keyRefusals == maxAuthFailures {
 			return nil, sc.classifyFailure(sc.lastErr)
 		}
 		return nil, nil

@@ -67,7 +67,8 @@ func TestNoResendNearDeadline(t *testing.T) {
 		const patience = 2 * time.Second
 		requests := 0
 		c := newFakeClient(0, func(*nats.Msg) []*nats.Msg {
-			if requests++; requests == 1 {
+			requests++
+			if requests == 1 {
 				time.Sleep(patience - minResendTime)
 			}
 			return newReplyMessages(`{"error":{"code":"ledger_unavailable","message":"no node leads at present"}}`)
@@ -92,7 +93,8 @@ func TestDoPollsUntilContextDeadline(t *testing.T) {
 			if err := json.Unmarshal(m.Data, &r); err != nil {
 				t.Error(err)
 			}
-			if waits = append(waits, r.TimeoutMS); len(waits) == 6 {
+			waits = append(waits, r.TimeoutMS)
+			if len(waits) == 6 {
 				return newReplyMessages(`{"effect_id":"E","state":"settled","outcome":"succeeded","position":"7.0"}`)
 			}
 			return newReplyMessages(`{"error":{"code":"wait_timeout","message":"ask again","effect":{"effect_id":"E","state":"dispatched","position":"7.0"}}}`)

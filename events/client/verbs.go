@@ -188,7 +188,8 @@ func (c *Client) WrappedOperations(ctx context.Context, server string) (wire.Lis
 		if all.Cursor != "" {
 			page.Items = append(all.Items, page.Items...)
 		}
-		if all = page; all.Cursor == "" {
+		all = page
+		if all.Cursor == "" {
 			return all, nil
 		}
 	}
@@ -215,7 +216,8 @@ func (c *Client) Inclusion(ctx context.Context, r wire.InclusionRequest) (wire.I
 		if proof, err = read(); err != nil {
 			return proof, err
 		}
-		if all = append(all, proof.Events...); len(proof.Events) < proofPageEvents {
+		all = append(all, proof.Events...)
+		if len(proof.Events) < proofPageEvents {
 			proof.Events = all
 			return proof, nil
 		}

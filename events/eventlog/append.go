@@ -205,7 +205,8 @@ func (a *appendOp) inspectLog(ctx context.Context) (resolved, free bool, err err
 // by a leader election. If there have been too many in a row, it returns an error that reports the
 // log as damaged.
 func (a *appendOp) countContradiction(seq uint64, reason string) (bool, error) {
-	if a.contradictions++; a.contradictions <= a.maxContradictions() {
+	a.contradictions++
+	if a.contradictions <= a.maxContradictions() {
 		return false, nil
 	}
 	return true, distrustf(seq, "%s", reason)

@@ -258,7 +258,8 @@ func (s *Stream) readFromStreamStart(ctx context.Context, p purgedPrefix, limit 
 		return nil, err
 	}
 	if len(msgs) == 0 {
-		if msgs = s.fetchFirstFromReplicas(ctx, p.first); len(msgs) == 0 {
+		msgs = s.fetchFirstFromReplicas(ctx, p.first)
+		if len(msgs) == 0 {
 			return nil, distrustf(p.first, "missing")
 		}
 	}

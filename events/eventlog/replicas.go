@@ -183,7 +183,8 @@ func (s *Stream) pull(ctx context.Context, consumer jetstream.Consumer, delivere
 		if err != nil {
 			return nil, err
 		}
-		if delivered++; meta.Sequence.Consumer != delivered {
+		delivered++
+		if meta.Sequence.Consumer != delivered {
 			return nil, errLostInTransit
 		}
 		msgs = append(msgs, message{meta.Sequence.Stream, received.Data()})
@@ -204,7 +205,8 @@ func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstre
 			return "", err
 		}
 		if len(msgs) == 0 {
-			if empty++; empty == maxReadAttempts {
+			empty++
+			if empty == maxReadAttempts {
 				return s.diagnoseStall(ctx, server, consumer, first, last)
 			}
 			continue
@@ -221,7 +223,8 @@ func (s *Stream) findDamage(ctx context.Context, server string, consumer jetstre
 			}
 			last, prev = m.seq, events.DigestBytes(m.body)
 		}
-		if empty = 0; pace != nil {
+		empty = 0
+		if pace != nil {
 			pace()
 		}
 	}

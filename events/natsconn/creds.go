@@ -33,7 +33,8 @@ func ReadJWT(file, publicKey string) (string, error) {
 	}
 	defer clear(text)
 	for line := range bytes.Lines(text) {
-		if line = bytes.TrimSpace(line); parseJWTSubject(line) == publicKey {
+		line = bytes.TrimSpace(line)
+		if parseJWTSubject(line) == publicKey {
 			return string(line), nil
 		}
 	}

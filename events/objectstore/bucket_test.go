@@ -140,7 +140,8 @@ func TestWritesAreReadBack(t *testing.T) {
 		mu.Lock()
 		old, found := stored[name]
 		if r.Method == http.MethodPut {
-			if stored[name] = string(body); name == "overtaken" {
+			stored[name] = string(body)
+			if name == "overtaken" {
 				stored[name] = "theirs"
 			}
 		}

@@ -45,7 +45,8 @@ func FuzzResponse(f *testing.F) {
 	f.Add(false, `<Error><Code>NoSuchBucket</Code><Message>gone</Message></Error>`)
 	store := useFixedResponse(f)
 	f.Fuzz(func(t *testing.T, isOK bool, body string) {
-		if *store = (fixedResponse{http.StatusNotFound, body}); isOK {
+		*store = (fixedResponse{http.StatusNotFound, body})
+		if isOK {
 			store.status = http.StatusOK
 		}
 		b, err := Open("s3://bucket/p")

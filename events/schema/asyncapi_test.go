@@ -65,7 +65,8 @@ func TestAsyncAPIIsComplete(t *testing.T) {
 		switch v := v.(type) {
 		case map[string]any:
 			if ref, is := v["$ref"].(string); is {
-				if refs++; at(ref) == nil {
+				refs++
+				if at(ref) == nil {
 					t.Errorf("%s does not resolve", ref)
 				}
 			}

@@ -226,7 +226,8 @@ func roundTripRequest[T any](t *testing.T, body []byte) (first, second T, ok boo
 	if err != nil {
 		t.Fatalf("%T: %v", first, err)
 	}
-	if second, refusal = Decode[T](sent); refusal != nil {
+	second, refusal = Decode[T](sent)
+	if refusal != nil {
 		t.Fatalf("%s became %s: %v", body, sent, refusal)
 	}
 	return first, second, true

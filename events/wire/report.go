@@ -136,7 +136,8 @@ func ReadWholeReport(r ReportRequest, readPage func(ReportRequest) (Report, erro
 			return Report{}, err
 		}
 		rows = append(rows, page.Items...)
-		if r.Cursor = page.Cursor; r.Cursor == "" {
+		r.Cursor = page.Cursor
+		if r.Cursor == "" {
 			page.Items = rows
 			return page, nil
 		}

@@ -42,7 +42,8 @@ func (w *Workers) runWorker(f func()) {
 	next := make(chan func(), 1)
 	for f != nil {
 		f()
-		if f = nil; w.park(next) {
+		f = nil
+		if w.park(next) {
 			f = <-next
 		}
 	}
@@ -65,7 +66,8 @@ func (w *Workers) park(next chan func()) bool {
 func (w *Workers) recordWorkerExit() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.count--; w.count == 0 && w.ended != nil {
+	w.count--
+	if w.count == 0 && w.ended != nil {
 		close(w.ended)
 		w.ended = nil
 	}

@@ -91,7 +91,8 @@ func TestCrashBeforeEveryOperation(t *testing.T) {
 					clones = append(clones, mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: int(run * 5), RNG: rand.New(rand.NewPCG(run, seed*uint64(k)))}))
 				}
 			}
-			if n++; n > k {
+			n++
+			if n > k {
 				return errorfs.ErrInjected // every later operation fails
 			}
 			return nil
@@ -115,7 +116,8 @@ func TestMarkSurvivesAnySingleIOError(t *testing.T) {
 	for k := 0; ; k++ {
 		mem, n := newCrashableFS(t), 0
 		fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
-			if n++; n == k+1 {
+			n++
+			if n == k+1 {
 				return errorfs.ErrInjected
 			}
 			return nil

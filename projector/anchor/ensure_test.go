@@ -222,7 +222,8 @@ func TestReplacePreemptsPendingWrite(t *testing.T) {
 				t.Error(err)
 			}
 			err := <-waiting
-			if taken = *g.syncs == 2; taken != errors.Is(err, ErrOther) || !taken && err != nil {
+			taken = *g.syncs == 2
+			if taken != errors.Is(err, ErrOther) || !taken && err != nil {
 				t.Errorf("after %d syncs: %v", *g.syncs, err)
 			}
 			if a.Load() != recovered {

@@ -180,7 +180,8 @@ func (fx *fixture) awaitCaughtUp(f *Feed) wire.Feed {
 	number := uint64(0)
 	for n := range entries {
 		for i := range entries[n].Events {
-			if number++; number < now.First {
+			number++
+			if number < now.First {
 				continue
 			}
 			m, err := stream.GetMsg(fx.Context(), number)

@@ -114,7 +114,8 @@ func (p *publisher) send(last bool) error {
 	if p.frames == nil {
 		return p.f.nc.PublishMsg(p.builder.toNATSMsg())
 	}
-	if p.buffer = p.builder.appendFrame(p.buffer); !last && len(p.buffer) < flushBytes {
+	p.buffer = p.builder.appendFrame(p.buffer)
+	if !last && len(p.buffer) < flushBytes {
 		return nil
 	}
 	_, err := p.frames.Write(p.buffer)

@@ -199,7 +199,8 @@ func (f *Feed) compareWithLog(ctx context.Context, stream jetstream.Stream, at c
 			return at, errMismatch
 		}
 		at.number++
-		if at.index++; at.index == len(entries[0].Events) {
+		at.index++
+		if at.index == len(entries[0].Events) {
 			at.seq, at.index, entries = at.seq+1, 0, entries[1:]
 		}
 	}

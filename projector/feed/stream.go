@@ -87,7 +87,8 @@ func Newest(ctx context.Context, js jetstream.JetStream) (at events.Position, en
 		return at, "", fmt.Errorf("read the feed's newest event: %w", err)
 	}
 	at, err = events.ParsePosition(m.Header.Get(HeaderPosition))
-	if entry = events.Digest(m.Header.Get(HeaderEntrySHA256)); err != nil || !events.ValidDigest(string(entry)) {
+	entry = events.Digest(m.Header.Get(HeaderEntrySHA256))
+	if err != nil || !events.ValidDigest(string(entry)) {
 		return at, "", fmt.Errorf("read the feed's newest event: %w: the last message is not a valid event", jetstream.ErrMsgNotFound)
 	}
 	return at, entry, nil

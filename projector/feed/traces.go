@@ -75,7 +75,8 @@ func (t *Traces) lookupTraceparent(ev *events.Event) string {
 func (t *Traces) cachedTraceparent(ev *events.Event) (parent string, sure bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if parent = t.byStep[stepKey{ev.Tenant, ev.RunID, ev.CausalID}]; parent != "" {
+	parent = t.byStep[stepKey{ev.Tenant, ev.RunID, ev.CausalID}]
+	if parent != "" {
 		return parent, true
 	}
 	if p, ok := ev.Data.(events.Prepared); ok && p.Traceparent == "" {

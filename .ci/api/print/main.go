@@ -108,7 +108,8 @@ func (a *api) reach(t types.Type) {
 		for of := range t.TypeArgs().Types() {
 			a.reach(of)
 		}
-		if t = t.Origin(); t.Obj().Pkg() == nil || !strings.HasPrefix(t.Obj().Pkg().Path(), module) {
+		t = t.Origin()
+		if t.Obj().Pkg() == nil || !strings.HasPrefix(t.Obj().Pkg().Path(), module) {
 			return
 		}
 		a.add(t.Obj())

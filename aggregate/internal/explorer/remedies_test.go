@@ -130,7 +130,8 @@ func (w *world) submissionFor(r wire.Remedy) aggregate.Prepare {
 		amount = small
 	}
 	c := w.stepRequest(amount)
-	if c.Retry = r.Retry; r.Replace {
+	c.Retry = r.Retry
+	if r.Replace {
 		c.Replaces = w.ids[w.latest()]
 	}
 	return c

@@ -231,7 +231,8 @@ func (s *search) run() {
 					s.judge(next)
 					seen[f], recent[f], nextLevel = true, next, append(nextLevel, next)
 				case recent[f] != nil:
-					if merges++; merges%mergeSample == 0 {
+					merges++
+					if merges%mergeSample == 0 {
 						s.checkMerge(recent[f], next)
 					}
 				}

@@ -167,7 +167,8 @@ func (w *world) stepRequest(amount int64) aggregate.Prepare {
 // apply decides a command, and gives the attempt that it creates, if any, the amount that the bank would see.
 func (w *world) apply(c aggregate.Command) (d aggregate.Decision, isCreated bool) {
 	n := w.used.attempts
-	if d = w.submit(c, 0, 0); w.used.attempts == n {
+	d = w.submit(c, 0, 0)
+	if w.used.attempts == n {
 		return d, false
 	}
 	w.attempts[n].amount, w.isDismissed = w.effect(n).Prepared.Binding.MaxCost["usd_cents"], false
@@ -178,7 +179,8 @@ func begin(isSubmitted, hasOwnExpiry bool) func(*world, int) {
 	return func(w *world, _ int) {
 		w.isOnlyPrepared, w.usesToken, w.hasOwnExpiry = !isSubmitted, isSubmitted, hasOwnExpiry
 		c := w.stepRequest(amounts[0])
-		if c.Admit = isSubmitted; isSubmitted {
+		c.Admit = isSubmitted
+		if isSubmitted {
 			c.TokenID = tokenID
 		}
 		w.requestFirst(c)

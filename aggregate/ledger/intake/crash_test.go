@@ -29,13 +29,15 @@ type crashingLedger struct {
 }
 
 func (l *crashingLedger) AcceptInOrder(ctx context.Context, c aggregate.Caller, requests []ledger.QueuedRequest) (int, *wire.Error) {
-	if l.left--; l.left == 0 {
+	l.left--
+	if l.left == 0 {
 		l.crash()
 		return 0, wire.NewError(wire.LedgerUnavailable, "crashed")
 	}
 	accepted, refusal := l.Endpoints.AcceptInOrder(ctx, c, requests)
 	isLast := accepted > 0 && *requests[accepted-1].Request.CausalID == "l"
-	if l.left--; l.left == 0 || isLast {
+	l.left--
+	if l.left == 0 || isLast {
 		l.crash()
 		return 0, wire.NewError(wire.CommitUnknown, "crashed")
 	}

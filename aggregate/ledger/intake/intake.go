@@ -122,7 +122,8 @@ func (i *Intake) run(ctx context.Context, restoring map[aggregate.Caller]chan st
 		if idle%idlePollsPerListing == 0 || i.hasRequestAfter(ctx, listed.LastSeq) {
 			stream, state, err := i.listWaitingSubjects(ctx)
 			if err != nil {
-				if failures++; failures == 1 && ctx.Err() == nil {
+				failures++
+				if failures == 1 && ctx.Err() == nil {
 					i.log.Warn("cannot list the queued requests; retrying", "error", err)
 				}
 				if backoff(ctx, min(failures, 4)) != nil {
@@ -140,7 +141,8 @@ func (i *Intake) run(ctx context.Context, restoring map[aggregate.Caller]chan st
 				}
 			}
 		}
-		if idle = timer.awaitPoll(ctx, idle, len(listed.Subjects)); ctx.Err() != nil {
+		idle = timer.awaitPoll(ctx, idle, len(listed.Subjects))
+		if ctx.Err() != nil {
 			return
 		}
 	}
@@ -195,7 +197,8 @@ func (p *workerPool) startWorker(ctx, removal context.Context, stream jetstream.
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_, isRunning := p.recheck[c]
-	if p.recheck[c] = isRunning; isRunning {
+	p.recheck[c] = isRunning
+	if isRunning {
 		return
 	}
 	p.done.Go(func() {

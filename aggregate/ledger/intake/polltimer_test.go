@@ -31,7 +31,8 @@ func TestPollTimerWakes(t *testing.T) {
 		timer.awaitPoll(ctx, slowPolls, 0)
 		wake()
 		for idle := idlePollsPerListing; idle != 0; {
-			if idle = timer.awaitPoll(ctx, idle, 0); ctx.Err() != nil || idle%idlePollsPerListing != 0 {
+			idle = timer.awaitPoll(ctx, idle, 0)
+			if ctx.Err() != nil || idle%idlePollsPerListing != 0 {
 				t.Fatalf("wake-up %d: idle polls = %d, %v; want a listing, and then 0", i, idle, ctx.Err())
 			}
 		}

@@ -81,7 +81,8 @@ func (x *queueIndex) dropRemoved(ctx context.Context) error {
 	for ; len(x.requests) > 0 && x.requests[0].seq <= gone; x.requests = x.requests[1:] {
 		r := x.requests[0]
 		close(r.removed)
-		if x.byStep[r.step] = x.byStep[r.step][1:]; len(x.byStep[r.step]) == 0 {
+		x.byStep[r.step] = x.byStep[r.step][1:]
+		if len(x.byStep[r.step]) == 0 {
 			delete(x.byStep, r.step)
 		}
 	}

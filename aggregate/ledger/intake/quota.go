@@ -112,7 +112,8 @@ func (w *worker) findOtherTask(ctx context.Context, task events.TaskID) (isFound
 		}
 		for _, r := range batch {
 			found.through, found.isFound = r.seq, isOther(r.task())
-			if read++; found.isFound {
+			read++
+			if found.isFound {
 				break
 			}
 		}

@@ -124,7 +124,8 @@ func (f *quotaFixture) drain() (waiting string) {
 	defer stop()
 	refusals := map[events.CausalID]int{}
 	f.afterRefusal = func(step events.CausalID) {
-		if refusals[step]++; refusals[step] == 3 {
+		refusals[step]++
+		if refusals[step] == 3 {
 			waiting = string(step)
 			stop()
 		}
@@ -141,7 +142,8 @@ func (f *quotaFixture) denied() (all []wire.Denial) {
 			f.t.Fatal(err)
 		}
 		all = append(all, slices.DeleteFunc(page.Items, func(d wire.Denial) bool { return d.EffectID != "" })...)
-		if r.Cursor = page.Cursor; r.Cursor == "" {
+		r.Cursor = page.Cursor
+		if r.Cursor == "" {
 			slices.Reverse(all)
 			return all
 		}
@@ -250,7 +252,8 @@ func TestWaitingRequestIsDeniedWhenAnotherTaskArrives(t *testing.T) {
 	f.publish("a1 a2")
 	refusals := 0
 	f.afterRefusal = func(events.CausalID) {
-		if refusals++; refusals == 3 {
+		refusals++
+		if refusals == 3 {
 			f.publish("h1")
 		}
 	}
@@ -352,7 +355,8 @@ func TestRestoredRequestsAreDeniedAtAFullQuota(t *testing.T) {
 			defer stop()
 			refusals := 0
 			f.afterRefusal = func(events.CausalID) {
-				if refusals++; refusals > 2 {
+				refusals++
+				if refusals > 2 {
 					stop()
 				}
 			}

@@ -45,7 +45,8 @@ func (d *Denials) Read(ctx context.Context, t events.Tenant, r wire.DenialListRe
 	limit := min(max(r.Limit, 0), maxPageSize)
 	limit = cmp.Or(limit, defaultPageSize)
 	for scanned := 0; seq >= max(kept.FirstSeq, 1); seq-- {
-		if scanned++; scanned > maxScannedPerPage || int64(len(page.Items)) == limit {
+		scanned++
+		if scanned > maxScannedPerPage || int64(len(page.Items)) == limit {
 			page.Cursor, page.MayOmit = strconv.FormatUint(seq+1, 10), append(page.MayOmit, wire.OmitsUnscanned)
 			break
 		}

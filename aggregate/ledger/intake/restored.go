@@ -99,7 +99,8 @@ func (w *worker) restoreAll(ctx context.Context, all []archive.Message) error {
 			return err
 		}
 		w.indexes.restored.CompareAndDelete(r.step, m.Time)
-		if w.restoredTasks[r.task()]--; w.restoredTasks[r.task()] == 0 {
+		w.restoredTasks[r.task()]--
+		if w.restoredTasks[r.task()] == 0 {
 			delete(w.restoredTasks, r.task())
 		}
 	}

@@ -74,7 +74,8 @@ func (w *worker) processBatches(ctx context.Context, removals *remover) error {
 	for plan := firstPlan(w.decided); ; {
 		if len(rest)+len(batch) == 0 {
 			var err error
-			if batch, err = w.readBatch(ctx, plan); len(batch) == 0 {
+			batch, err = w.readBatch(ctx, plan)
+			if len(batch) == 0 {
 				return err
 			}
 		}
@@ -135,7 +136,8 @@ func (w *worker) acceptBatch(ctx context.Context, batch []*request, removals *re
 			}
 			w.finish(r, r.Request.Operation, removals)
 		}
-		if batch = batch[accepted:]; refusal != nil {
+		batch = batch[accepted:]
+		if refusal != nil {
 			batch[0].refusal = refusal
 			return nil, batch[0], nil //nolint:nilerr // the refusal is the request's result
 		}
@@ -191,8 +193,10 @@ func (w *worker) resolve(ctx context.Context, r *request) (events.OperationName,
 			continue
 		}
 		givesWay := verdict != refusal
-		if refusal = verdict; !isTransient(refusal.Code) {
-			if refusal = w.deny(ctx, r, refusal); refusal == nil {
+		refusal = verdict
+		if !isTransient(refusal.Code) {
+			refusal = w.deny(ctx, r, refusal)
+			if refusal == nil {
 				r.hasGivenWay = givesWay && n == 0
 				return "", nil
 			}

@@ -198,7 +198,8 @@ func (r *Remote) claim(ctx context.Context, id events.LedgerID, c aggregate.Clai
 			if a.err == nil && a.Claimed && !isClaimLogged(a.State, c) {
 				return ledger.Outcome{}, r.failAsUntrusted("the leader reported a successful claim, but the claim is not in the log")
 			}
-			if lost = a.err; !isCommitUnknown(lost) {
+			lost = a.err
+			if !isCommitUnknown(lost) {
 				if a.Claimed && !(isClaimActive(a.State, c) && r.won.addIfNew(c.NonceSHA256)) {
 					a.Claimed, a.Repeat = false, true
 				}

@@ -135,7 +135,8 @@ func (s *server) decodeCommand(verb wire.NodeVerb, body []byte) (aggregate.Comma
 			s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)
 	case wire.NodePropose:
 		r, refusal := wire.Decode[wire.ProposeRequest](body)
-		if refusal = s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal); refusal != nil {
+		refusal = s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)
+		if refusal != nil {
 			return nil, refusal
 		}
 		return commandFromProposal(r)

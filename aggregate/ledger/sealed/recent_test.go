@@ -21,7 +21,8 @@ func TestResultOfACallOpensHoweverOftenItsPayloadWasOffered(t *testing.T) {
 		cmd.NonceSHA256 = aggregate.DigestNonce("secret")
 		for range 1 + offers { // the first step only computes the digests
 			var refusal *wire.Error
-			if cmd.Sealing, refusal = f.Seal(t.Context(), cmd); refusal != nil {
+			cmd.Sealing, refusal = f.Seal(t.Context(), cmd)
+			if refusal != nil {
 				t.Fatal(refusal)
 			}
 		}

@@ -71,7 +71,8 @@ func (f *fixture) storePayload(causal, text string) (aggregate.Prepare, *wire.Er
 	cmd.Request.TaskID = f.task
 	for range 2 {
 		var refusal *wire.Error
-		if cmd.Sealing, refusal = f.Seal(f.t.Context(), cmd); refusal != nil {
+		cmd.Sealing, refusal = f.Seal(f.t.Context(), cmd)
+		if refusal != nil {
 			return cmd, refusal
 		}
 	}

@@ -139,7 +139,8 @@ func (e *tokenTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	for name := range r.Header {
 		call.Header = append(call.Header, [2]string{name, r.Header.Get(name)})
 	}
-	if e.called, e.last = true, httpcall.Do(e.ctx, call, e.opts); e.last.Sent != httpcall.Answered {
+	e.called, e.last = true, httpcall.Do(e.ctx, call, e.opts)
+	if e.last.Sent != httpcall.Answered {
 		return nil, errors.New(e.last.Detail)
 	}
 	return &http.Response{StatusCode: e.last.Status, Body: http.NoBody, Request: r}, nil

@@ -84,7 +84,8 @@ func (m *backlogModel) run(seed, variant uint64) {
 				t.Tenant, t.Principal = "a", "p"
 			}
 			delay := []time.Duration{0, 0, 0, 30 * time.Second}[random.IntN(4)]
-			if t.Group = fmt.Sprint(t.Tenant, t.Principal, delay, random.IntN(2)); delay > 0 {
+			t.Group = fmt.Sprint(t.Tenant, t.Principal, delay, random.IntN(2))
+			if delay > 0 {
 				t.NotBefore = time.Now().Add(delay + time.Duration(n))
 			}
 			m.admitted = append(m.admitted, t)

@@ -445,7 +445,8 @@ func (sch *Scheduler) Depart(t Ticket) (ok bool) {
 		now := sch.cfg.Now()
 		suitsOperation := t.Interval == 0 || e.queue.rate.canDepart(now, e.spacing)
 		suitsResource := own == 0 || e.pace.rate.canDepart(now, own)
-		if ok = suitsOperation && suitsResource; !ok {
+		ok = suitsOperation && suitsResource
+		if !ok {
 			return
 		}
 		if t.Interval > 0 {

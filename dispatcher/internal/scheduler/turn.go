@@ -56,7 +56,8 @@ func (sch *Scheduler) AwaitSend(ctx context.Context, name events.OperationName, 
 		sch.awaitStage(ctx, name, StageSend, interval)
 		sch.updateQueue(name, func(q *operationQueue) {
 			now, spacing := sch.cfg.Now(), q.turnInterval(interval)
-			if hasLeft = q.rate.canDepart(now, spacing); hasLeft {
+			hasLeft = q.rate.canDepart(now, spacing)
+			if hasLeft {
 				q.rate.depart(now, spacing)
 			}
 		})

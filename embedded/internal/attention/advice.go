@@ -166,7 +166,8 @@ func (a groupAdvice) continuations() (all []choice) {
 			}
 		}
 		for _, c := range own {
-			if counts[c]++; counts[c] == 1 {
+			counts[c]++
+			if counts[c] == 1 {
 				all = append(all, c)
 			}
 		}
@@ -220,7 +221,8 @@ func (a groupAdvice) describe(x sample, r wire.Remedy) choice {
 	case x.isCall():
 		c.Text = words.CallRemedyPurpose(r)
 	}
-	if c.Text = inflect(a.group.Count, c.Text); first != "" {
+	c.Text = inflect(a.group.Count, c.Text)
+	if first != "" {
 		c.Text = first + ", " + c.Text
 	}
 	return c

@@ -93,7 +93,8 @@ func largestGroup(effects []*aggregate.Effect, keyOf func(*aggregate.Effect) str
 	groups := map[string][]*aggregate.Effect{}
 	for _, e := range effects {
 		key := keyOf(e)
-		if groups[key] = append(groups[key], e); len(groups[key]) > len(largest) {
+		groups[key] = append(groups[key], e)
+		if len(groups[key]) > len(largest) {
 			largest = groups[key]
 		}
 	}

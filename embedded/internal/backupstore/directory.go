@@ -65,7 +65,8 @@ func (d directory) End(context.Context) (End, error) {
 		}
 		// The last part is an incomplete line that is still being written, if it is not empty.
 		lines, isWhole := bytes.Split(tail, []byte("\n")), size >= info.Size()
-		if lines = lines[:len(lines)-1]; len(lines) == 0 && isWhole {
+		lines = lines[:len(lines)-1]
+		if len(lines) == 0 && isWhole {
 			return End{}, fmt.Errorf("%w in %s: %s has no complete entry", ErrAbsent, d, LogFile)
 		}
 		var damage error

@@ -27,7 +27,8 @@ var encoder = sync.OnceValue(func() *zstd.Encoder {
 type lineWriter struct{ text, frames []byte }
 
 func (w *lineWriter) add(line []byte) {
-	if w.text = append(append(w.text, line...), '\n'); len(w.text) >= frameBytes {
+	w.text = append(append(w.text, line...), '\n')
+	if len(w.text) >= frameBytes {
 		w.flush()
 	}
 }

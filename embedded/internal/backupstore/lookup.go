@@ -105,7 +105,8 @@ func readEntryFrom(f io.ReaderAt, offset, size int64) (line []byte, next int64, 
 		} else if err != nil {
 			return nil, 0, err
 		}
-		if next += int64(len(line)); !isPartial && archive.HeaderOf(line[:len(line)-1]).Seq > 0 {
+		next += int64(len(line))
+		if !isPartial && archive.HeaderOf(line[:len(line)-1]).Seq > 0 {
 			return line[:len(line)-1], next, nil
 		}
 	}

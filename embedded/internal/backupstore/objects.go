@@ -153,7 +153,8 @@ func (c *logCursor) next(ctx context.Context) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if c.at++; c.at-1 <= c.last {
+		c.at++
+		if c.at-1 <= c.last {
 			continue // the objects overlap
 		}
 		c.last++

@@ -126,7 +126,8 @@ func TestInterruptedRewriteKeepsAQueue(t *testing.T) {
 		q.step(1, 1500)
 		ctx, kill := context.WithCancel(t.Context())
 		b.Inject(func(string, string) s3test.Fault {
-			if requests++; requests < failing {
+			requests++
+			if requests < failing {
 				return s3test.None
 			}
 			kill()

@@ -117,7 +117,8 @@ func (w *Writer) Upkeep(ctx context.Context) error {
 	for _, subject := range shredded {
 		k.shredded[hashSubject(subject)] = true
 	}
-	if k.passes++; k.passes%passesPerListing == 0 {
+	k.passes++
+	if k.passes%passesPerListing == 0 {
 		k.listing, k.payloads.isListed = nil, false
 	}
 	err := k.pass(ctx, added)

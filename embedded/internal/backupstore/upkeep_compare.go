@@ -123,7 +123,8 @@ func (k *keeper) walk(ctx context.Context, remove remover) error {
 	if err != nil {
 		return err
 	}
-	if c.mayLack = c.mayLack || missing > c.unreadable; c.mayLack {
+	c.mayLack = c.mayLack || missing > c.unreadable
+	if c.mayLack {
 		c.next = 0
 	}
 	var batch payloadBatch
@@ -141,7 +142,8 @@ func (k *keeper) walk(ctx context.Context, remove remover) error {
 			break
 		}
 		remove(c.next, m.Seq, IDOf(m))
-		if c.next = m.Seq + 1; c.inStream.has(IDOf(m)) {
+		c.next = m.Seq + 1
+		if c.inStream.has(IDOf(m)) {
 			continue
 		}
 		c.mayLack = true
@@ -157,7 +159,8 @@ func (k *keeper) walk(ctx context.Context, remove remover) error {
 	if err := k.addMissing(ctx, &batch); err != nil {
 		return err
 	}
-	if c.next = 0; c.mayLack {
+	c.next = 0
+	if c.mayLack {
 		c.unreadable, err = k.countMissing(ctx)
 		c.mayLack = err != nil
 	}

@@ -56,7 +56,8 @@ func (k *keeper) maintainPayloads(ctx context.Context, added []string) error {
 	for {
 		sizes := make([]int64, len(k.payloads.objects))
 		for i, o := range k.payloads.objects {
-			if sizes[i] = o.Size; o.isDamaged {
+			sizes[i] = o.Size
+			if o.isDamaged {
 				sizes[i] = k.fullBytes // a full object is not merged
 			}
 		}

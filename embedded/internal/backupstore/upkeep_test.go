@@ -281,7 +281,8 @@ func TestBackupFollowsRandomChanges(t *testing.T) {
 		case 1:
 			left := random.IntN(25)
 			b.Inject(func(string, string) s3test.Fault {
-				if left--; left < 0 {
+				left--
+				if left < 0 {
 					return s3test.Denied
 				}
 				return s3test.None

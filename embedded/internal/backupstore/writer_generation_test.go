@@ -196,7 +196,8 @@ func TestInterruptedCopyHidesNothingAndResumes(t *testing.T) {
 			defer kill()
 			copies := 0
 			b.InjectIntoCopies(func(string) s3test.Fault {
-				if copies++; copies == 6 {
+				copies++
+				if copies == 6 {
 					kill()
 				}
 				if copies > 4 {

@@ -238,7 +238,8 @@ func (w *worker) compactLog(ctx context.Context, all []logObject, last uint64) (
 		}
 		sizes := make([]int64, len(needed))
 		for i, o := range needed {
-			if sizes[i] = o.size; o.first < readableFrom {
+			sizes[i] = o.size
+			if o.first < readableFrom {
 				sizes[i] = w.fullBytes // a full object is not merged
 			}
 		}

@@ -89,7 +89,8 @@ func (w *Writer) copyPayloads(ctx context.Context) (*StreamState, error) {
 	var batch payloadBatch
 	flush := func() error {
 		b := batch
-		if batch = (payloadBatch{}); len(b.ids) == 0 {
+		batch = (payloadBatch{})
+		if len(b.ids) == 0 {
 			return nil
 		}
 		name := w.nameOf(&b)

@@ -72,7 +72,8 @@ func (w *Writer) readQueue(ctx context.Context) (*queueUpdate, error) {
 		return nil, err
 	}
 	var c QueueChange
-	if c, w.queueErr = w.source.Queue(ctx, w.queue.journal.Cursor); w.queueErr != nil {
+	c, w.queueErr = w.source.Queue(ctx, w.queue.journal.Cursor)
+	if w.queueErr != nil {
 		return w.keepQueue(ctx, listed)
 	}
 	u := &queueUpdate{listed: listed, next: w.queue, isPending: true}
@@ -110,7 +111,8 @@ func (w *Writer) writeQueue(ctx context.Context, u *queueUpdate) (err error) {
 			return err
 		}
 	}
-	if body = append(body, u.next.tail...); w.queue.revision.contains(body) {
+	body = append(body, u.next.tail...)
+	if w.queue.revision.contains(body) {
 		w.queue.journal = u.next.journal
 		return w.deleteOlderRevisions(ctx, u.listed)
 	}

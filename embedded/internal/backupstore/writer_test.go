@@ -261,7 +261,8 @@ func TestInterruptedUpdateLosesNothing(t *testing.T) {
 				ctx, kill := context.WithCancel(t.Context())
 				requests := 0
 				b.Inject(func(method, name string) s3test.Fault {
-					if requests++; method == http.MethodDelete {
+					requests++
+					if method == http.MethodDelete {
 						deletes[name[:strings.Index(name, "/")]] = true
 					}
 					switch {

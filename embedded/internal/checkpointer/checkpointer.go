@@ -327,7 +327,8 @@ func (c *Checkpointer) Status(ctx context.Context, writes bool) wire.Heads {
 	if s.Reason == "" && !writes {
 		s.Reason = "this node is a standby, and only the leader signs heads"
 	}
-	if s.Signing = s.Reason == ""; s.Signing && s.Size > 0 {
+	s.Signing = s.Reason == ""
+	if s.Signing && s.Size > 0 {
 		return s
 	}
 	if note, err := heads.Newest(ctx, c.JetStream); err == nil {

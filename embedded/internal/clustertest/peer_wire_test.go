@@ -111,7 +111,8 @@ func TestMalformedPeerRequestsAreRefused(t *testing.T) {
 	} {
 		body := c.body
 		if c.old != "" {
-			if body = strings.Replace(c.body, c.old, c.new, 1); body == c.body {
+			body = strings.Replace(c.body, c.old, c.new, 1)
+			if body == c.body {
 				t.Fatalf("%s changes nothing in %s", name, body)
 			}
 		}

@@ -77,7 +77,8 @@ func TestConcurrentSubmitsCreateOneEffect(t *testing.T) {
 				t.Error(err)
 				return
 			}
-			if ids[i] = e.EffectID; !e.Repeat {
+			ids[i] = e.EffectID
+			if !e.Repeat {
 				created.Add(1)
 			}
 		})

@@ -108,8 +108,11 @@ func TestHTTPMatchesNATS(t *testing.T) {
 				want := http.StatusOK
 				if code := m.Header.Get(wire.HeaderError); code != "" {
 					want = wire.Code(code).Status()
-				} else if succeeded++; slices.Contains(volatile, verb) {
-					body = string(m.Data)
+				} else {
+					succeeded++
+					if slices.Contains(volatile, verb) {
+						body = string(m.Data)
+					}
 				}
 				if diff := cmp.Diff(string(m.Data), body); status != want || diff != "" {
 					t.Errorf("%s calls %s with %s: status %d, want %d (-NATS +HTTP):\n%s", role, verb, request, status, want, diff)

@@ -153,7 +153,8 @@ func TestReconcileAttemptsEndOnDeadlineOrRestart(t *testing.T) {
 	go func() { _, _ = o.Reconcile(t.Context(), wire.ReconcileRequest{EffectID: e.EffectID}) }()
 	testnode.Receive(t, "the service is queried", asked)
 	r.Restart()
-	if after = r.GetEffect(e.EffectID); len(after.Attempts) != n+2 || after.Attempts[n+1].Result != events.AttemptInconclusive {
+	after = r.GetEffect(e.EffectID)
+	if len(after.Attempts) != n+2 || after.Attempts[n+1].Result != events.AttemptInconclusive {
 		t.Fatalf("effect = %s, want a second inconclusive attempt", testnode.FormatEffect(after))
 	}
 	r.CheckBudget(5, 0, 5)

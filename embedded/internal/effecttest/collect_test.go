@@ -90,7 +90,8 @@ func TestFullLedgerCollectsRecords(t *testing.T) {
 				t.Fatal(testnode.FormatEffect(again), err)
 			}
 			testnode.WantSettled(t, again, events.OutcomeSucceeded)
-			if again = r.GetEffect(e.EffectID); again.BindingDigest != "" || again.Outcome != events.OutcomeSucceeded {
+			again = r.GetEffect(e.EffectID)
+			if again.BindingDigest != "" || again.Outcome != events.OutcomeSucceeded {
 				t.Error(testnode.FormatEffect(again))
 			}
 		}

@@ -56,7 +56,8 @@ func TestSuccessRequiresProviderRef(t *testing.T) {
 	s.SetQueryHandler(respondWith(200, `{"items":[{"id":0,"amount":5}]}`))
 	testnode.WantUnknown(t, reconcile(r, e.EffectID), events.ReasonUnclassified)
 	s.SetQueryHandler(respondWith(200, `{"items":[{"id":4711,"amount":5}]}`))
-	if e = reconcile(r, e.EffectID); e.ProviderRef != "4711" {
+	e = reconcile(r, e.EffectID)
+	if e.ProviderRef != "4711" {
 		t.Fatal(testnode.FormatEffect(e))
 	}
 	testnode.WantSettled(t, e, events.OutcomeSucceeded)

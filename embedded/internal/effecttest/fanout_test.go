@@ -145,7 +145,8 @@ func listByState(r *testnode.Fixture, state wire.State) (all []wire.Effect) {
 			r.Fatal(err)
 		}
 		all = append(all, page.Items...)
-		if request.Cursor = page.Cursor; request.Cursor == "" {
+		request.Cursor = page.Cursor
+		if request.Cursor == "" {
 			return all
 		}
 	}

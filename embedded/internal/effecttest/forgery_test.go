@@ -26,7 +26,8 @@ func alterStatement(t testing.TB, text, member string, value any) string {
 	if err := json.Unmarshal([]byte(text), &m); err != nil {
 		t.Fatal(err)
 	}
-	if m[member] = value; value == nil {
+	m[member] = value
+	if value == nil {
 		delete(m, member)
 	}
 	changed := string(events.CanonicalOf(m))
@@ -143,7 +144,8 @@ func TestApprovalInRequestHasNoEffect(t *testing.T) {
 	if _, err := r.Approve(p); err != nil {
 		t.Fatal(err)
 	}
-	if e = r.GetEffect(e.EffectID); e.State != wire.StatePrepared {
+	e = r.GetEffect(e.EffectID)
+	if e.State != wire.StatePrepared {
 		t.Fatal(testnode.FormatEffect(e))
 	}
 	testnode.WantSettled(t, r.AwaitOutcome(p.EffectID), events.OutcomeSucceeded)

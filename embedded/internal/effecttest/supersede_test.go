@@ -218,7 +218,8 @@ func TestReissueMovesAProtectedPayloadToTheNewestVersion(t *testing.T) {
 	r.Reload()
 	e, err := r.UserClient("operator").RetryEffect(t.Context(), wire.RetryRequest{EffectID: declined.EffectID, Replace: true, UnchangedSince: declined.Position.String()})
 	testnode.Must(t, err)
-	if e = r.AwaitOutcome(e.EffectID); e.Version != 2 || e.Charged["usd_cents"] != 5 {
+	e = r.AwaitOutcome(e.EffectID)
+	if e.Version != 2 || e.Charged["usd_cents"] != 5 {
 		t.Errorf("effect = %s, want 5 cents charged under version 2", testnode.FormatEffect(e))
 	}
 	wrong.CheckSends(t, 1)

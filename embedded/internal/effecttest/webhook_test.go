@@ -104,13 +104,15 @@ func TestWebhookSettlesUnknownEffect(t *testing.T) {
 	deliverWebhook(r, "whsec_b3RoZXI=", "canceled", key, 200, "ignored")
 	// This webhook is ignored because one with the final outcome has already arrived.
 	deliverWebhook(r, webhookSecret, "pending", key, 200, "ignored")
-	if e = r.GetEffect(e.EffectID); e.Outcome != events.OutcomeFailed || e.Evidence.Source != "webhook" || len(e.Contradicted) > 0 {
+	e = r.GetEffect(e.EffectID)
+	if e.Outcome != events.OutcomeFailed || e.Evidence.Source != "webhook" || len(e.Contradicted) > 0 {
 		t.Fatalf("effect = %s, want failed by the webhook and not contradicted", testnode.FormatEffect(e))
 	}
 	r.CheckBudget(0, 0, 0)
 	deliverWebhook(r, webhookSecret, "paid", key, 200, "recorded")
 	deliverWebhook(r, webhookSecret, "paid", key, 200, "ignored")
-	if e = r.GetEffect(e.EffectID); e.Outcome != events.OutcomeFailed || len(e.Contradicted) != 1 {
+	e = r.GetEffect(e.EffectID)
+	if e.Outcome != events.OutcomeFailed || len(e.Contradicted) != 1 {
 		t.Fatalf("effect = %s, want failed with one contradiction", testnode.FormatEffect(e))
 	}
 	s.CheckSends(t, 1)

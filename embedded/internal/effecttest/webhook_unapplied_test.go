@@ -61,7 +61,8 @@ func TestWebhookAfterShreddingIsAppliedOrReported(t *testing.T) {
 	}
 	checkWarnedOnce(r, "checked", e)
 	deliverWebhook(r, webhookSecret, "paid", string(e.IdempotencyKey), 200, "recorded")
-	if e = r.GetEffect(e.EffectID); e.ContradictionsOpen != 1 || e.Charged["usd_cents"] != 5 {
+	e = r.GetEffect(e.EffectID)
+	if e.ContradictionsOpen != 1 || e.Charged["usd_cents"] != 5 {
 		t.Errorf("want one open contradiction and a charge of 5: %s", testnode.FormatEffect(e))
 	}
 	r.Stop()

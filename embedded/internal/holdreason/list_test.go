@@ -120,7 +120,8 @@ func TestPagesListEveryHoldOnce(t *testing.T) {
 			t.Errorf("a page has %d bytes and a total of %d, want at most 1 MiB and %d", size, page.Resources, count)
 		}
 		for _, h := range page.Holds {
-			if seen[h.Resource]++; seen[h.Resource] > 1 {
+			seen[h.Resource]++
+			if seen[h.Resource] > 1 {
 				t.Fatalf("%s is listed twice, want once", h.Resource)
 			}
 		}

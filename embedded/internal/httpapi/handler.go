@@ -94,7 +94,8 @@ func Handler(node Node) http.Handler {
 // user whom the token names, if any (invariants A1 and A2).
 func hashBearerToken(h http.Header) (events.Digest, endpoint.Caller, *wire.Error) {
 	scheme, token, _ := strings.Cut(h.Get("Authorization"), " ")
-	if token = strings.TrimSpace(token); len(h["Authorization"]) != 1 || !strings.EqualFold(scheme, "Bearer") || token == "" {
+	token = strings.TrimSpace(token)
+	if len(h["Authorization"]) != 1 || !strings.EqualFold(scheme, "Bearer") || token == "" {
 		return "", endpoint.Caller{}, wire.NewError(wire.Unauthenticated, "the request must have exactly one \"Authorization: Bearer TOKEN\" header; the ledger's owner "+
 			"can create a token with effectd user token NAME")
 	}

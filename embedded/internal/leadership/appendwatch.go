@@ -31,7 +31,8 @@ type appendWatch struct {
 func (w *appendWatch) begin() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.inFlight = true; w.since.IsZero() {
+	w.inFlight = true
+	if w.since.IsZero() {
 		w.since = w.now()
 	}
 }
@@ -55,7 +56,8 @@ func (w *appendWatch) end(err error) {
 func (w *appendWatch) beginTerm() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.since = (time.Time{}); !w.reported.IsZero() {
+	w.since = (time.Time{})
+	if !w.reported.IsZero() {
 		w.holdUntil = w.reported.Add(blockedHoldOff)
 	}
 }

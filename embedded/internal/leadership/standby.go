@@ -80,7 +80,8 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOverReason, bool) {
 		default:
 			// Another standby that is trying to take over replies too, perhaps always before the leader.
 			// Its replies count, because it may be just as unable to append.
-			if blocked++; blocked > maxMissedProbes && !clock.Now().Before(m.nextRescue) {
+			blocked++
+			if blocked > maxMissedProbes && !clock.Now().Before(m.nextRescue) {
 				m.cfg.Logger.Warn("the leader cannot append to the log; trying to take over", "leader", leader.Incarnation)
 				m.nextRescue = clock.Now().Add(timers.AnswerTimeout + timers.AppendTimeout)
 				return takeOverReason{silent: &leader}, ctx.Err() == nil
@@ -88,11 +89,14 @@ func (m *Member) waitForTakeOver(ctx context.Context) (takeOverReason, bool) {
 		}
 		if replied || current != leader {
 			leader, heard, missed = current, clock.Now(), 0
-		} else if missed++; conclusive && (clock.Now().Sub(heard) > patience || m.roster.HasLeft(leader.Incarnation)) {
-			if m.yieldsToStandby(leader.Incarnation, clock.Now().Sub(heard)) {
-				continue
+		} else {
+			missed++
+			if conclusive && (clock.Now().Sub(heard) > patience || m.roster.HasLeft(leader.Incarnation)) {
+				if m.yieldsToStandby(leader.Incarnation, clock.Now().Sub(heard)) {
+					continue
+				}
+				return takeOverReason{silent: &leader}, ctx.Err() == nil
 			}
-			return takeOverReason{silent: &leader}, ctx.Err() == nil
 		}
 	}
 	return takeOverReason{}, false

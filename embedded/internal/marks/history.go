@@ -61,7 +61,8 @@ func (s Stream) HasGapAfter(ctx context.Context, at events.Instant) (bool, error
 			return false, err
 		}
 		if sha == s.Known.SHA256 {
-			if searched = s.Known.Seq; s.Known.Generation() > at {
+			searched = s.Known.Seq
+			if s.Known.Generation() > at {
 				return true, nil
 			}
 		}

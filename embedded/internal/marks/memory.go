@@ -83,7 +83,8 @@ func Dispute(list []Mark, all []Conflict, node string) (_ []Mark, changed bool) 
 		if slices.ContainsFunc(list, func(o Mark) bool { return o.Kind == m.Kind && o.SHA256 == m.SHA256 && o.Time >= m.Time }) {
 			continue
 		}
-		if m.Disputed = true; m.Node == "" {
+		m.Disputed = true
+		if m.Node == "" {
 			m.Node = node
 		}
 		list, changed = append(slices.Clip(list), m), true

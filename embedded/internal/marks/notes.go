@@ -69,7 +69,8 @@ func ReadNotes(ctx context.Context, js jetstream.JetStream) (Notes, error) {
 func readNotes(ctx context.Context, js jetstream.JetStream) (n Notes, cfg jetstream.StreamConfig, err error) {
 	stream, err := js.Stream(ctx, wire.LogStream)
 	if err == nil {
-		if cfg = stream.CachedInfo().Config; cfg.Metadata[notesKey] != "" {
+		cfg = stream.CachedInfo().Config
+		if cfg.Metadata[notesKey] != "" {
 			err = json.Unmarshal([]byte(cfg.Metadata[notesKey]), &n)
 		}
 	}
@@ -97,7 +98,8 @@ func EditNotes(ctx context.Context, js jetstream.JetStream, edit func(*Notes)) e
 	}
 	metadata := map[string]string{}
 	maps.Copy(metadata, cfg.Metadata)
-	if metadata[notesKey] = text; text == "" {
+	metadata[notesKey] = text
+	if text == "" {
 		delete(metadata, notesKey)
 	}
 	cfg.Metadata = metadata

@@ -33,7 +33,8 @@ func (v *View) droppedFindings(r Reader) (all []Finding) {
 	for _, d := range count.Totals {
 		f := Finding{Tenant: d.Tenant, Alert: "EffectdStepsDropped", Warning: true}
 		list := r.command(d.Tenant, hint.New("list", "--not-done --dropped"))
-		switch d.HasOthers = d.HasOthers && r.oversees(d.Tenant); {
+		d.HasOthers = d.HasOthers && r.oversees(d.Tenant)
+		switch {
 		case d.Count > 0:
 			f.brief, f.Listed, f.Dropped = v.describeDropped(d)+" ("+list+")", true, &d
 			f.Message = v.describeDropped(d) + "; a dropped step expired or was not retried, so its action did not happen; run " + list

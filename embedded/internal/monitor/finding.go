@@ -108,7 +108,8 @@ func List(all []Finding, node string) []wire.Finding {
 	list := []wire.Finding{}
 	for _, f := range all {
 		k := kind{f.Alert, f.Check, f.endKind}
-		if listed[k]++; listed[k] > maxLinesPerKind {
+		listed[k]++
+		if listed[k] > maxLinesPerKind {
 			continue
 		}
 		if more := total[k] - listed[k]; listed[k] == maxLinesPerKind && more > 0 {

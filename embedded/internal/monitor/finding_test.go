@@ -104,7 +104,8 @@ func (c alertScenario) build(t *testing.T, wrong bool) (*monitoredLedger, monito
 		c.setupLog(w, wrong)
 	}
 	v := *w.view()
-	if v.Now = w.At.Add(c.age); !wrong {
+	v.Now = w.At.Add(c.age)
+	if !wrong {
 		v.Now = v.Now.Add(-2 * time.Second)
 	}
 	if c.setupView != nil {

@@ -47,7 +47,8 @@ func (b *backlog) add(effects aggregate.Cohort, c *operation.Contract, p aggrega
 		b.queueOf[who], b.queues = i, append(b.queues, nil)
 	}
 	b.queues[i] = append(b.queues[i], effects)
-	if b.byVersion[c.Version] += effects.Count; b.byVersion[c.Version] >= b.byVersion[b.version] {
+	b.byVersion[c.Version] += effects.Count
+	if b.byVersion[c.Version] >= b.byVersion[b.version] {
 		b.version, b.concurrency = c.Version, max(1, c.Concurrency)
 	}
 	b.rate = p.Rate

@@ -165,7 +165,8 @@ func (r *TaskRefusals) add(x TaskRefusal) {
 		x.usesSeveralTasks = all[i].hasMovedOn || all[i].usesSeveralTasks
 		all = slices.Delete(all, i, i+1)
 	}
-	if all = append(all, x); len(all) > maxTaskRefusalsPerUser {
+	all = append(all, x)
+	if len(all) > maxTaskRefusalsPerUser {
 		i := max(0, slices.IndexFunc(all, func(old TaskRefusal) bool { return !old.IsRoot })) // the oldest child task, if any
 		all = slices.Delete(all, i, i+1)
 	}
@@ -200,7 +201,8 @@ func (r *TaskRefusals) Recent(now events.Instant) (recent []TaskRefusal) {
 	var children []TaskRefusal
 	for user, all := range r.byUser {
 		all = slices.DeleteFunc(all, func(x TaskRefusal) bool { return !x.isRecent(now) })
-		if r.byUser[user] = all; len(all) == 0 {
+		r.byUser[user] = all
+		if len(all) == 0 {
 			delete(r.byUser, user)
 		}
 		for _, x := range all {

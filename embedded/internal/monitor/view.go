@@ -340,7 +340,8 @@ func (v *View) collectBudgetUsage() (all []budgetUsage) {
 	})
 	tasks := map[string]bool{}
 	for i, b := range all {
-		if tasks[b.task] = true; len(tasks) > maxBudgetTasks {
+		tasks[b.task] = true
+		if len(tasks) > maxBudgetTasks {
 			return all[:i]
 		}
 	}

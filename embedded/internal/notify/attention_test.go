@@ -49,7 +49,8 @@ func TestAttentionReportsWhatNoOtherKindDoes(t *testing.T) {
 			s := New(Config{Receivers: []home.NotifyConfig{{On: c.on}}, View: func() monitor.View { return v },
 				Link: func(string) string { return "" }, AbsentNodes: func() []string { return c.absent }}).subscribers[0]
 			r := &conditionReporter{post: func(_ context.Context, n *Notice) error {
-				if posts++; strings.Contains(n.Text, "s3cr3t") {
+				posts++
+				if strings.Contains(n.Text, "s3cr3t") {
 					t.Errorf("%s: text = %q, want no error text", name, n.Text)
 				}
 				return nil

@@ -83,7 +83,8 @@ func (o *outbox) add(ctx context.Context, p pendingDelivery) error {
 		o.bursts[notice.On] = b
 	}
 	if !b.canSendIndividually() {
-		if b.last = time.Now(); len(b.waiting) == 0 {
+		b.last = time.Now()
+		if len(b.waiting) == 0 {
 			b.first = b.last
 		}
 		b.waiting = append(b.waiting, p)
@@ -120,11 +121,13 @@ func (o *outbox) flush(ctx context.Context) error {
 		var covered []pendingDelivery
 		for _, p := range b.waiting {
 			notice, err := o.prepareNotice(p) // the effect may have changed in the meantime
-			if errs = append(errs, err); notice != nil {
+			errs = append(errs, err)
+			if notice != nil {
 				notices, covered = append(notices, notice), append(covered, p)
 			}
 		}
-		if b.waiting = nil; len(notices) > 0 {
+		b.waiting = nil
+		if len(notices) > 0 {
 			errs = append(errs, ackOrRedeliver(o.post(ctx, summarize(notices, o.link)), covered...))
 		}
 	}
@@ -177,7 +180,8 @@ func summarize(combined []*Notice, link func(path string) string) *Notice {
 	}
 	var notices []*Notice
 	for _, n := range combined {
-		if notices = append(notices, n.parts...); n.parts == nil {
+		notices = append(notices, n.parts...)
+		if n.parts == nil {
 			notices = append(notices, n)
 		}
 	}

@@ -34,7 +34,8 @@ func TestBurstIsSummarized(t *testing.T) {
 					return &Notice{On: home.NotifyUnknown, Operation: "charge", EffectID: events.EffectID(d.Data())}, 0
 				},
 				post: func(_ context.Context, n *Notice) error {
-					if posted = append(posted, n); n.Count > 0 {
+					posted = append(posted, n)
+					if n.Count > 0 {
 						return failure
 					}
 					return nil

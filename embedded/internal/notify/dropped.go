@@ -86,7 +86,8 @@ func (r *dropReporter) poll(ctx context.Context, totals []aggregate.DroppedSteps
 		if next == reported {
 			continue
 		}
-		if waiting[d.Tenant] = true; r.bursts[d.Tenant] == nil {
+		waiting[d.Tenant] = true
+		if r.bursts[d.Tenant] == nil {
 			r.bursts[d.Tenant] = &dropBurst{}
 		}
 		if b := r.bursts[d.Tenant]; b.isDue(d.Latest) && r.post(ctx, r.notice(d)) == nil {

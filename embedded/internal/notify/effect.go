@@ -101,7 +101,8 @@ func (n *subscriber) noticeForLostApprovals(ev *events.Event) (*Notice, time.Dur
 			if notice := n.describeEffect(s, e, events.TypeApproved); notice != nil {
 				notice.Title = "An effect has lost an approval"
 				notice.EffectID, notice.Operation, notice.At, notice.Link = e.ID, e.Operation(), ev.Time, n.Link("/effects/"+string(e.ID))
-				if all = append(all, notice); n.Details {
+				all = append(all, notice)
+				if n.Details {
 					n.addDetails(notice, e)
 				}
 			}

@@ -66,7 +66,8 @@ func New(c Config) *Notifier {
 		s := &subscriber{Config: c, NotifyConfig: r, to: newReceiver(r.URL, r.Format), problems: problems}
 		s.triggers = s.triggerEvents()
 		audience := strings.Join(slices.Sorted(slices.Values(r.Groups.All())), " ")
-		if seen[audience]++; audience != "" || seen[audience] > 1 {
+		seen[audience]++
+		if audience != "" || seen[audience] > 1 {
 			s.suffix = fmt.Sprintf("-%.12s-%d", events.DigestBytes([]byte(audience)), seen[audience])
 		}
 		n.subscribers = append(n.subscribers, s)

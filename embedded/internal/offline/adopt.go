@@ -196,7 +196,8 @@ func (rec *recovery) restoreOnServer(ctx context.Context, js jetstream.JetStream
 			return end, nil, fmt.Errorf("recover: %w", err)
 		}
 	}
-	if awaited = rec.conclude(restore); len(awaited) > 0 {
+	awaited = rec.conclude(restore)
+	if len(awaited) > 0 {
 		// The anchor keeps its position, because it proves nothing about later entries.
 		rec.historyMissing, end = false, rec.node.anchor.Load()
 		end.Fingerprint = store

@@ -106,7 +106,8 @@ func attemptBootstrap(ctx context.Context, o BootstrapOptions) (err error) {
 		if err == nil {
 			return b.restore(ctx, end)
 		}
-		if absent = err; !errors.Is(err, backupstore.ErrAbsent) {
+		absent = err
+		if !errors.Is(err, backupstore.ErrAbsent) {
 			return fmt.Errorf("cannot tell whether the backup in %s has a ledger: %w", b.backup, err)
 		}
 	}
@@ -129,7 +130,8 @@ func (b *bootstrapAttempt) readSettings() (err error) {
 	}
 	b.backup = cmp.Or(b.config.Backup, b.config.WithheldBackup())
 	r, err := b.home.Restoration()
-	if b.isRestoring = r != nil; b.isRestoring && len(r.Backups) > 0 {
+	b.isRestoring = r != nil
+	if b.isRestoring && len(r.Backups) > 0 {
 		b.backup = r.Backups[0]
 	}
 	return err

@@ -53,7 +53,8 @@ func (s *serverState) read(ctx context.Context) error {
 			s.streams = append(s.streams, name)
 		}
 	}
-	if s.hasLog = slices.Contains(s.streams, wire.LogStream); names.Err() != nil || !s.hasLog {
+	s.hasLog = slices.Contains(s.streams, wire.LogStream)
+	if names.Err() != nil || !s.hasLog {
 		return names.Err()
 	}
 	stream, err := s.js.Stream(ctx, wire.LogStream)
@@ -65,7 +66,8 @@ func (s *serverState) read(ctx context.Context) error {
 	if s.ledger, err = eventlog.MadeFor(ctx, s.js); err != nil || s.last == 0 {
 		return err
 	}
-	if s.hasLedger = info.State.FirstSeq > 1; s.hasLedger {
+	s.hasLedger = info.State.FirstSeq > 1
+	if s.hasLedger {
 		return nil
 	}
 	log, err := eventlog.Attach(ctx, s.js, eventlog.Config{LedgerID: s.ledger})

@@ -44,7 +44,8 @@ func startDerivedStores(ctx context.Context, dir string, end eventlog.Tip, logge
 	ctx, d.cancel = context.WithCancel(ctx)
 	go func() {
 		defer close(d.stopped)
-		if d.err = d.build(ctx, end, projector.Options{Logger: logger, Resident: auditResident, CatchUpEffects: auditResident}); d.err != nil {
+		d.err = d.build(ctx, end, projector.Options{Logger: logger, Resident: auditResident, CatchUpEffects: auditResident})
+		if d.err != nil {
 			d.removeFiles()
 		}
 	}()

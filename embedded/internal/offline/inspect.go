@@ -122,8 +122,11 @@ func judgeStopped(ctx context.Context, d *site.Directory, conns *site.Connection
 	s.Log, s.Anchor, s.AnchorErr = log, trust.AnchorMark(mark), err
 	if log == nil {
 		s.Fault = trust.WithAnchorPosition(damage, mark)
-	} else if s.Fault = cmp.Or(damage, catchUp(ctx, &s, mark)); s.Fault != nil && !errors.Is(s.Fault, eventlog.ErrUntrusted) {
-		return v, s.Fault
+	} else {
+		s.Fault = cmp.Or(damage, catchUp(ctx, &s, mark))
+		if s.Fault != nil && !errors.Is(s.Fault, eventlog.ErrUntrusted) {
+			return v, s.Fault
+		}
 	}
 	if s.Place, err = trust.ReadPlace(d, s.Head); err != nil {
 		return v, err

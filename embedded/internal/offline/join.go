@@ -141,7 +141,8 @@ func auditLog(ctx context.Context, log *eventlog.Stream, store events.Digest, st
 	if first := a.Report().First; first != nil {
 		return head, trust.NewDistrustError(first.Position.Seq, fmt.Sprintf("%s: %s", first.Code, first.Message))
 	}
-	if head = a.State().Head(); head.Seq == 0 {
+	head = a.State().Head()
+	if head.Seq == 0 {
 		return head, errors.New("the log is empty because effectd init did not finish")
 	}
 	if head.Fingerprint != store {

@@ -60,7 +60,8 @@ func EnableArchive(ctx context.Context, opts site.Options) (m Migration, err err
 		return m, err
 	}
 	m.NewFingerprint = n.anchor.Load().Fingerprint
-	if m.Repeat = m.NewFingerprint == mark.Fingerprint; !m.Repeat {
+	m.Repeat = m.NewFingerprint == mark.Fingerprint
+	if !m.Repeat {
 		m.OldFingerprint = mark.Fingerprint
 	}
 	return m, nil

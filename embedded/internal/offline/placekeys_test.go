@@ -34,7 +34,8 @@ func TestKeysOfStoppedNodeMatchThoseOfRunningNode(t *testing.T) {
 			if err != nil && command == 0 {
 				t.Fatal(err)
 			}
-			if pending = append(pending, changes...); isRunning || i == 0 || i == len(sequence)-1 {
+			pending = append(pending, changes...)
+			if isRunning || i == 0 || i == len(sequence)-1 {
 				for _, change := range pending {
 					w.Do(aggregate.RecordAlreadySent(change))
 				}

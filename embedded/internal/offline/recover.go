@@ -141,8 +141,11 @@ func (n *offlineNode) newRecovery(ctx context.Context, from string, acceptLoss b
 	}
 	if err == nil {
 		f.anchor, f.ownStore = trust.AnchorMark(mark), mark.Fingerprint
-	} else if f.anchorErr = err; !acceptLoss && n.dir.Options.NATSURL == "" || from == trust.MigrationSource {
-		return nil, mark, incompleteError{err}
+	} else {
+		f.anchorErr = err
+		if !acceptLoss && n.dir.Options.NATSURL == "" || from == trust.MigrationSource {
+			return nil, mark, incompleteError{err}
+		}
 	}
 	return f, mark, f.readOwnMarks(ctx)
 }

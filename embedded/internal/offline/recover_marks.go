@@ -193,7 +193,8 @@ func (rec *recovery) contribute(r *marks.Restore) {
 // conclude returns the nodes that a restore still waits for. If there are none, it decides whether
 // the log gets a gap.
 func (rec *recovery) conclude(r *marks.Restore) (awaited []string) {
-	if awaited = awaitedNodes(rec.audit.State().Head(), rec.GapAt, r.Anchors); len(awaited) > 0 && !rec.acceptLoss {
+	awaited = awaitedNodes(rec.audit.State().Head(), rec.GapAt, r.Anchors)
+	if len(awaited) > 0 && !rec.acceptLoss {
 		return awaited
 	}
 	rec.historyMissing = r.Gap || r.Reached > r.Anchored()
@@ -240,7 +241,8 @@ func (rec *recovery) addVerdict(ctx context.Context, r *Recovered) error {
 	for _, u := range e.Unread {
 		unread = append(unread, e.MarkUnreadable(u).Reason)
 	}
-	if e.IsRestoring = r.Awaits != ""; r.Unconfirmed {
+	e.IsRestoring = r.Awaits != ""
+	if r.Unconfirmed {
 		e.Place.Gap = trust.UnconfirmedGap
 	}
 	r.Unread, r.Verdict = strings.Join(unread, "; "), trust.Judge(e)

@@ -243,7 +243,8 @@ func checkPayloadKey(ctx context.Context, h *home.Home, opts site.Options, locat
 	if end, _ := trust.ReadBackupMark(ctx, location, h.LedgerID()); end.Seq > 0 && keyErr == nil && storeErr == nil {
 		hasPayloads := false
 		err := store.Payloads(ctx, func(m archive.Message) error {
-			if hasPayloads = true; key.CanOpen(m.Data) {
+			hasPayloads = true
+			if key.CanOpen(m.Data) {
 				return io.EOF
 			}
 			return nil

@@ -120,7 +120,8 @@ func (s *backupSurvey) skim(ctx context.Context, store backupstore.Store, progre
 func mayChangeRules(body []byte) bool {
 	for {
 		var found bool
-		if _, body, found = bytes.Cut(body, []byte(`ype":"`)); !found { // "y" is far rarer than a quote
+		_, body, found = bytes.Cut(body, []byte(`ype":"`))
+		if !found { // "y" is far rarer than a quote
 			return false
 		}
 		name, _, _ := bytes.Cut(body, []byte(`"`))

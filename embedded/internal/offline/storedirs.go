@@ -146,7 +146,8 @@ func (s *storeDirs) archive(dir string) error {
 		return nil
 	}
 	for at := time.Now().UTC(); ; at = at.Add(time.Millisecond) {
-		if s.archived = s.current + ".damaged-" + at.Format("20060102T150405.000Z"); !site.PathExists(s.archived) {
+		s.archived = s.current + ".damaged-" + at.Format("20060102T150405.000Z")
+		if !site.PathExists(s.archived) {
 			break
 		}
 	}

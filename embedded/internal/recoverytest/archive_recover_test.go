@@ -230,7 +230,8 @@ func TestOutdatedNodeCannotRestoreToExternalServer(t *testing.T) {
 	reads := 0
 	_, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: leader.Opts, From: "export",
 		Entries: func(ctx context.Context, use func(events.Stored) error) error {
-			if reads++; reads == 1 { // the first read only checks the copy
+			reads++
+			if reads == 1 { // the first read only checks the copy
 				return testnode.NewEntryIterator(complete)(ctx, use)
 			}
 			return errors.Join(testnode.NewEntryIterator(incomplete)(ctx, use), errCrash)

@@ -181,7 +181,8 @@ func TestNodesCreateOneLedger(t *testing.T) {
 					if step == "look for an earlier ledger" {
 						return nil // nothing has been written yet
 					}
-					if left--; left == 0 {
+					left--
+					if left == 0 {
 						return killed
 					}
 					return nil

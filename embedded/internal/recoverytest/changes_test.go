@@ -224,7 +224,8 @@ func (b *fateBook) follow(t *testing.T, c *client.Client, more, all int) {
 				b.fates[n] = fateOf(e)
 			}
 		}
-		if b.cursor = page.Cursor; len(b.fates) >= want {
+		b.cursor = page.Cursor
+		if len(b.fates) >= want {
 			return
 		}
 	}

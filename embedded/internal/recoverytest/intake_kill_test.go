@@ -38,7 +38,8 @@ func TestQueuedRequestsSurviveKills(t *testing.T) {
 					return
 				}
 				_, err := now.client.Queue(now, testnode.NewQueuedChargeRequest("run", n/2))
-				if kept = err == nil; !kept && !errors.Is(err, client.ErrUnreachable) {
+				kept = err == nil
+				if !kept && !errors.Is(err, client.ErrUnreachable) {
 					t.Errorf("error = %v, want none or ErrUnreachable", err)
 					return
 				}

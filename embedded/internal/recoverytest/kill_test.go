@@ -100,7 +100,8 @@ func produce(t testing.TB, l *sessionSource, known *acknowledgedEffects, run str
 			cancel()
 			switch testnode.RefusalCode(err) {
 			case "":
-				if done = err == nil; done {
+				done = err == nil
+				if done {
 					known.add(&e)
 				} else {
 					<-time.After(5 * time.Millisecond) // a disconnected client fails at once
@@ -286,7 +287,8 @@ func compareWithService(t testing.TB, o *client.Client, s *testnode.Service, kno
 				t.Errorf("sent %d times: %s", n, testnode.FormatEffect(e))
 			}
 		}
-		if list.Cursor = page.Cursor; page.Cursor == "" {
+		list.Cursor = page.Cursor
+		if page.Cursor == "" {
 			break
 		}
 	}

@@ -27,7 +27,8 @@ func checkLogRead(t *testing.T, auditor *client.Client, limit int64, want []even
 		if err != nil {
 			t.Fatalf("reading from entry %d: %v", len(got)+1, err)
 		}
-		if got = append(got, page.Items...); len(page.Items) == 0 {
+		got = append(got, page.Items...)
+		if len(page.Items) == 0 {
 			break
 		}
 	}

@@ -239,7 +239,8 @@ func (o *simOperator) allow() {
 			continue
 		}
 		o.note("repeat after --allow", r)
-		if _ = o.submit(r); o.sent(r) > 1 {
+		_ = o.submit(r)
+		if o.sent(r) > 1 {
 			o.failf("%s was sent twice, want it refused or recognized; the operator checked the service from %s", r, o.since.Time())
 		}
 	}

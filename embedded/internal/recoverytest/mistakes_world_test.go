@@ -43,7 +43,8 @@ type diskSnapshot struct {
 func (d *disk) snapshot(t testing.TB, at int) {
 	s := diskSnapshot{at: at, links: t.TempDir(), files: map[string][]byte{}, sends: maps.Clone(d.sends)}
 	testnode.Must(t, fs.WalkDir(os.DirFS(d.dir), ".", func(name string, e fs.DirEntry, err error) error {
-		if s.files[name] = nil; err != nil || e.IsDir() {
+		s.files[name] = nil
+		if err != nil || e.IsDir() {
 			return errors.Join(err, os.MkdirAll(filepath.Join(s.links, name), 0o700))
 		}
 		text, err := os.ReadFile(filepath.Join(d.dir, name))
@@ -145,7 +146,8 @@ func newSimWorld(t *testing.T, rng *rand.Rand, seen *situations, layout simLayou
 		_, account, _ := strings.Cut(testnode.PeekBody(r), `"account":"a-`)
 		account, _, _ = strings.Cut(account, `"`)
 		w.mu.Lock()
-		if w.sends[account]++; w.sends[account] == 1 {
+		w.sends[account]++
+		if w.sends[account] == 1 {
 			w.sentAt[account] = time.Now()
 		}
 		w.mu.Unlock()
@@ -170,7 +172,8 @@ func newSimWorld(t *testing.T, rng *rand.Rand, seen *situations, layout simLayou
 	}
 	w.start(n)
 	n.OpenTask("shop", 1_000_000)
-	if w.stream = n.data; layout.isExternal {
+	w.stream = n.data
+	if layout.isExternal {
 		w.stopAll()
 		w.stream = w.newDisk("stream")
 		testnode.Must(t, os.Rename(filepath.Join(n.Dir, "nats"), w.stream.dir))
@@ -199,7 +202,8 @@ func (w *simWorld) addNode(r *testnode.Fixture, isExternal, hasAnchorDisk bool) 
 		settings += "archive: {dir: " + w.archive.dir + "}\n"
 	}
 	r.WriteFile("effectd.yaml", settings)
-	if n.anchor = n.data; hasAnchorDisk {
+	n.anchor = n.data
+	if hasAnchorDisk {
 		n.anchor = w.newDisk("anchor of " + name)
 	}
 	w.nodes = append(w.nodes, n)

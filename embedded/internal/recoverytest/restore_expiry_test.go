@@ -48,7 +48,8 @@ func (l *protectedLedger) expireAndRaiseKeep() (kept map[string]string) {
 	l.Start()
 	l.charge("again")
 	l.charge("recent")
-	if kept = l.stopAndReadPayloads(); len(kept) != 3 {
+	kept = l.stopAndReadPayloads()
+	if len(kept) != 3 {
 		l.Fatalf("the original has %d payloads, want 3", len(kept))
 	}
 	return kept

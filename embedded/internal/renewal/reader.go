@@ -84,7 +84,8 @@ func (r *Reader) Read(name string) (string, error) {
 	if !isUnchanged && r.IsRenewed(name) {
 		value, err = r.awaitComplete(name, value, cmp.Or(len(h.last), r.Sizes[name]))
 	}
-	if h.isMissing = err != nil; err == nil && value != h.last {
+	h.isMissing = err != nil
+	if err == nil && value != h.last {
 		r.remember(name, h, value)
 	}
 	return value, err

@@ -188,7 +188,8 @@ func (s *Syncer) checkAnnotations(text []byte, file source) error {
 	if len(faults) > 0 && file.isChanged() {
 		return faults.In(file.file)
 	}
-	if faults = append(faults, p.DoubtfulAnnotations()...); len(faults) > 0 {
+	faults = append(faults, p.DoubtfulAnnotations()...)
+	if len(faults) > 0 {
 		s.cfg.Logger.Warn("possible mistake in the policy", "warning", faults.In(file.file).Error())
 	}
 	return nil

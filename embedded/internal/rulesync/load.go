@@ -182,7 +182,8 @@ func (s *Syncer) loadLimits(ctx context.Context, p proposal, file source) error 
 	}
 	s.changes.kinds = append(s.changes.kinds, "limits")
 	s.changes.add("limits revision %d", max(s.cfg.Ledger.State().Head().LimitsRevision, 1))
-	if s.changes.collection = warnAboutCollection(before, limits); s.changes.collection != "" {
+	s.changes.collection = warnAboutCollection(before, limits)
+	if s.changes.collection != "" {
 		s.cfg.Logger.Warn(s.changes.collection, "file", file.file)
 	}
 	s.cfg.GrowLog(ctx, limits.LogBytes)

@@ -153,7 +153,8 @@ func (b *Bucket) Objects(prefix string) map[string][]byte {
 func (b *Bucket) Set(name string, body []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.objects[name] = newObject(body); body == nil {
+	b.objects[name] = newObject(body)
+	if body == nil {
 		delete(b.objects, name)
 	}
 }

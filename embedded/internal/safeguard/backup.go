@@ -200,7 +200,8 @@ func (b *Backup) appendLog(ctx context.Context, path string, last uint64) error 
 	before, next := file.Last(), file.Next()
 	for err == nil && next <= last {
 		var entries []events.Stored
-		if entries, err = b.log.Read(ctx, next, 0); len(entries) == 0 {
+		entries, err = b.log.Read(ctx, next, 0)
+		if len(entries) == 0 {
 			break
 		}
 		for _, s := range entries[:min(uint64(len(entries)), last-next+1)] {

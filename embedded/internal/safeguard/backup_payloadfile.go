@@ -52,7 +52,8 @@ func (b *Backup) appendPayloads(ctx context.Context) error {
 	size := 0
 	flush := func() (err error) {
 		fresh := batch
-		if batch, size = nil, 0; len(fresh) == 0 {
+		batch, size = nil, 0
+		if len(fresh) == 0 {
 			return nil
 		}
 		if file.end, err = archive.AppendMessages(path, file.end, fresh); err == nil {
@@ -61,7 +62,8 @@ func (b *Backup) appendPayloads(ctx context.Context) error {
 		return err
 	}
 	err = backupstore.EachPayload(ctx, b.payloads, file.last.Seq+1, s.Last, func(m archive.Message) error {
-		if batch, size = append(batch, m), size+len(m.Data); size < site.MaxBatchBytes {
+		batch, size = append(batch, m), size+len(m.Data)
+		if size < site.MaxBatchBytes {
 			return nil
 		}
 		return flush()
@@ -91,7 +93,8 @@ func trimPayloadFile(path string) (end int64, last backupstore.PayloadID, err er
 			return 0, last, err
 		}
 		tail = tail[:bytes.LastIndexByte(tail, '\n')+1]
-		if last = findLastPayload(tail); last.Seq > 0 || begin == 0 || size >= maxPayloadTail {
+		last = findLastPayload(tail)
+		if last.Seq > 0 || begin == 0 || size >= maxPayloadTail {
 			end = begin + int64(len(tail))
 			return end, last, f.Truncate(end)
 		}

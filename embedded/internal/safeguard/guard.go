@@ -93,7 +93,8 @@ func NewGuard(c Config) (g *Guard, err error) {
 	g = &Guard{dir: d, node: c.Node, connections: c.Connections, ledger: c.Ledger, store: c.Store, js: c.JetStream, problems: c.Problems,
 		compareNow: make(chan struct{}, 1), backUpNow: make(chan struct{}, 1),
 		sources: trust.SourcesOf(d, marks.Memory{}), verdicts: verdictKeeper{ledger: c.Ledger, publish: c.Publish}}
-	if g.sources.JS = g.js; g.store.Log != nil {
+	g.sources.JS = g.js
+	if g.store.Log != nil {
 		g.sources.Log = g.store.Log
 	}
 	g.unanchored.Store(new(g.sources.StandIns(g.store.Projection.State().Head())))
@@ -122,7 +123,8 @@ func (g *Guard) JudgeAtStart(ctx context.Context) (distrust, err error) {
 	if e.StreamsErr != nil {
 		notifyOnce(g.compareNow)
 	}
-	if g.isIntact = e.Fault == nil && e.AnchorErr == nil && len(e.AllConflicts()) == 0; g.isIntact {
+	g.isIntact = e.Fault == nil && e.AnchorErr == nil && len(e.AllConflicts()) == 0
+	if g.isIntact {
 		if err := g.recordDirectory(e.Place, head); err != nil {
 			return nil, err
 		}
@@ -183,7 +185,8 @@ func (g *Guard) check(ctx context.Context, everything bool) (*trust.Evidence, er
 	if err != nil {
 		return nil, err
 	}
-	if v = g.verdicts.update(*e); len(e.Conflicts) > 0 {
+	v = g.verdicts.update(*e)
+	if len(e.Conflicts) > 0 {
 		return e, e.AsError(v)
 	}
 	return e, e.CompareErr

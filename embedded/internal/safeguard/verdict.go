@@ -39,14 +39,16 @@ func (k *verdictKeeper) noticeFault() {
 	if !k.verdict.MayWrite() {
 		return
 	}
-	if k.evidence.Fault = k.ledger.Fault(); k.evidence.Fault != nil {
+	k.evidence.Fault = k.ledger.Fault()
+	if k.evidence.Fault != nil {
 		k.set(k.evidence)
 	}
 }
 
 func (k *verdictKeeper) set(e trust.Evidence) {
 	before := k.verdict
-	if k.evidence, k.verdict = e, trust.Judge(&e); k.verdict != before {
+	k.evidence, k.verdict = e, trust.Judge(&e)
+	if k.verdict != before {
 		k.publish(k.verdict)
 	}
 }
@@ -56,7 +58,8 @@ func (k *verdictKeeper) update(e trust.Evidence) trust.Verdict {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.noticeFault()
-	if e.Fault = k.evidence.Fault; e.CompareErr != nil && e.Fault == nil {
+	e.Fault = k.evidence.Fault
+	if e.CompareErr != nil && e.Fault == nil {
 		return k.verdict // the components that read the log report its damage
 	}
 	was, is := k.verdict, trust.Judge(&e)

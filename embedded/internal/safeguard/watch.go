@@ -102,7 +102,8 @@ func (g *Guard) Watch(ctx context.Context, interval time.Duration, restart func(
 			continue
 		}
 		e, _ := g.check(ctx, everything) // a failed comparison is repeated
-		if compared = time.Now(); e != nil && e.StreamsErr == nil {
+		compared = time.Now()
+		if e != nil && e.StreamsErr == nil {
 			everything = false
 		}
 	}

@@ -21,7 +21,8 @@ const everyTenant events.Tenant = ""
 func Removal(texts []string, s *aggregate.State, name string, at events.Instant) (changes []home.SentKeys, others []string, err error) {
 	o, only := events.OperationName(name), everyTenant
 	if tenant, rest, hasTenant := strings.Cut(name, "/"); hasTenant {
-		if o, only = events.OperationName(rest), events.Tenant(tenant); tenant == "" {
+		o, only = events.OperationName(rest), events.Tenant(tenant)
+		if tenant == "" {
 			return nil, nil, fmt.Errorf("%q has no tenant before the slash", name)
 		}
 	}

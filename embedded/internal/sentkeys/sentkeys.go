@@ -131,7 +131,8 @@ func (f forms) readKeys(saved []byte, summary *Summary) (keys []listedKey, err e
 			return nil, fmt.Errorf("%s %w", l, err)
 		}
 		if k == (key{}) {
-			if summary.Skipped++; summary.Skipped == 1 {
+			summary.Skipped++
+			if summary.Skipped == 1 {
 				summary.FirstSkipped = l.String()
 			}
 			if len(keys) > 0 || !f.isHeading(l) {

@@ -118,7 +118,8 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case path == "/auth":
 		asked, code := r.URL.Query(), rand.Text()
 		response := url.Values{"state": {asked.Get("state")}, "code": {code}}
-		if p.requests[code] = asked; p.behavior.Claims == nil {
+		p.requests[code] = asked
+		if p.behavior.Claims == nil {
 			response = url.Values{"state": {asked.Get("state")}, "error": {"login_required"}}
 		}
 		http.Redirect(w, r, asked.Get("redirect_uri")+"?"+response.Encode(), http.StatusFound)

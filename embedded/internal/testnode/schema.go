@@ -214,7 +214,8 @@ func (r *Fixture) CheckLogSchema() (checked int) {
 	for n := range entries {
 		for i := range entries[n].Events {
 			typ := entries[n].Events[i].Type
-			if of[typ]++; of[typ] <= maxCheckedEvents {
+			of[typ]++
+			if of[typ] <= maxCheckedEvents {
 				checkSchema(r, "event."+string(typ), entries[n].Encoded(i))
 				checked++
 			}

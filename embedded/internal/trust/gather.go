@@ -70,7 +70,8 @@ func Gather(ctx context.Context, s Sources) (*Evidence, error) {
 		g.readDirectory(ctx)
 	}
 	err := g.compare(ctx)
-	if g.found.CompareErr = err; err != nil && s.Fault == nil {
+	g.found.CompareErr = err
+	if err != nil && s.Fault == nil {
 		if !errors.Is(err, eventlog.ErrUntrusted) {
 			return nil, err
 		}
@@ -104,8 +105,11 @@ func (g *gathering) readDirectory(ctx context.Context) {
 	former := readFormerMarks(ctx, d, g.Memory)
 	if d.Config.Backup == "" {
 		e.Backup = readWithheldBackup(ctx, d, g.Withheld)
-	} else if e.Backup, e.BackupErr = ReadBackupMark(ctx, d.Config.Backup, g.Ledger); e.Backup.Seq == 0 && g.isBackupRequired() {
-		g.addUnread(e.Backup, cmp.Or(e.BackupErr, errors.New("it is missing or empty")))
+	} else {
+		e.Backup, e.BackupErr = ReadBackupMark(ctx, d.Config.Backup, g.Ledger)
+		if e.Backup.Seq == 0 && g.isBackupRequired() {
+			g.addUnread(e.Backup, cmp.Or(e.BackupErr, errors.New("it is missing or empty")))
+		}
 	}
 	g.add(slices.Concat(former, []marks.Mark{g.Anchor}, g.Known, []marks.Mark{e.Backup})...)
 	for _, m := range former {
@@ -153,7 +157,8 @@ func (g *gathering) compare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if g.found.Result = r; len(r.Conflicts) > 0 {
+	g.found.Result = r
+	if len(r.Conflicts) > 0 {
 		return nil
 	}
 	return g.compareUnanchored(ctx)

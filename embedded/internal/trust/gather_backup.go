@@ -53,7 +53,8 @@ func (g *gathering) openRemains(ctx context.Context) eventlog.Log {
 		return g.Log
 	}
 	_, err := g.JS.Stream(ctx, wire.LogStream)
-	if g.found.IsStreamMissing = errors.Is(err, jetstream.ErrStreamNotFound); err != nil {
+	g.found.IsStreamMissing = errors.Is(err, jetstream.ErrStreamNotFound)
+	if err != nil {
 		return nil
 	}
 	log, err := eventlog.Salvage(ctx, g.JS, site.WithArchive(eventlog.Config{LedgerID: g.Ledger}, g.Dir.Config))
@@ -85,7 +86,8 @@ func readEnd(ctx context.Context, log eventlog.Log) marks.Mark {
 func readIntactAfter(ctx context.Context, log eventlog.Log, seq uint64) uint64 {
 	for {
 		entries, err := log.Read(ctx, seq+1, 0)
-		if seq += uint64(len(entries)); err != nil || len(entries) == 0 {
+		seq += uint64(len(entries))
+		if err != nil || len(entries) == 0 {
 			return seq
 		}
 	}

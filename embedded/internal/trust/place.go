@@ -41,7 +41,8 @@ func ReadPlace(d *site.Directory, head aggregate.Head) (p Place, err error) {
 	if err != nil {
 		return p, err
 	}
-	if p.Mismatch = difference; recorded.Lost != 0 {
+	p.Mismatch = difference
+	if recorded.Lost != 0 {
 		p.Mismatch = recorded.DescribeMove(current)
 	}
 	if p.Mismatch != "" && recorded.Namable(current) {

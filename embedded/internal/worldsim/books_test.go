@@ -176,7 +176,8 @@ func (w *world) checkUnpaidInvoices() {
 			*s.request.RunID = "last-run"
 			w.tell("%s requests %v for the unpaid %s", s.producer.name, s, inv.id)
 			w.submit(s, false)
-			if payments = append(payments, s); w.traits.contract.isPaced { // a long backlog could expire
+			payments = append(payments, s)
+			if w.traits.contract.isPaced { // a long backlog could expire
 				w.drain()
 			}
 		}

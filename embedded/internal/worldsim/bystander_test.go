@@ -63,7 +63,8 @@ func TestEveryRefusalAndHoldIsATrouble(t *testing.T) {
 	}
 	isCaused := map[symptom]bool{}
 	for _, tr := range neighborTroubles() {
-		if isCaused[tr.symptom] = true; !slices.Contains(all, tr.symptom) {
+		isCaused[tr.symptom] = true
+		if !slices.Contains(all, tr.symptom) {
 			t.Errorf("%s was not found in package wire, want every declaration found", tr.symptom)
 		}
 	}
@@ -197,7 +198,8 @@ func (s *shop) checkRelief(x listedException) {
 	time.Sleep(10 * time.Second)
 	for i, f := range s.fates() {
 		wasTold := !s.orders[i].isQueued && f.refusal != "" && f.sends == 0
-		if f.refusal = ""; f.orderEnding != paidOnce && !wasTold {
+		f.refusal = ""
+		if f.orderEnding != paidOnce && !wasTold {
 			s.t.Fatalf("after the end of %s, order %d has the fate %+v, want it paid once", x.name, i, f)
 		}
 	}

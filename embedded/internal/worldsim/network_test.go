@@ -198,7 +198,8 @@ func (w *world) deliver(f fact, attempt int) {
 		n.webhooks.ServeHTTP(reply, r)
 		n.gate.post(name, func() {
 			w.tell("the webhook that %s is %s gets %d %s", f.charge.ref, f.status, reply.Code, bytes.TrimSpace(reply.Body.Bytes()))
-			if isAccepted = reply.Code == http.StatusOK; isAccepted {
+			isAccepted = reply.Code == http.StatusOK
+			if isAccepted {
 				w.noteEvidence(f)
 			}
 		})

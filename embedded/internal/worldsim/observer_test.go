@@ -38,7 +38,8 @@ func (w *world) observe(ev *events.Event) {
 	w.observeRevision(e, ev.Data)
 	w.observeLoss(e, ev.Data, ev.Time.Time())
 	if record := w.node.ledger.State().Effect(e.id); record != nil {
-		if e.booked = 0; record.Admission != nil {
+		e.booked = 0
+		if record.Admission != nil {
 			e.receipt = &record.Admission.Receipt
 		}
 		for _, s := range record.Spending() {
@@ -54,7 +55,8 @@ func (w *world) observe(ev *events.Event) {
 func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 	switch d := data.(type) {
 	case events.Permitted:
-		if e.wasPermitted = true; w.rules.permitTTL > 0 {
+		e.wasPermitted = true
+		if w.rules.permitTTL > 0 {
 			e.expireBy(at.Add(w.rules.permitTTL))
 		}
 		if c := w.traits.contract; c.keyRetention > 0 && !c.isByCaller { // it limits a permit too
@@ -109,7 +111,8 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		if e.isInFlight && !isCounted {
 			w.noteResult(e, e.isInterrupted)
 		}
-		if e.isInFlight = false; !e.wasClaimed {
+		e.isInFlight = false
+		if !e.wasClaimed {
 			// The world records a person's action only after the ledger has accepted it.
 			w.after(0, func() { w.checkUnsent(e, at) })
 		}

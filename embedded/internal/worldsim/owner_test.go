@@ -176,7 +176,8 @@ func (w *world) addVersion() {
 		return
 	}
 	u := uniqueness{isDeclared: w.chance(0.85) && (number > 1 || w.chance(0.7))}
-	if u.isApprovable = u.isDeclared && w.chance(0.65); u.isApprovable {
+	u.isApprovable = u.isDeclared && w.chance(0.65)
+	if u.isApprovable {
 		u.lifters = w.randomLifters()
 	}
 	v := version{unique: u, query: w.chooseQueryRules()}

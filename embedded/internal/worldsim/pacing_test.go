@@ -69,7 +69,8 @@ func (w *world) checkRate(d *departure) {
 		return
 	}
 	last := w.pacing.last
-	if w.pacing.last = d; last == nil || last.at.Sub(w.rules.versionsChangedAt) < 15*time.Second {
+	w.pacing.last = d
+	if last == nil || last.at.Sub(w.rules.versionsChangedAt) < 15*time.Second {
 		return
 	}
 	if got, want := d.at.Sub(last.at), time.Minute/time.Duration(perMinute); got < want-sendTimeout {

@@ -96,7 +96,8 @@ func (w *world) ask(p *program, verb wire.Verb, body any, tries int, then func(*
 }
 
 func (w *world) begin(p *program) {
-	if p.polls--; p.polls < 0 {
+	p.polls--
+	if p.polls < 0 {
 		return
 	}
 	w.ask(p, wire.EffectBegin, p.request, 4, func(v *wire.Effect, refusal *wire.Error) {

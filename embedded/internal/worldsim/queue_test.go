@@ -153,7 +153,8 @@ func (w *world) serve(q *queue) {
 			w.count(queueRedelivered)
 			return
 		}
-		if q.waiting = q.waiting[accepted:]; refusal == nil {
+		q.waiting = q.waiting[accepted:]
+		if refusal == nil {
 			continue
 		}
 		r := q.waiting[0]
@@ -200,7 +201,8 @@ func (w *world) isStuck(r *published) bool {
 func (w *world) decideBatch(waiting []*published) (accepted int, refusal *wire.Error) {
 	var requests []ledger.QueuedRequest
 	for _, r := range waiting {
-		if requests = append(requests, r.QueuedRequest); r.isCorrection() {
+		requests = append(requests, r.QueuedRequest)
+		if r.isCorrection() {
 			r.step.lastCorrected = w.nextMoment()
 		}
 	}

@@ -64,7 +64,8 @@ func (w *world) list(f wire.EffectFilter) (all []*wire.Effect) {
 				return refusal
 			}
 			page := reply.(*wire.List[*wire.Effect])
-			if all, r.Cursor = append(all, page.Items...), page.Cursor; r.Cursor == "" {
+			all, r.Cursor = append(all, page.Items...), page.Cursor
+			if r.Cursor == "" {
 				return nil
 			}
 		}

@@ -235,7 +235,8 @@ func (w *world) setStatus(c *charge, to status) {
 	if c.status == statusPending && to == statusFailed {
 		w.count(jobFailedLate)
 	}
-	if c.status = to; to == statusPaid {
+	c.status = to
+	if to == statusPaid {
 		c.paidAt = w.now()
 		switch {
 		case !w.traits.contract.statesCost:

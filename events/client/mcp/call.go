@@ -31,10 +31,12 @@ type toolArgs struct {
 
 // parse decodes and validates the arguments of a tool call.
 func (a *toolArgs) parse(arguments []byte) (argErr *wire.Error) {
-	if *a, argErr = wire.Decode[toolArgs](arguments); argErr != nil {
+	*a, argErr = wire.Decode[toolArgs](arguments)
+	if argErr != nil {
 		return argErr
 	}
-	if argErr = wire.CheckID("step", a.Step); argErr == nil && len(a.Payload) == 0 {
+	argErr = wire.CheckID("step", a.Step)
+	if argErr == nil && len(a.Payload) == 0 {
 		argErr = wire.FieldError(wire.InvalidRequest, "payload", "is required")
 	}
 	return argErr

@@ -55,7 +55,8 @@ func TestReadOnlyCallsReturnStoredResponses(t *testing.T) {
 	}
 	effects := 0
 	for _, request := range ledger.submitted.Range {
-		if effects++; request.(wire.SubmitRequest).Version != 3 {
+		effects++
+		if request.(wire.SubmitRequest).Version != 3 {
 			t.Errorf("the request does not specify the read-only version: %+v", request)
 		}
 	}

@@ -89,7 +89,8 @@ func (f *lineFilter) Read(p []byte) (int, error) {
 func (f *lineFilter) readLine() (line []byte, tooLong bool, err error) {
 	for {
 		part, err := f.in.ReadSlice('\n')
-		if tooLong = tooLong || len(line)+len(part) > maxMessageBytes; !tooLong {
+		tooLong = tooLong || len(line)+len(part) > maxMessageBytes
+		if !tooLong {
 			line = append(line, part...)
 		}
 		if !errors.Is(err, bufio.ErrBufferFull) {
@@ -103,7 +104,8 @@ func (f *lineFilter) readLine() (line []byte, tooLong bool, err error) {
 func (f *lineFilter) isDecodable(value []byte) bool {
 	messages := []json.RawMessage{value}
 	if value[0] == '[' {
-		if messages = nil; !f.batches || json.Unmarshal(value, &messages) != nil || len(messages) == 0 {
+		messages = nil
+		if !f.batches || json.Unmarshal(value, &messages) != nil || len(messages) == 0 {
 			return false
 		}
 	}

@@ -31,7 +31,8 @@ func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
 	seen := map[events.CausalID]bool{}
 	for i := range effects {
 		x := &effects[i]
-		if x.Result = nil; seen[baseStepName(x)] {
+		x.Result = nil
+		if seen[baseStepName(x)] {
 			continue
 		}
 		seen[baseStepName(x)] = true
@@ -73,7 +74,8 @@ func (s *Server) fetchLatestSteps(ctx context.Context) (effects []wire.Effect, m
 				effects = append(effects, x)
 			}
 		}
-		if cursor = page.Cursor; cursor == "" || len(effects) == maxListedEffects {
+		cursor = page.Cursor
+		if cursor == "" || len(effects) == maxListedEffects {
 			break
 		}
 	}

@@ -74,8 +74,11 @@ func (s *Server) trackWait(r Result) (wasAwaited bool) {
 	id := r.EffectID
 	if r.Advice != wire.AdviceWait {
 		_, wasAwaited = s.awaited.LoadAndDelete(id)
-	} else if _, wasAwaited = s.awaited.LoadOrStore(id, true); !wasAwaited {
-		time.AfterFunc(maxAwait, func() { s.awaited.Delete(id) })
+	} else {
+		_, wasAwaited = s.awaited.LoadOrStore(id, true)
+		if !wasAwaited {
+			time.AfterFunc(maxAwait, func() { s.awaited.Delete(id) })
+		}
 	}
 	return wasAwaited
 }
@@ -96,7 +99,8 @@ func parseWrappedArguments(arguments []byte, o catalogEntry) (a toolArgs, argErr
 		if step := members[o.stepArgument]; step.Kind() != '"' || json.Unmarshal(step, &a.Step) != nil {
 			return a, wire.FieldError(wire.InvalidRequest, o.stepArgument, "is required: a string that names this action")
 		}
-		if argErr = wire.CheckID(o.stepArgument, a.Step); argErr != nil {
+		argErr = wire.CheckID(o.stepArgument, a.Step)
+		if argErr != nil {
 			return a, argErr
 		}
 		delete(members, o.stepArgument)
@@ -151,7 +155,8 @@ func (s *Server) submitWrapped(ctx context.Context, o events.OperationName, a *t
 	if x := snapshotOf(answer); r.EffectID != "" && r.toolResult == nil && describeFailure(x) != "" {
 		r.responseNote = strings.TrimSpace("Cause" + describeFailure(x) + ". " + r.responseNote)
 	}
-	if r.summary = previous + r.summary; r.EffectID != "" {
+	r.summary = previous + r.summary
+	if r.EffectID != "" {
 		r.Repeat = first.Repeat // a read of the step never reports a repeat
 	}
 	return r

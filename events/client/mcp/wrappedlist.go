@@ -160,7 +160,8 @@ func (s *Server) loadWrappedInstructions(ctx context.Context) string {
 	text, hasWrites := "", len(s.operations) == 0
 	for _, name := range slices.Sorted(maps.Keys(s.operations)) {
 		if o := s.operations[name]; !o.Retired {
-			if hasWrites = hasWrites || !o.ReadOnly; text == "" {
+			hasWrites = hasWrites || !o.ReadOnly
+			if text == "" {
 				text = o.Wrapped.Instructions
 			}
 		}

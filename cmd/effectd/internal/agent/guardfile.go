@@ -229,7 +229,8 @@ func (c *GuardCmd) chooseEntryOptions(e *cli.Env, file *clientconfig.File, o ent
 	}
 	if file.IsShared(e.Getenv) {
 		onPath, _ := exec.LookPath("effectd")
-		if o.IsPortable = onPath == o.Program; !o.IsPortable {
+		o.IsPortable = onPath == o.Program
+		if !o.IsPortable {
 			r.Warnings = append(r.Warnings, "this program is not the effectd on your PATH, so new entries contain its path, which other users may not have")
 		}
 	}
@@ -258,7 +259,8 @@ func (c *GuardCmd) chooseLedger(e *cli.Env, file *clientconfig.File, o *entries.
 	}
 	switch {
 	case isFlag:
-		if o.Data = word; isShared && filepath.IsAbs(word) {
+		o.Data = word
+		if isShared && filepath.IsAbs(word) {
 			r.Warnings = append(r.Warnings, "the entries contain the path in --data, which other users may not have")
 		}
 	case r.Data == filepath.Join(e.Getenv("HOME"), ".local", "state", "effectd"):

@@ -82,7 +82,8 @@ func (c *GuardCmd) readRemoteOptions(e *cli.Env) (remote.Options, error) {
 
 // withSignIn adds what an OAuth sign-in needs from this process.
 func withSignIn(e *cli.Env, o remote.Options, dir string) remote.Options {
-	if o.Data = dir; o.Client.ID != "" {
+	o.Data = dir
+	if o.Client.ID != "" {
 		o.Client.Secret = cmp.Or(o.Client.Secret, e.Getenv("EFFECTD_OAUTH_CLIENT_SECRET"))
 	}
 	o.ShowSignIn = func(link string) {

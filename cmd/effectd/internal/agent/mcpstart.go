@@ -42,7 +42,8 @@ func (c *MCPCmd) findLedger(e *cli.Env) (who connect.Identity, restart func(cont
 		return who, nil, err
 	}
 	t := c.Resolver()
-	if t.API = (connect.API{}); c.APITokenFile != "" {
+	t.API = (connect.API{})
+	if c.APITokenFile != "" {
 		t.API = connect.API{URL: connect.LocalAPIURL(info), TokenFile: c.APITokenFile, Data: h.Dir()}
 		if t.API.URL == "" {
 			return who, nil, clierr.Hint(errors.New("the running node does not serve the HTTP API"), "restart the node without --console off")

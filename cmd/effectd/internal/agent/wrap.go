@@ -109,7 +109,8 @@ func (c *WrapCmd) Run(e *cli.Env) error {
 			return err
 		}
 		retired, err := l.findCanceled(existing.Calls.Open)
-		if report.Canceled = append(report.Canceled, retired...); err != nil {
+		report.Canceled = append(report.Canceled, retired...)
+		if err != nil {
 			report.Warnings = append(report.Warnings, "cannot tell whether waiting calls were canceled: "+err.Error())
 		}
 	}

@@ -84,7 +84,8 @@ func (l *agentLedger) open() (existing wrap.Ledger, err error) {
 	}
 	err = l.asOperator(func(ctx context.Context, c *client.Client) error {
 		all, err := c.Operations(ctx)
-		if existing.Operations = all.Items; err != nil {
+		existing.Operations = all.Items
+		if err != nil {
 			return err
 		}
 		if err := wrap.CheckApplied(h, all.Items); err != nil {

@@ -42,7 +42,8 @@ func readCalls(ctx context.Context, c *client.Client, operations []wire.Operatio
 					calls.Open, calls.Made[string(x.Operation)] = append(calls.Open, x), true
 				}
 			}
-			if r.Cursor = page.Cursor; r.Cursor == "" {
+			r.Cursor = page.Cursor
+			if r.Cursor == "" {
 				break
 			}
 		}

@@ -29,7 +29,8 @@ func (c *DiffCmd) diffProjection(e *cli.Env) error {
 	defer stored.Close() //nolint:errcheck // a copy
 	found := projectionDiff{Seq: stored.Seq(), Rows: []projector.RowDifference{}}
 	err = stored.Compare(e.Ctx, c.Entries(e, "projection"), func(d projector.RowDifference) {
-		if found.Count++; found.Count <= maxDifferences {
+		found.Count++
+		if found.Count <= maxDifferences {
 			found.Rows = append(found.Rows, d)
 		}
 	})

@@ -149,7 +149,8 @@ func (c *ExportCmd) writeEntries(e *cli.Env, entries *logsource.Entries, from ui
 		if _, err := out.Write(s.Body); err != nil {
 			return err
 		}
-		if done.Entries++; done.First == 0 {
+		done.Entries++
+		if done.First == 0 {
 			done.First = s.Seq
 		}
 		done.Last = s.Seq

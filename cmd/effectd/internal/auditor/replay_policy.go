@@ -132,7 +132,8 @@ func summarizeChanges(all []wire.Otherwise) string {
 		if o.Logged.Decision == o.Other.Decision {
 			change = "with different required approvals"
 		}
-		if counts[change]++; counts[change] == 1 {
+		counts[change]++
+		if counts[change] == 1 {
 			order = append(order, change)
 		}
 	}

@@ -191,11 +191,13 @@ func (c *VerifyCmd) judge(e *cli.Env, log eventlog.Log, damage error) {
 		damage = nil
 	}
 	o := embedded.Options{Data: c.Data, Anchor: c.Anchor}
-	if o.Backup, c.verdictErr = e.BackupFromEnvironment(); c.verdictErr != nil {
+	o.Backup, c.verdictErr = e.BackupFromEnvironment()
+	if c.verdictErr != nil {
 		return
 	}
 	v, err := embedded.Inspect(e.Ctx, o, log, damage)
-	if c.verdictErr = err; err == nil {
+	c.verdictErr = err
+	if err == nil {
 		c.verdict = &verdictReport{v.MayWrite(), v}
 	}
 }

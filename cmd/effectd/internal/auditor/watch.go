@@ -208,7 +208,8 @@ func (c *WatchCmd) follow(ctx context.Context, e *cli.Env, log eventlog.Log, q *
 				return logsource.ErrStop
 			}
 			saver.advance(cursorAt(&s, item.Position.Index))
-			if left--; left == 0 {
+			left--
+			if left == 0 {
 				return logsource.ErrStop
 			}
 		}

@@ -186,7 +186,8 @@ func (c *comparison) check() error {
 		case c.options.Replace && r.found != nil:
 			r.skip("the step " + doubt + other.describeAsOther())
 		case c.options.Again:
-			if repeats++; other != nil && other.mayHappen() {
+			repeats++
+			if other != nil && other.mayHappen() {
 				c.Summary.Repeated = append(c.Summary.Repeated, Remark{r.line, r.step, "the step " + doubt + other.describeAsOther()})
 			}
 		default:

@@ -115,7 +115,8 @@ func (p *Plan) scanLive(ctx context.Context, l *client.Client, visit func(*wire.
 		for i := range page.Items {
 			visit(&page.Items[i])
 		}
-		if r.Cursor = page.Cursor; err != nil || r.Cursor == "" {
+		r.Cursor = page.Cursor
+		if err != nil || r.Cursor == "" {
 			return err
 		}
 	}

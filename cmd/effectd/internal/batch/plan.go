@@ -207,7 +207,8 @@ func (p *Plan) missingBudget() events.Amounts {
 	missing := maps.Clone(s.Total)
 	missing[operation.EffectsUnit] = int64(s.New + s.Resumed)
 	for unit := range missing {
-		if missing[unit] -= s.Free[unit]; missing[unit] <= 0 {
+		missing[unit] -= s.Free[unit]
+		if missing[unit] <= 0 {
 			delete(missing, unit)
 		}
 	}

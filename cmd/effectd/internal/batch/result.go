@@ -109,7 +109,8 @@ type Tally struct {
 func (p *Plan) Tally() Tally {
 	t := Tally{Summary: p.Summary, Counts: map[wire.Advice]int{}, Sums: map[wire.Advice]events.Amounts{}, Next: map[wire.Advice][]string{}}
 	for r := range p.Results {
-		if t.Counts[r.Advice]++; t.Sums[r.Advice] == nil {
+		t.Counts[r.Advice]++
+		if t.Sums[r.Advice] == nil {
 			t.Sums[r.Advice] = events.Amounts{}
 		}
 		p.terms.addTo(t.Sums[r.Advice], p.terms.costOf(r.MaxCost))

@@ -65,12 +65,14 @@ func (p *Plan) addRow(cells table.Row) error {
 		return p.file.Errorf(r.line, "%w; correct the row", err)
 	}
 	r.cost, r.fault = p.evaluate(payload)
-	if r.isInvalid = r.fault != nil; !r.isInvalid {
+	r.isInvalid = r.fault != nil
+	if !r.isInvalid {
 		r.key, r.fault = p.terms.bind(r, payload)
 	} else if !p.options.Replace {
 		return p.checkFault(r)
 	}
-	if p.rows = append(p.rows, r); len(p.rows) == 1 {
+	p.rows = append(p.rows, r)
+	if len(p.rows) == 1 {
 		p.explainAmounts(cells, r.cost)
 	}
 	return nil

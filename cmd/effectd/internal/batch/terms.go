@@ -47,7 +47,8 @@ func fetchTerms(ctx context.Context, l *client.Client, r wire.PrepareRequest) (*
 		return nil, wire.FieldError(wire.UnknownOperation, "operation", "no such operation or version is registered")
 	}
 	t.contract, err = t.compile(t.Cost, nil)
-	if t.hasCost = err == nil; !t.hasCost { // the cost reads more than the payload
+	t.hasCost = err == nil
+	if !t.hasCost { // the cost reads more than the payload
 		t.contract, err = t.compile(nil, nil)
 	}
 	if err != nil {

@@ -111,7 +111,8 @@ func (e *Env) warnAboutRepeatedFlags(path []*kong.Path) {
 	count := map[*kong.Flag]int{}
 	for _, p := range path {
 		if f := p.Flag; f != nil && !p.Resolved && !f.IsBool() && !IsRepeatable(f) && !isConnectionFlag(f) && e.Command.Path() != "serve" {
-			if count[f]++; count[f] == 2 {
+			count[f]++
+			if count[f] == 2 {
 				e.Note("warning: --%s is given more than once, and only the last value is used", f.Name)
 			}
 		}

@@ -113,7 +113,8 @@ func (s *Scan) Report(done, total uint64) {
 func (s *Scan) Reading(log eventlog.Log) replay.ReadFunc {
 	return func(from uint64, limit int) ([]events.Stored, error) {
 		entries, err := log.Read(s.env.Ctx, from, limit)
-		if s.read += int64(len(entries)); len(entries) > 1 && s.read > longSearch && s.isDue() {
+		s.read += int64(len(entries))
+		if len(entries) > 1 && s.read > longSearch && s.isDue() {
 			s.env.Note("%s: searched %s entries for earlier events, now at entry %d", s.label, words.Number(s.read), from)
 		}
 		return entries, err

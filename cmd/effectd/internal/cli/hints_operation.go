@@ -35,7 +35,8 @@ func (e *Env) ExplainOperation(name events.OperationName, registered []wire.Oper
 		names = append(names, string(o.Name))
 	}
 	const mostNames = 10
-	if names = slices.Compact(names); len(names) == 0 || len(names) > mostNames {
+	names = slices.Compact(names)
+	if len(names) == 0 || len(names) > mostNames {
 		return text + "; to list the operations, run: " + e.Suggest(listOperations)
 	}
 	return text + "; the operations are: " + strings.Join(names, ", ")

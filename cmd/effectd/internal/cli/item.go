@@ -18,7 +18,8 @@ var unbreakablePattern = regexp.MustCompile(`(?:\(effectd [^)]*)?[^ ]* *`)
 // Heading prints the first line of an item.
 func (p *Page) Heading(text string) {
 	p.Flush()
-	if text = Sanitize(text); p.hasColor {
+	text = Sanitize(text)
+	if p.hasColor {
 		text = bold.apply(text)
 	}
 	_, _ = io.WriteString(p.Out, text+"\n")

@@ -57,7 +57,8 @@ func wrapTable(rows [][]string, width int) (out [][][]string) {
 	var columns []int
 	for _, parts := range breakPatterns {
 		var fits bool
-		if columns, fits = fitColumns(rows, width, parts); fits {
+		columns, fits = fitColumns(rows, width, parts)
+		if fits {
 			return wrapCells(rows, columns, parts)
 		}
 	}
@@ -131,7 +132,8 @@ func wrapCells(rows [][]string, columns []int, parts *regexp.Regexp) (out [][][]
 			at := 0
 			for _, part := range parts.FindAllString(cell, -1) {
 				if line := lines[at][i]; line != "" && visibleWidth(line+part) > columns[i] {
-					if at++; at == len(lines) {
+					at++
+					if at == len(lines) {
 						lines = append(lines, make([]string, len(cells)))
 					}
 				}

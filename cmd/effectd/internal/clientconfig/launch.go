@@ -129,7 +129,8 @@ func (e *Entry) launchLocal(x *expander) (*Launch, error) {
 		}
 	}
 	l.Substituted = maps.Clone(x.used)
-	if envFile = x.expandPath(envFile); envFile != "" && x.err == nil {
+	envFile = x.expandPath(envFile)
+	if envFile != "" && x.err == nil {
 		if l.Env, err = readEnvFile(resolve(base, envFile)); err != nil {
 			return nil, err
 		}
@@ -195,7 +196,8 @@ func readEnvFile(path string) (map[string]string, error) {
 	}
 	env := map[string]string{}
 	for i, line := range strings.Split(string(text), "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		m := envLinePattern.FindStringSubmatch(line)

@@ -19,7 +19,8 @@ type Edits struct {
 func (e *Entry) MergeInto(original string) (text string, edits Edits) {
 	root, _ := hujson.Parse([]byte(original)) // an invalid text is not an object
 	base := &Entry{}
-	if base.object, _ = root.Value.(*hujson.Object); base.object == nil {
+	base.object, _ = root.Value.(*hujson.Object)
+	if base.object == nil {
 		return original, Edits{Unmerged: []string{"all members"}}
 	}
 	var seen []string
@@ -91,7 +92,8 @@ func setMember(o *hujson.Object, name string, text []byte) {
 	default:
 		m := hujson.ObjectMember{Name: hujson.Value{Value: hujson.String(name)}, Value: hujson.Value{BeforeExtra: hujson.Extra(" "), Value: value.Value}}
 		if len(o.Members) > 0 {
-			if m.Name.BeforeExtra = hujson.Extra(lastLineBreak(o.Members[0].Name.BeforeExtra)); len(m.Name.BeforeExtra) == 0 {
+			m.Name.BeforeExtra = hujson.Extra(lastLineBreak(o.Members[0].Name.BeforeExtra))
+			if len(m.Name.BeforeExtra) == 0 {
 				m.Name.BeforeExtra = hujson.Extra(" ")
 			}
 		}

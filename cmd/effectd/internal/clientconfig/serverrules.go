@@ -72,7 +72,8 @@ func suggestRule(command []string) string {
 	}
 	var quoted []string
 	for _, word := range command {
-		if quoted = append(quoted, strconv.Quote(word)); word == "--" {
+		quoted = append(quoted, strconv.Quote(word))
+		if word == "--" {
 			quoted = append(quoted, "followed by the server's command and each of its arguments")
 			break
 		}

@@ -59,7 +59,8 @@ func (s Server) OpenLog(ctx context.Context, h *home.Home) (eventlog.Log, func()
 	if s.URL == "" {
 		return nil, nil, fmt.Errorf("%s: %w", h.Dir(), ErrNotRunning)
 	}
-	if s.NKey = cmp.Or(s.NKey, SeedFile(h, s.Settings)); s.NKey == "" {
+	s.NKey = cmp.Or(s.NKey, SeedFile(h, s.Settings))
+	if s.NKey == "" {
 		return nil, nil, clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), home.ErrNoLedgerKey), "copy it to %s, and repeat the command", filepath.Join(h.KeysDir(), "ledger.nk"))
 	}
 	return embedded.OpenLogAsOwner(ctx, embedded.Options{Data: h.Dir(), Config: h.ConfigDir(), NATSURL: s.URL, NKeyFile: s.NKey, NATS: s.Settings,

@@ -275,7 +275,8 @@ func (t Target) openLogWithoutKey(ctx context.Context, noKey error) (eventlog.Lo
 		o.NATSURL = restored.Server
 	}
 	o.Config = cmp.Or(node.Config, h.LoadedConfigDir())
-	if o.NKeyFile = SeedFile(h, o.NATS); o.NATSURL != "" && o.NKeyFile == "" {
+	o.NKeyFile = SeedFile(h, o.NATS)
+	if o.NATSURL != "" && o.NKeyFile == "" {
 		return nil, nil, noKey
 	}
 	return embedded.OpenLogAsOwner(ctx, o)
@@ -287,7 +288,8 @@ func (t Target) OpenLiveLog(ctx context.Context) (eventlog.Log, func(), error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if who.Archive = t.Archive; who.Archive == "" && who.Dir != "" {
+	who.Archive = t.Archive
+	if who.Archive == "" && who.Dir != "" {
 		who.Archive = ArchiveDir(who.Dir, "")
 	}
 	return who.openLog(ctx, "", func(c *client.Client) eventlog.Archive {

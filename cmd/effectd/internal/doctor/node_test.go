@@ -68,7 +68,8 @@ func TestStatusDescribesOwnNode(t *testing.T) {
 	for ownReply, want := range map[int]string{3: "", maxStatusRequests + 1: "node host-0b reports: this node is a standby"} {
 		asked := 0
 		got := preferOwnStatus(t.Context(), h, other, func(context.Context) (wire.Status, error) {
-			if asked++; asked == ownReply {
+			asked++
+			if asked == ownReply {
 				return wire.Status{Node: "host-0a", Nodes: nodes}, nil
 			}
 			return other, nil

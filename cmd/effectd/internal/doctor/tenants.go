@@ -215,7 +215,8 @@ func (f findings) diagnose(tenants []tenant) (found []Diagnosis) {
 
 // diagnoseLedgerProblem converts a problem reported in the ledger's status to a diagnosis.
 func diagnoseLedgerProblem(trouble, advice string) Diagnosis {
-	if advice = cmp.Or(advice, adviceOfOlderLine(trouble)); advice != "" {
+	advice = cmp.Or(advice, adviceOfOlderLine(trouble))
+	if advice != "" {
 		return newFaultDiagnosis("ledger", strings.TrimSuffix(trouble, "; "+advice), advice)
 	}
 	return newFaultDiagnosis("ledger", trouble, "the node recovers automatically once the cause is fixed; finished effects are not sent again")

@@ -179,12 +179,14 @@ func TestContractsCiteSourcesForRefusals(t *testing.T) {
 			}
 			inComment = isComment
 			for _, source := range citation.FindAllStringSubmatch(comment, -1) {
-				if cited = true; !strings.Contains(text, "\n# ["+source[1]+"] ") {
+				cited = true
+				if !strings.Contains(text, "\n# ["+source[1]+"] ") {
 					t.Errorf("%s.yaml:%d: [%s] is not among the file's sources", name, i+1, source[1])
 				}
 			}
 			if conclusion.MatchString(code) {
-				if rules++; !cited {
+				rules++
+				if !cited {
 					t.Errorf("%s.yaml:%d: the rule cites nothing, want the source that proves its outcome", name, i+1)
 				}
 			}

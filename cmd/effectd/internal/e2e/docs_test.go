@@ -69,7 +69,8 @@ func TestCitedSpecSectionsExist(t *testing.T) {
 		unwrapped := regexp.MustCompile(`\n\s*// `).ReplaceAllString(text, " ")
 		for _, m := range regexp.MustCompile(`specification sections? ([0-9]+(?:, [0-9]+)*)`).FindAllStringSubmatch(unwrapped, -1) {
 			for section := range strings.SplitSeq(m[1], ", ") {
-				if cited++; !sections[section] {
+				cited++
+				if !sections[section] {
 					t.Errorf("%s cites section %s of the specification, which does not exist", path, section)
 				}
 			}

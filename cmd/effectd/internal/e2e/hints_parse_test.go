@@ -224,7 +224,8 @@ func (s suggestion) toArguments(command *kong.Node, words []string) (args []stri
 			if err != nil {
 				return nil, false, err
 			}
-			if args = append(args, value); !positional[0].IsCumulative() {
+			args = append(args, value)
+			if !positional[0].IsCumulative() {
 				positional = positional[1:]
 			}
 		case word == computed && !s.isValue: // flags

@@ -128,7 +128,8 @@ type limitedWriter struct {
 }
 
 func (w *limitedWriter) Write(p []byte) (int, error) {
-	if w.left--; w.left < 0 {
+	w.left--
+	if w.left < 0 {
 		return 0, errors.New("the disk is full")
 	}
 	return w.Buffer.Write(p)

@@ -77,7 +77,8 @@ func TestKeyRotationKeepsExistingDataValid(t *testing.T) {
 	do("admit", string(held.EffectID)).want(t, 0)
 	last := decodeJSON[wire.Effect](t, note("submit", "last", "three").want(t, 0))
 	for _, e := range []wire.Effect{held, last} {
-		if e = decodeJSON[wire.Effect](t, do("get", "--json", string(e.EffectID), "--wait", "terminal").want(t, 0)); e.Outcome != events.OutcomeSucceeded {
+		e = decodeJSON[wire.Effect](t, do("get", "--json", string(e.EffectID), "--wait", "terminal").want(t, 0))
+		if e.Outcome != events.OutcomeSucceeded {
 			t.Errorf("%+v", e)
 		}
 	}

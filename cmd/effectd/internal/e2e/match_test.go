@@ -241,7 +241,8 @@ func TestPaymentRunEndsWithMatchingBooks(t *testing.T) {
 	b.match(bank.export()).want(t, 0).wantLastCounts(t, map[string]int{"agrees": 300})
 	var total int64
 	for _, n := range invoices {
-		if total += bank.balances[n]; bank.balances[n] != int64(101*n) {
+		total += bank.balances[n]
+		if bank.balances[n] != int64(101*n) {
 			t.Errorf("the bank paid %d for INV-%d, want %d", bank.balances[n], n, 101*n)
 		}
 	}

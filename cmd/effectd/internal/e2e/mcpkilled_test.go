@@ -69,7 +69,8 @@ func payBills(dir string) error {
 			if r.isError {
 				return fmt.Errorf("bill %s: %s", n, r.text)
 			}
-			if over = r.State == wire.StateSettled || r.State == wire.StateUnknown; over {
+			over = r.State == wire.StateSettled || r.State == wire.StateUnknown
+			if over {
 				tell("paid %s %s", n, r.State)
 			}
 		}

@@ -338,7 +338,8 @@ func startThrottlingBank(t *testing.T, data string) *throttlingBank {
 		if early := time.Until(b.notBefore[name]); early > 0 {
 			t.Errorf("%s was retried %v too early", name, early)
 		}
-		if b.requests++; b.requests%10 != 0 {
+		b.requests++
+		if b.requests%10 != 0 {
 			b.paid[name]++
 			return
 		}

@@ -451,7 +451,8 @@ func TestLostRequestsPageIsShortAndShowsItsRequest(t *testing.T) {
 		t.Errorf("the page has %d words, want at most 900", words)
 	}
 	script := strings.Join(extractCodeBlocks(page, "sh"), "")
-	if script = regexp.MustCompile(`(?s)<<'YAML'.*?\nYAML`).ReplaceAllString(script, ""); strings.Count(script, "\n") > 8 {
+	script = regexp.MustCompile(`(?s)<<'YAML'.*?\nYAML`).ReplaceAllString(script, "")
+	if strings.Count(script, "\n") > 8 {
 		t.Errorf("the page's commands are:\n%swant at most 8", script)
 	}
 	request := strings.TrimSpace(extractCodeBlocks(page, "json")[0])

@@ -161,7 +161,8 @@ func (k *keyedBank) process(key string, n, cents int) {
 		k.statement += fmt.Sprintf("%s,%d.00\n", key, cents/100)
 		return
 	}
-	if k.paid[n] = append(k.paid[n], cents); fate == 5 {
+	k.paid[n] = append(k.paid[n], cents)
+	if fate == 5 {
 		panic(http.ErrAbortHandler)
 	}
 }
@@ -241,7 +242,8 @@ func payByHints(t *testing.T, unique string) {
 	match().want(t, 0)
 	var total int64
 	for n, amount := range dollars {
-		if total += int64(100 * amount); !slices.Equal(bank.paid[n], []int{100 * amount}) {
+		total += int64(100 * amount)
+		if !slices.Equal(bank.paid[n], []int{100 * amount}) {
 			t.Errorf("the bank paid %v for INV-%d, want %d once", bank.paid[n], n, 100*amount)
 		}
 	}

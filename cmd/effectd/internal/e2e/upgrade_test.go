@@ -426,7 +426,8 @@ func TestNewerLogFormatIsNotReportedAsCorruption(t *testing.T) {
 	if !strings.Contains(r.out, "newer version") || !strings.Contains(r.out, clierr.StartNewer) || strings.Contains(r.out, "NOT TRUSTED") {
 		t.Errorf("doctor: %s", r.out)
 	}
-	if r = effectd(t, "list", "--data", dir).want(t, 0); !strings.Contains(r.out, "settled") {
+	r = effectd(t, "list", "--data", dir).want(t, 0)
+	if !strings.Contains(r.out, "settled") {
 		t.Errorf("the earlier effects are not readable: %s", r.out)
 	}
 	r = effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "late", "--causal-id", "1", `{"account":"alice","amount":1}`).want(t, int(cli.ExitUnreachable))

@@ -61,7 +61,8 @@ func newHarmedLedger(t *testing.T, s ledgerState, program string) *harmedLedger 
 	} else {
 		l.before("init", "--data", l.dir)
 	}
-	if l.service = setUpChargeService(t, l.dir); !s.hasNoBackup {
+	l.service = setUpChargeService(t, l.dir)
+	if !s.hasNoBackup {
 		l.backup = filepath.Join(t.TempDir(), "backup")
 		appendToFile(t, filepath.Join(l.dir, "effectd.yaml"), "\nbackup: "+l.backup+"\nbackup_every: 100ms\n")
 	}

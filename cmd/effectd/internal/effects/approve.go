@@ -294,7 +294,8 @@ func approvalWarnings(p *cli.Page, decision string, x *wire.Pending) (warnings [
 		request = x.Tool + " " + words.NewToolCall(x.Exposed, true).Text()
 	}
 	for _, word := range words.Lookalikes(strings.Join([]string{request, x.BusinessKey, display.Fields(x.Preview)}, " ")) {
-		if word += ", so it can be mistaken for another name"; !slices.Contains(warnings, word) {
+		word += ", so it can be mistaken for another name"
+		if !slices.Contains(warnings, word) {
 			warnings = append(warnings, word)
 		}
 	}

@@ -167,7 +167,8 @@ func listBacklog(e *cli.Env, l *client.Client, r wire.ListRequest) (b backlog, _
 		for i := range list.Items {
 			b = append(b, newBacklogStep(&list.Items[i], list.Position))
 		}
-		if r.Cursor = list.Cursor; r.Cursor == "" {
+		r.Cursor = list.Cursor
+		if r.Cursor == "" {
 			slices.Reverse(b)
 			return b, nil
 		}

@@ -82,7 +82,8 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 		e.Note("warning: before log format 7, --release-key needs a business key (\"unique\" in the operation file), and the effect has none")
 	}
 	var refusal *wire.Error
-	if x.Repeat, refusal = words.CheckCorrection(&x, r); refusal != nil {
+	x.Repeat, refusal = words.CheckCorrection(&x, r)
+	if refusal != nil {
 		return showEffect(e, &x, explainUncorrectable(refusal, &x), false)
 	}
 	if x.Repeat {

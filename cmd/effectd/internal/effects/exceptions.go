@@ -88,7 +88,8 @@ func (r *exceptionReader) filter(page *wire.List[wire.Effect], wanted string) er
 			kept = append(kept, x)
 		}
 	}
-	if page.Items = kept; page.Cursor != "" { // the later pages may have no match
+	page.Items = kept
+	if page.Cursor != "" { // the later pages may have no match
 		page.MayOmit = append(page.MayOmit, wire.OmitsUnscanned)
 	}
 	return nil

@@ -45,7 +45,8 @@ func (c *GetCmd) Run(e *cli.Env) error {
 		if err == nil && c.showsLatest(e, &x) {
 			first := x
 			x, err = l.Get(ctx, wire.GetRequest{EffectID: first.LatestAttempt, Wait: r.Wait, TimeoutMS: r.TimeoutMS})
-			if x.Request = first.Request; err == nil {
+			x.Request = first.Request
+			if err == nil {
 				defer printFirstAttempt(e, &first)
 			}
 		}

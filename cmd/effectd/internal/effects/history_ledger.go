@@ -240,7 +240,8 @@ func (p *eventPrinter) finish() {
 func (p *eventPrinter) flushRows(needsMark bool) {
 	text := p.rows.String()
 	if !p.isStarted {
-		if text = historyHeader + text; needsMark {
+		text = historyHeader + text
+		if needsMark {
 			text = "\ufeff" + text
 		}
 	}

@@ -230,7 +230,8 @@ func (c *ListCmd) buildRequest(e *cli.Env) (wire.ListRequest, error) {
 		}
 	}
 	if c.ApprovedBy != nil {
-		if r.ApprovedBy = c.PrincipalOf(*c.ApprovedBy); r.ApprovedBy == "" {
+		r.ApprovedBy = c.PrincipalOf(*c.ApprovedBy)
+		if r.ApprovedBy == "" {
 			return r, clierr.Usage("the value of --approved-by is empty", "specify a user, or omit the flag")
 		}
 	}

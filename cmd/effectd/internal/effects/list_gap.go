@@ -68,7 +68,8 @@ func reportedSpending(ctx context.Context, l *client.Client, r wire.ListRequest)
 				spent[row.Unit] -= row.Spent
 			}
 		}
-		if ask.Cursor = report.Cursor; ask.Cursor == "" {
+		ask.Cursor = report.Cursor
+		if ask.Cursor == "" {
 			return spent, nil
 		}
 	}

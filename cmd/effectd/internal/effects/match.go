@@ -152,7 +152,8 @@ func (c *MatchCmd) buildOptions(e *cli.Env, l *client.Client, declared words.Uni
 	}
 	var used []events.Unit
 	for _, v := range versions {
-		if used = append(used, v.Units...); v.Unique != nil {
+		used = append(used, v.Units...)
+		if v.Unique != nil {
 			o.KeyTemplate = v.Unique.Key
 		}
 	}
@@ -196,7 +197,8 @@ func (c *MatchCmd) readStatement(e *cli.Env, o *match.Options) (_ *match.Stateme
 	}
 	layout := match.Layout{KeyColumn: c.KeyColumn, AmountColumn: c.AmountColumn, DateColumn: c.DateColumn, Decimal: c.Decimal,
 		CreditColumn: c.CreditColumn, Where: c.Where, PaidStatuses: c.PaidStatus, By: c.By, Now: e.Now()}
-	if layout.Currency, _ = o.Units.Currency(o.Unit); c.Unit == string(o.Unit) {
+	layout.Currency, _ = o.Units.Currency(o.Unit)
+	if c.Unit == string(o.Unit) {
 		layout.Currency.Exponent = 0
 	}
 	statement, err := match.ReadStatement(file, layout)

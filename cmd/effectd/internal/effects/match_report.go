@@ -116,7 +116,8 @@ func printMatchFindings(p *cli.Page, result *match.Result) {
 			if f.Class != class || class == match.Agrees {
 				continue
 			}
-			if shown++; shown > maxShownFindings {
+			shown++
+			if shown > maxShownFindings {
 				omitted++
 				continue
 			}

@@ -55,7 +55,8 @@ func (*OnceCmd) BeforeReset(ctx *kong.Context) error {
 	if i := slices.Index(ctx.Args, "--"); i >= 0 {
 		after = ctx.Args[i+1:]
 	}
-	switch before -= len(after); {
+	before -= len(after)
+	switch {
 	case before > 2:
 		return clierr.Usage("put -- before the command, to separate its flags from those of effectd", "")
 	case before == 2, len(after) == 0:

@@ -139,7 +139,8 @@ func firstEffect(ctx context.Context, l *client.Client, r wire.ListRequest) *wir
 		if len(list.Items) > 0 {
 			return &list.Items[0]
 		}
-		if r.Cursor = list.Cursor; err != nil || r.Cursor == "" {
+		r.Cursor = list.Cursor
+		if err != nil || r.Cursor == "" {
 			return nil
 		}
 	}

@@ -174,7 +174,8 @@ func (c *ReconcileCmd) listUnknown(ctx context.Context, l *client.Client) (items
 		for _, x := range list.Items {
 			items = append(items, reconcileResult{EffectID: x.EffectID, State: x.State, effect: x})
 		}
-		if r.Cursor = list.Cursor; r.Cursor == "" {
+		r.Cursor = list.Cursor
+		if r.Cursor == "" {
 			return items, nil
 		}
 	}

@@ -52,7 +52,8 @@ func (s *batchSettler) settle(review match.Review, r wire.SettleRequest, isSigne
 	if !isAsReviewed(&x, review) {
 		return wire.StaleReview(), nil
 	}
-	if r.EffectID = review.ID; s.status.Format >= 4 { // an older leader may not accept the member
+	r.EffectID = review.ID
+	if s.status.Format >= 4 { // an older leader may not accept the member
 		r.UnchangedSince = review.Position.String()
 	}
 	if isSigned {
@@ -91,7 +92,8 @@ type batchTotals struct {
 }
 
 func (t *batchTotals) add(amounts events.Amounts, sent events.Instant) {
-	if t.count++; t.sum == nil {
+	t.count++
+	if t.sum == nil {
 		t.sum = events.Amounts{}
 	}
 	view.AddAmounts(t.sum, amounts)

@@ -109,7 +109,8 @@ func (c *SettleCmd) reviewBatch(e *cli.Env, s *batchSettler, rows []match.Listed
 		if hasGroup(&x) {
 			groups.add(x.Operation, cmp.Or(exceptions.tryRead(&x), "not read"))
 		}
-		if open = append(open, row); forecast.Caution != "" {
+		open = append(open, row)
+		if forecast.Caution != "" {
 			cautions[forecast.Caution] = append(cautions[forecast.Caution], row.Line)
 		}
 	}

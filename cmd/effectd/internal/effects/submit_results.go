@@ -107,7 +107,8 @@ func printNotableRows(p *cli.Page, plan *batch.Plan) {
 		switch {
 		case r.Advice == batch.NotSubmitted, r.Advice == batch.NoReply:
 		case r.NeedsAttention():
-			if n++; n <= view.MaxRowsShown {
+			n++
+			if n <= view.MaxRowsShown {
 				cause := cmp.Or(r.Reason, string(r.Outcome), string(r.State), "existing")
 				message := p.AddConnectionFlags(p.AllUnits().Refusal("", r.Message, r.Shortfall))
 				p.Line(strings.TrimSuffix(fmt.Sprintf("line %d, step %q: %s (%s): %s", r.Line, r.Step, r.Advice, cause, message), ": "))

@@ -83,7 +83,8 @@ func (g *guard) routeWrite(c *call) {
 		g.refuseStep(c, step, payload)
 	case w.kept != nil:
 		g.answer(c, *w.kept)
-		if w.kept = nil; w.stage == stageEnded {
+		w.kept = nil
+		if w.stage == stageEnded {
 			delete(g.writes, step)
 		}
 	default:
@@ -101,7 +102,8 @@ func (g *guard) parseWrite(c *call) (step string, payload wire.GuardedCall, err 
 			name = stepPrefix + name
 		}
 	}
-	if step = stringOf(arguments.get(name)); strings.TrimSpace(step) == "" || len(step) > events.MaxID || strings.ContainsFunc(step, unicode.IsControl) {
+	step = stringOf(arguments.get(name))
+	if strings.TrimSpace(step) == "" || len(step) > events.MaxID || strings.ContainsFunc(step, unicode.IsControl) {
 		return "", payload, fmt.Errorf("%s, and needs the argument %q: a printable string of at most %d bytes that names this one action", kind, name, events.MaxID)
 	}
 	if !c.params.get("arguments").IsValid(jsontext.AllowInvalidUTF8(true)) {
@@ -172,7 +174,8 @@ func (g *guard) closeCall(c *call) {
 		return
 	}
 	c.hold.Stop()
-	if w.calls = slices.DeleteFunc(w.calls, func(other *call) bool { return other == c }); len(w.calls) == 0 {
+	w.calls = slices.DeleteFunc(w.calls, func(other *call) bool { return other == c })
+	if len(w.calls) == 0 {
 		g.line = slices.DeleteFunc(g.line, func(other *write) bool { return other == w })
 		g.wakeNext()
 	}

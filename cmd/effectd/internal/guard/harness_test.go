@@ -116,7 +116,8 @@ func (w *world) Prepare(_ context.Context, step string, call wire.GuardedCall, i
 	case e == nil:
 		e = &fakeEffect{w: w, call: call, Effect: wire.Effect{EffectID: events.EffectID(step), State: wire.StatePrepared, Resource: "shop/" + call.Tool,
 			Permit: &wire.Permit{Kind: events.AuthorizationApproval}}}
-		if w.effects[step] = e; isAllowed {
+		w.effects[step] = e
+		if isAllowed {
 			e.State = wire.StatePermitted
 		}
 	case !reflect.DeepEqual(call, e.call):
@@ -165,7 +166,8 @@ func (e *fakeEffect) Check(context.Context) (err error) {
 
 func (e *fakeEffect) Report(_ context.Context, s Status) {
 	e.w.set(func() {
-		if e.reported, e.State = append(e.reported, s), wire.StateUnknown; s == StatusSucceeded {
+		e.reported, e.State = append(e.reported, s), wire.StateUnknown
+		if s == StatusSucceeded {
 			e.State, e.Outcome = wire.StateSettled, events.OutcomeSucceeded
 		}
 	})
@@ -204,7 +206,8 @@ func (w *world) take(side string, lines *[]string, want []string) (last string) 
 		w.Fatalf("the %s got %q, want lines with %q", side, got, want)
 	}
 	for i, line := range got {
-		if last = line; !strings.Contains(line, want[i]) {
+		last = line
+		if !strings.Contains(line, want[i]) {
 			w.Fatalf("the %s got %s, want a line with %s", side, line, want[i])
 		}
 	}

@@ -64,7 +64,8 @@ func parseClientLine(line []byte) (messages []message, err error) {
 		if problem == nil {
 			problem = m.check(isBatch)
 		}
-		if messages = append(messages, m); err == nil {
+		messages = append(messages, m)
+		if err == nil {
 			err = problem
 		}
 	}

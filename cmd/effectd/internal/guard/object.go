@@ -108,7 +108,8 @@ func (o object) checkKeys(names ...string) error {
 		if seen[m.name] {
 			return fmt.Errorf("the key %.80q is repeated", m.name)
 		}
-		if seen[m.name] = true; m.name == "__proto__" {
+		seen[m.name] = true
+		if m.name == "__proto__" {
 			return errors.New(`the key "__proto__" can hide other keys`)
 		}
 		for _, name := range names {

@@ -11,7 +11,8 @@ type queue struct {
 func (q *queue) add(job func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.jobs = append(q.jobs, job); len(q.jobs) == 1 {
+	q.jobs = append(q.jobs, job)
+	if len(q.jobs) == 1 {
 		go q.run()
 	}
 }

@@ -104,7 +104,8 @@ func (g *guard) handleServerLine(line []byte) (forClient []byte, passes bool) {
 	isChanged := false
 	for _, text := range batch {
 		forClient, passes := g.handleServerMessage(text)
-		if isChanged = isChanged || !bytes.Equal(forClient, text); passes {
+		isChanged = isChanged || !bytes.Equal(forClient, text)
+		if passes {
 			rest = append(rest, forClient)
 		}
 	}

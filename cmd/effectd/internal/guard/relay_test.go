@@ -162,7 +162,8 @@ func FuzzRelay(f *testing.F) {
 				var requests []string
 				w.set(func() { requests, w.toServer = w.toServer, nil })
 				for _, request := range requests {
-					if received = append(received, request); responds {
+					received = append(received, request)
+					if responds {
 						w.respond(request, resultDone)
 					}
 				}
@@ -180,7 +181,8 @@ func FuzzRelay(f *testing.F) {
 					}
 				}
 				for _, write := range writes {
-					if claims[write]--; claims[write] < 0 {
+					claims[write]--
+					if claims[write] < 0 {
 						w.Fatalf("the server performs %s, want no write without its own claim", write)
 					}
 				}

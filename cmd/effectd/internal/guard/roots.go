@@ -43,7 +43,8 @@ func (g *guard) observeRoots(m message) {
 		}
 	case m.method == "" && r.requests[keyOf(m.id)]:
 		delete(r.requests, keyOf(m.id))
-		if r.due = (time.Time{}); m.get("result") != nil {
+		r.due = (time.Time{})
+		if m.get("result") != nil {
 			r.uris = nil
 		}
 		for _, item := range itemsOf(m.child("result").get("roots")) {

@@ -99,7 +99,8 @@ func (g *guard) lookUpTool(c *call) {
 // listTools returns the tools on the pages that the server delivers.
 func (g *guard) listTools(ctx context.Context, meta object) map[string]tool {
 	list, params := map[string]tool{}, object{}
-	if meta = slices.DeleteFunc(meta, func(m member) bool { return !strings.HasPrefix(m.name, protocolMeta) }); len(meta) > 0 {
+	meta = slices.DeleteFunc(meta, func(m member) bool { return !strings.HasPrefix(m.name, protocolMeta) })
+	if len(meta) > 0 {
 		params = params.with("_meta", meta.text())
 	}
 	for range maxListPages {

@@ -119,7 +119,8 @@ func (w *write) prepare() (x wire.Effect, err error) {
 		payload.Session += " repeats " + string(undelivered[len(undelivered)-1].EffectID)
 	} else if g.isAllowed(w.payload.Tool) && !w.repeatsTask() {
 		// The ledger refuses an allowed call while the same call is open under another step.
-		if x, err = w.prepareAllowed(); x.State == wire.StatePermitted {
+		x, err = w.prepareAllowed()
+		if x.State == wire.StatePermitted {
 			w.checkNotOvertaken()
 		}
 		if codeOf(err) != wire.DuplicateEffect {
@@ -146,7 +147,8 @@ func (w *write) prepareAllowed() (wire.Effect, error) {
 	}
 	digestOnly := w.payload
 	digestOnly.Arguments = ""
-	if x, err = w.g.Ledger.Prepare(w.g.ctx, w.step, digestOnly, true); x.State == wire.StatePrepared {
+	x, err = w.g.Ledger.Prepare(w.g.ctx, w.step, digestOnly, true)
+	if x.State == wire.StatePrepared {
 		w.stop(errTooLarge) // nobody can judge a digest
 	}
 	return x, err
@@ -165,7 +167,8 @@ func (w *write) follow(x wire.Effect) reply {
 				return w.perform(c, claim, x)
 			}
 			if err != nil {
-				if lostAdmissions++; lostAdmissions == maxLostAdmissions {
+				lostAdmissions++
+				if lostAdmissions == maxLostAdmissions {
 					w.stop(err)
 				}
 			}
@@ -213,7 +216,8 @@ func (w *write) waitForApproval(x wire.Effect) {
 	g, interval := w.g, slowPollInterval
 	directions := g.Approver.Directions(x)
 	g.locked(func() {
-		if w.stage, w.directions = stageApproval, directions; w.isNext() {
+		w.stage, w.directions = stageApproval, directions
+		if w.isNext() {
 			interval = pollInterval
 		}
 		if w.summon == nil {
@@ -291,7 +295,8 @@ func (w *write) awaitTurn(ctx context.Context, next stage) *call {
 // deliver replies to the open calls, or keeps the server's response for the next one. The ledger can
 // reproduce any other reply. It runs under guard.mu.
 func (w *write) deliver(r reply) {
-	if w.kept = nil; len(w.calls) == 0 && r.response != nil {
+	w.kept = nil
+	if len(w.calls) == 0 && r.response != nil {
 		w.kept = &r
 	}
 	w.answerAll(r)

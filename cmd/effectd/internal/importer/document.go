@@ -84,7 +84,8 @@ func (d *yamlDecoder) decodeObject(n *yaml.Node) object {
 		}
 		for _, source := range sources {
 			members, _ := source.(object)
-			if d.mergeBudget -= 1 + len(members); d.mergeBudget < 0 {
+			d.mergeBudget -= 1 + len(members)
+			if d.mergeBudget < 0 {
 				d.err = errors.New("the document's YAML merge keys expand to too many fields")
 				return out
 			}

@@ -43,7 +43,8 @@ type Server struct {
 func (s Server) buildAdapterSettings() orderedObject {
 	out := orderedObject{{"kind", operation.KindMCP}}
 	if s.URL != "" {
-		if out = append(out, member{"url", s.URL}); len(s.Headers) > 0 {
+		out = append(out, member{"url", s.URL})
+		if len(s.Headers) > 0 {
 			out = append(out, member{"headers", toObject(s.Headers)})
 		} else if len(s.Secrets) > 0 {
 			out = append(out, member{"headers", orderedObject{{"Authorization", "Bearer ${secret." + s.Secrets[0] + "}"}}})

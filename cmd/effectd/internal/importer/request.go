@@ -195,10 +195,12 @@ func (r *requestBuilder) addParameter(p object) error {
 	isSimple := !isStructured(schema) && (p["style"] == nil || p["style"] == "simple")
 	switch {
 	case p["in"] == "path" && isSimple:
-		if r.inPath = append(r.inPath, name); schema["type"] == "string" {
+		r.inPath = append(r.inPath, name)
+		if schema["type"] == "string" {
 			shortest, _ := schema["minLength"].(float64)
 			longest, isLimited := schema["maxLength"].(float64)
-			if schema["minLength"] = max(shortest, 1); isLimited && shortest <= maxPathParamLen {
+			schema["minLength"] = max(shortest, 1)
+			if isLimited && shortest <= maxPathParamLen {
 				schema["maxLength"] = min(longest, maxPathParamLen)
 			}
 		}
@@ -221,7 +223,8 @@ func (r *requestBuilder) addParameter(p object) error {
 	if description := stringValue(p["description"]); description != "" && r.schemas.limit.described > 0 {
 		schema["description"] = truncate(description, maxDescriptionBytes/2)
 	}
-	if r.fields[name], r.exposes = schema, append(r.exposes, name); isRequired {
+	r.fields[name], r.exposes = schema, append(r.exposes, name)
+	if isRequired {
 		r.required = append(r.required, name)
 	}
 	return nil

@@ -63,7 +63,8 @@ func (x routeIndex) findRivals(method string, own route, i int) (values []string
 		value, hasPrefix := strings.CutPrefix(other[i], prefix)
 		value, hasSuffix := strings.CutSuffix(value, suffix)
 		if hasPrefix && hasSuffix && value != "" && value != anyValue && own[i+1:].mayOverlap(other[i+1:]) && !slices.Contains(values, value) {
-			if values = append(values, value); len(values) > maxRivalSegments {
+			values = append(values, value)
+			if len(values) > maxRivalSegments {
 				break
 			}
 		}
@@ -79,7 +80,8 @@ func (r *requestBuilder) excludeOtherEndpoints() error {
 	for i, segment := range own {
 		count := min(strings.Count(segment, anyValue), len(variables))
 		inSegment := variables[:count]
-		if variables = variables[count:]; count != 1 {
+		variables = variables[count:]
+		if count != 1 {
 			continue
 		}
 		name, values := strings.Trim(inSegment[0], "{}"), r.routes.findRivals(r.method, own, i)

@@ -124,7 +124,8 @@ func (s *schemaConverter) convertTypes(in, out object) {
 		types = append(types, "null")
 	}
 	slices.Sort(types)
-	switch types = slices.Compact(types); {
+	types = slices.Compact(types)
+	switch {
 	case slices.ContainsFunc(types, func(t string) bool { _, ok := keywordsByType[t]; return !ok }):
 		s.loosened++
 	case len(types) == 1:
@@ -403,8 +404,11 @@ func resolveRef(root any, ref string) (any, error) {
 		members, _ := v.(object)
 		if i, err := strconv.Atoi(token); err == nil && 0 <= i && i < len(items) {
 			v = items[i]
-		} else if v = members[pointerUnescaper.Replace(token)]; v == nil {
-			return nil, fmt.Errorf("the target of the reference %.100q does not exist", ref)
+		} else {
+			v = members[pointerUnescaper.Replace(token)]
+			if v == nil {
+				return nil, fmt.Errorf("the target of the reference %.100q does not exist", ref)
+			}
 		}
 	}
 	return v, nil

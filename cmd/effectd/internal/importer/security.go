@@ -109,7 +109,8 @@ func (c *credentials) declareSecretFor(host, kind string) string {
 	if "https://"+host == PlaceholderOrigin {
 		name = "API"
 	}
-	if name += "_" + kind; slices.Contains(c.secrets, name) {
+	name += "_" + kind
+	if slices.Contains(c.secrets, name) {
 		name += fmt.Sprint("_", len(c.secrets)+1)
 	}
 	if len(c.secrets) < len(c.names) {

@@ -98,7 +98,8 @@ func (r *requestBuilder) serializeForm(schema, styles object, wasLoosened, isFla
 			return nil, fmt.Errorf("the form field %.100q %w", name, err)
 		default:
 			r.note(fmt.Sprintf("the optional form field %.100q was omitted because it %v", name, err))
-			if members[name] = (object{"not": object{}}); isFlat {
+			members[name] = (object{"not": object{}})
+			if isFlat {
 				delete(members, name)
 			}
 		}

@@ -22,7 +22,8 @@ var combinatorKeywords = []string{"anyOf", "oneOf", "allOf"}
 
 // possibleTypes returns the JSON types that a converted schema accepts, or nil if it accepts any.
 func possibleTypes(schema object) (types []string) {
-	if types = extractStrings(schema["type"]); types != nil {
+	types = extractStrings(schema["type"])
+	if types != nil {
 		return types
 	}
 	values, _ := schema["enum"].([]any)
@@ -105,7 +106,8 @@ func (n *textNarrower) narrow(schema object) {
 
 // setTypes restricts a schema to the given types, and removes what applied only to other types.
 func setTypes(schema object, types ...string) {
-	if schema["type"] = toAnySlice(types); len(types) == 1 {
+	schema["type"] = toAnySlice(types)
+	if len(types) == 1 {
 		schema["type"] = types[0]
 	}
 	kept := keywordsForTypes(schema["type"])

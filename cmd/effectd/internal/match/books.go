@@ -52,7 +52,8 @@ func ReadBooks(ctx context.Context, l Ledger, o *Options, now events.Instant) (*
 			b.Unlisted = max(0, b.Unlisted-1)
 		}
 		e := NewEntry(x, o)
-		if b.Entries = append(b.Entries, e); e.isForeign && e.standing != notPerformed && o.isInPeriod(e.At) {
+		b.Entries = append(b.Entries, e)
+		if e.isForeign && e.standing != notPerformed && o.isInPeriod(e.At) {
 			b.Foreign++
 		}
 	}); err != nil {
@@ -80,7 +81,8 @@ func scan(ctx context.Context, l Ledger, operation events.OperationName, from ev
 		for i := range page.Items {
 			visit(&page.Items[i])
 		}
-		if request.Cursor = page.Cursor; page.Cursor == "" {
+		request.Cursor = page.Cursor
+		if page.Cursor == "" {
 			return nil
 		}
 	}

@@ -146,7 +146,8 @@ func (r *Result) groupEntries(entries []*Entry) (*index, []*group) {
 			g = &group{}
 			groups = append(groups, g)
 		}
-		if g.entries = append(g.entries, e); key != "" {
+		g.entries = append(g.entries, e)
+		if key != "" {
 			ix.add(key, g)
 		}
 		if len(e.parts) > 1 {
@@ -183,7 +184,8 @@ func (r *Result) assign(row *Row, named []*group) {
 		r.Findings = append(r.Findings, Finding{Class: OnlyInStatement, Rows: []*Row{row}, Detail: row.remark})
 		return
 	}
-	if r.MatchedRows++; len(named) == 1 {
+	r.MatchedRows++
+	if len(named) == 1 {
 		named[0].rows = append(named[0].rows, row)
 		return
 	}

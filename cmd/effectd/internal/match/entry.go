@@ -103,7 +103,8 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 			e.parts = table.SplitKey(e.Key, o.KeyColumns)
 		}
 	case ByProviderRef:
-		if e.Key = x.ProviderRef; x.Completion != nil {
+		e.Key = x.ProviderRef
+		if x.Completion != nil {
 			e.Key, e.alias = cmp.Or(x.Completion.ProviderRef, x.ProviderRef), x.ProviderRef
 		}
 	case ByBusinessKey:

@@ -83,7 +83,8 @@ func (t *trait) count(examples []*Row) {
 		if i == 0 || cell != t.example {
 			t.example, t.value = cell, t.valueOf(cell)
 		}
-		if t.counts[t.value]++; len(t.counts) > maxLabels && !t.isQualifier {
+		t.counts[t.value]++
+		if len(t.counts) > maxLabels && !t.isQualifier {
 			return
 		}
 	}

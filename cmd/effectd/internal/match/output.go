@@ -102,7 +102,8 @@ func (r *Result) Summarize() Summary {
 		s.Counts[class] = 0
 	}
 	for _, f := range r.Findings {
-		if s.Counts[f.Class]++; r.Unit != "" {
+		s.Counts[f.Class]++
+		if r.Unit != "" {
 			s.Sums[f.Class] = s.Sums[f.Class].plus(r.Describe(f))
 		}
 	}

@@ -114,7 +114,8 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 		o.Traces = provider
 		defer flushTraces(provider, log)
 	}
-	switch o.Metrics = c.Metrics; c.Console {
+	o.Metrics = c.Metrics
+	switch c.Console {
 	case "":
 		o.Console, o.ConsoleAnyPort = cmp.Or(background.ConsoleAddress(c.Data), "127.0.0.1:8222"), true
 	case "off":

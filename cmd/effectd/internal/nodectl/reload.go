@@ -43,7 +43,8 @@ func RequestChange(e *cli.Env, h *home.Home, r home.Request) (node nodefile.Info
 		}
 		return i >= 0
 	})
-	if node.Refused = refused; err != nil {
+	node.Refused = refused
+	if err != nil {
 		_, undone := h.DequeueRequest(id)
 		return node, errors.Join(err, undone)
 	}

@@ -55,7 +55,8 @@ func (c *keysRotateCmd) Run(e *cli.Env) error {
 	}
 	if changed.PublicKey != "" && changed.Key != events.KeyOfLedger {
 		node, err := nodectl.RequestChange(e, h, home.Request{})
-		if known = err == nil || node.Refused != "" && !node.Waits; !known && !errors.Is(err, connect.ErrNotRunning) {
+		known = err == nil || node.Refused != "" && !node.Waits
+		if !known && !errors.Is(err, connect.ErrNotRunning) {
 			return clierr.Hint(err, "the key was rotated, and the node will use it after a restart")
 		}
 		if known && node.KeyWithheld != "" {

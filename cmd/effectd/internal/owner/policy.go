@@ -65,7 +65,8 @@ func (c *policyShowCmd) Run(e *cli.Env) error {
 	var start replay.Checkpoint
 	if c.AsOf != "" {
 		var scratch *projector.Scratch
-		if start, scratch = c.OpenCheckpoint(e, &cli.LogSourceFlags{Target: c.Target}, log, point); start != nil {
+		start, scratch = c.OpenCheckpoint(e, &cli.LogSourceFlags{Target: c.Target}, log, point)
+		if start != nil {
 			e.AddCleanup(scratch.Close)
 		}
 	}

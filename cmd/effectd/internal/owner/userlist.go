@@ -56,7 +56,8 @@ func readUserList(e *cli.Env, h *home.Home, server connect.Server) (list userLis
 		return list, nil
 	}
 	access, err := readLoggedUsers(ctx, h, server)
-	if list.logged, list.unchecked = access.Users, err; isUnedited && basis.Users.Number < access.Revision {
+	list.logged, list.unchecked = access.Users, err
+	if isUnedited && basis.Users.Number < access.Revision {
 		list.users = access.Users
 		e.Note("Using the users in the log, because %s is outdated. To update the file, run: effectd policy fetch", h.UsersFile())
 	}

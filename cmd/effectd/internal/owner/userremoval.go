@@ -50,7 +50,8 @@ func forecastRemoval(e *cli.Env, h *home.Home, users []events.User, leaving even
 	defer cancel()
 	t := cli.Target{DataDirFlag: cli.DataDirFlag{Data: h.Dir()}, As: string(events.ActorOf(users[i].Tenant, users[i].Principal))}
 	r.unlisted = t.Call(e, events.RoleOperator, func(_ context.Context, l *client.Client) (err error) {
-		if unsent, err = view.ListInStates(limited, l, wire.ListRequest{}, view.UnsentStates...); len(unsent) > 0 {
+		unsent, err = view.ListInStates(limited, l, wire.ListRequest{}, view.UnsentStates...)
+		if len(unsent) > 0 {
 			e.Units() // while the connection is open
 		}
 		return err

@@ -228,7 +228,8 @@ func loadUserTokens(e *cli.Env, h *home.Home, who events.Actor) ([]events.Token,
 	}
 	basis, err := h.Basis()
 	for _, c := range basis.Tokens {
-		if tokens = slices.DeleteFunc(tokens, func(t events.Token) bool { return t.ID == c.Token.ID }); !c.Remove {
+		tokens = slices.DeleteFunc(tokens, func(t events.Token) bool { return t.ID == c.Token.ID })
+		if !c.Remove {
 			tokens = append(tokens, c.Token)
 		}
 	}

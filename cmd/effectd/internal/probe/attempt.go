@@ -23,10 +23,12 @@ const maxExcerptLen = 160
 func (p *prober) roundTrip(in operation.Input) attempt {
 	a := attempt{in: in}
 	var call operation.Call
-	if call, a.err = p.Contract.HTTPSend(in); a.err != nil {
+	call, a.err = p.Contract.HTTPSend(in)
+	if a.err != nil {
 		return a
 	}
-	if a.response, a.err = p.Do(p.ctx, call); a.err != nil {
+	a.response, a.err = p.Do(p.ctx, call)
+	if a.err != nil {
 		return a
 	}
 	a.verdict, _ = p.Contract.Classify(a.response, in)

@@ -122,7 +122,8 @@ func (s *fakeService) respond(call operation.Call, header map[string]string) (st
 		time.Sleep(time.Second)
 		s.mu.Lock()
 	}
-	if s.count++; s.constantID {
+	s.count++
+	if s.constantID {
 		s.count = 1
 	}
 	s.charges[key] = charge{fmt.Sprint("ch_", s.count), body, time.Now()}

@@ -92,14 +92,16 @@ func GuessCommand(root *kong.Node, args []string) (meant *kong.Node, length int)
 		return findVerb(group, second), 2
 	}
 	if group := findGroup(root, second); group != nil {
-		if meant = findVerb(group, first); meant != nil { // the verb comes first, as in "create task"
+		meant = findVerb(group, first)
+		if meant != nil { // the verb comes first, as in "create task"
 			return meant, 2
 		}
 	}
 	if findChild(root, first) != nil {
 		return nil, 0
 	}
-	if meant = findVerb(root, first); meant != nil {
+	meant = findVerb(root, first)
+	if meant != nil {
 		return meant, 1
 	}
 	for _, word := range append([]string{first}, synonyms[first]...) { // the group is missing, as in "amend"

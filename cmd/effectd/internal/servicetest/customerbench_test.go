@@ -40,7 +40,8 @@ func BenchmarkCustomerDay(b *testing.B) {
 		d.awaitHealthyWork()
 		rate := float64(rounds*healthyCustomers) / time.Since(began).Seconds()
 		l.print(fmt.Sprintf("%s: %.0f/s", kind, rate))
-		if rates[kind] += rate / 2; kind == "troubled" {
+		rates[kind] += rate / 2
+		if kind == "troubled" {
 			d.checkTroubles()
 		}
 		l.killNodes()

@@ -167,7 +167,8 @@ func (d *customerDay) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler) // the node was killed
 	}
 	d.mu.Lock()
-	if d.arrivals[c] = append(d.arrivals[c], time.Now()); len(d.arrivals[c]) > 1 && c.Customer != "throttled" {
+	d.arrivals[c] = append(d.arrivals[c], time.Now())
+	if len(d.arrivals[c]) > 1 && c.Customer != "throttled" {
 		d.t.Errorf("%+v was sent again, want it sent once", c)
 	}
 	d.mu.Unlock()

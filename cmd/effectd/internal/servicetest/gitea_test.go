@@ -86,7 +86,8 @@ func startGitea(t *testing.T) (repo apiClient, r *relay, token string) {
 	startServer(t, gitea("web"), server.newHealthCheck("/version"))
 	output, err := gitea("admin", "user", "create", "--username", "erin", "--email", "erin@example.com", "--password", "gitea-password",
 		"--must-change-password=false", "--access-token", "--access-token-scopes", "all").CombinedOutput()
-	if token = regexp.MustCompile(`[0-9a-f]{40}`).FindString(string(output)); err != nil || token == "" {
+	token = regexp.MustCompile(`[0-9a-f]{40}`).FindString(string(output))
+	if err != nil || token == "" {
 		t.Fatalf("create a user: %v\n%s", err, output)
 	}
 	server.authorize = func(r *http.Request, _ string) { r.Header.Set("Authorization", "token "+token) }

@@ -227,7 +227,8 @@ func (p clientPair) end(how ending, processes int) {
 			}
 		}
 	}
-	if family = family[1:]; len(family) < processes {
+	family = family[1:]
+	if len(family) < processes {
 		p.t.Fatalf("the client has %d processes, want at least %d", len(family), processes)
 	}
 	how(p.guarded, family[0])

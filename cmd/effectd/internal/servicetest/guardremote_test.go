@@ -53,7 +53,8 @@ func startRemoteBank(t *testing.T, oauth *oauthServer) *remoteBank {
 			t.Errorf("X-Team = %q and query = %q, want those of the entry", r.Header.Get("X-Team"), r.URL.RawQuery)
 		}
 		body, _ := io.ReadAll(r.Body)
-		if r.Body = io.NopCloser(bytes.NewReader(body)); bytes.Contains(body, []byte(`"tools/call"`)) {
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		if bytes.Contains(body, []byte(`"tools/call"`)) {
 			b.calls.Add(1)
 			if status := b.fault.Swap(0); status < 0 {
 				panic(http.ErrAbortHandler)

@@ -180,7 +180,8 @@ func (p *runningPod) syncVolumes() {
 		if source.Items != nil {
 			files = map[string]string{}
 			for _, item := range source.Items {
-				if files[item.Path] = data[item.Key]; data[item.Key] == "" {
+				files[item.Path] = data[item.Key]
+				if data[item.Key] == "" {
 					p.t.Fatalf("volume %s of %s lacks the key %s", v.Name, p.name, item.Key)
 				}
 			}

@@ -100,7 +100,8 @@ func TestOfficialMCPServers(t *testing.T) {
 	if tools != `["budget","effect_status","get_file_info","read_graph","read_text_file"]` {
 		t.Errorf("the strict profile lists %s", tools)
 	}
-	if first, second = n.awaitFinalResult(first), n.awaitFinalResult(second); first.upstreamText() != "buy milk" || second.upstreamText() != "buy milk" || first.Structured.EffectID == second.Structured.EffectID {
+	first, second = n.awaitFinalResult(first), n.awaitFinalResult(second)
+	if first.upstreamText() != "buy milk" || second.upstreamText() != "buy milk" || first.Structured.EffectID == second.Structured.EffectID {
 		t.Errorf("reads: %+v, %+v", first, second)
 	}
 	n.submit("get_file_info", fmt.Sprintf(`{"path":"%s/missing"}`, files)).wantSummary("no_effect")

@@ -65,7 +65,8 @@ func describeAnswer(err error) string {
 func (o *office) list(filter wire.EffectFilter) (all []wire.Effect, ok bool) {
 	for request := (wire.ListRequest{EffectFilter: filter, Limit: 500}); ; {
 		page, err := o.operator.List(o.t.Context(), request)
-		if all = append(all, page.Items...); err != nil || page.Cursor == "" {
+		all = append(all, page.Items...)
+		if err != nil || page.Cursor == "" {
 			return all, err == nil
 		}
 		request.Cursor = page.Cursor

@@ -95,7 +95,8 @@ func (s *droppingService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.requests++; s.requests == 1 {
+	s.requests++
+	if s.requests == 1 {
 		panic(http.ErrAbortHandler)
 	}
 	w.Header().Set("Server", "AmazonS3")
@@ -168,7 +169,8 @@ func TestProxiesCauseNoFalseOutcomeOrSecondRun(t *testing.T) {
 			c, in := loadSampleContract(t, name)
 			responses, wantRequests := []repeatResponse{{200, "{}"}}, 1
 			if method := must(c.HTTPSend(in))(t).Method; proxy.repeatsByMethod && (method == "PUT" || method == "DELETE") {
-				if responses, wantRequests = repeatResponses[name], 2; responses == nil {
+				responses, wantRequests = repeatResponses[name], 2
+				if responses == nil {
 					t.Errorf("%s uses %s, want an entry in repeatResponses", name, method)
 				}
 			}

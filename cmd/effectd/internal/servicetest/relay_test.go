@@ -42,7 +42,8 @@ func newRelay(t *testing.T, handler http.Handler, config *tls.Config) *relay {
 	r := &relay{handler: handler, writes: map[string]int{}}
 	server := httptest.NewUnstartedServer(r)
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
-	if server.TLS = config; config != nil {
+	server.TLS = config
+	if config != nil {
 		server.StartTLS()
 	} else {
 		server.Start()

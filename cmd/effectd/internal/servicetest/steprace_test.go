@@ -201,7 +201,8 @@ func (r *stepRace) correct(ctx context.Context, invoice int, given events.Effect
 		if a.Kind != "queued" {
 			r.answered.Store(correction, a)
 		}
-		if given = a.effectID; given == "" {
+		given = a.effectID
+		if given == "" {
 			return
 		}
 	}

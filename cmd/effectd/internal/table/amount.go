@@ -82,7 +82,8 @@ func (a *Amounts) Minor(r Row, code string, exponent int) (int64, error) {
 		return 0, a.file.CellErrorf(r, a.column, "is not in %s; use one file for each currency", code)
 	}
 	whole, fraction, _ := strings.Cut(number, ".")
-	if fraction = strings.TrimRight(fraction, "0"); len(fraction) > exponent {
+	fraction = strings.TrimRight(fraction, "0")
+	if len(fraction) > exponent {
 		return 0, a.file.CellErrorf(r, a.column, "has more than %d decimal places; round it in the file", exponent)
 	}
 	n, err := strconv.ParseInt(whole+fraction+strings.Repeat("0", exponent-len(fraction)), 10, 64)

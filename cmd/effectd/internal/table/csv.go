@@ -37,7 +37,8 @@ func (f *File) findHeader(wanted []string) error {
 	var best, h header
 	widestNames := 0
 	for line := range bytes.Lines(f.text) {
-		if h.line++; h.line > maxTitleLines {
+		h.line++
+		if h.line > maxTitleLines {
 			break
 		}
 		for _, h.separator = range ",;\t|" {

@@ -141,7 +141,8 @@ func (f *File) hasTooManyRows() bool {
 	}
 	n := 0
 	for range f.Rows() {
-		if n++; n > MaxRows {
+		n++
+		if n > MaxRows {
 			return true
 		}
 	}

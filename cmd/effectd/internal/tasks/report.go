@@ -88,7 +88,8 @@ func (c *ReportCmd) buildRequest(e *cli.Env) (r wire.ReportRequest, err error) {
 		return r, err
 	}
 	if c.Task != nil {
-		if r.TaskID = events.TaskID(*c.Task); r.TaskID == "" {
+		r.TaskID = events.TaskID(*c.Task)
+		if r.TaskID == "" {
 			return r, clierr.Usage("the value of --task is empty", "specify a task, or omit the flag to count all tasks")
 		}
 	}
@@ -132,7 +133,8 @@ func printReportRows(p *cli.Page, r *wire.Report, by []wire.Dimension) {
 	}
 	var labels []string
 	for _, d := range by {
-		if labels = append(labels, strings.ToUpper(string(d))); d == wire.ByTask {
+		labels = append(labels, strings.ToUpper(string(d)))
+		if d == wire.ByTask {
 			labels = append(labels, "PARENT")
 		}
 	}
@@ -140,7 +142,8 @@ func printReportRows(p *cli.Page, r *wire.Report, by []wire.Dimension) {
 	for i := range r.Items {
 		labels = labels[:0]
 		for _, d := range by {
-			if labels = append(labels, r.Items[i].Label(d)); d == wire.ByTask {
+			labels = append(labels, r.Items[i].Label(d))
+			if d == wire.ByTask {
 				labels = append(labels, string(r.Items[i].Parent))
 			}
 		}

@@ -136,7 +136,8 @@ func (f limitFlag) parseAs(e *cli.Env, typed, full, example string) (events.Task
 		return events.TaskLimit{}, err
 	}
 	l, err := parseLimit(units, full)
-	if l.Over = f.over; err != nil {
+	l.Over = f.over
+	if err != nil {
 		return l, clierr.Usage("--"+f.name+" "+cli.Sanitize(typed+": "+err.Error()), "for example, --"+f.name+" "+example)
 	}
 	return l, nil

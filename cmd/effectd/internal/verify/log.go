@@ -200,7 +200,8 @@ func (ar *auditRun) readBatches(yield func([]record) bool) {
 		t.body, t.err = ar.File.Body()
 		t.done, t.total = ar.File.Progress()
 		part = append(part, t)
-		if size += len(t.body); size < batchBytes && len(part) < 1024 && t.err == nil {
+		size += len(t.body)
+		if size < batchBytes && len(part) < 1024 && t.err == nil {
 			continue
 		}
 		if !yield(part) || t.err != nil {

@@ -50,7 +50,8 @@ func ListInStates(ctx context.Context, l *client.Client, r wire.ListRequest, sta
 					all, seen[x.EffectID] = append(all, x), true
 				}
 			}
-			if r.Cursor = list.Cursor; r.Cursor == "" {
+			r.Cursor = list.Cursor
+			if r.Cursor == "" {
 				break
 			}
 		}

@@ -38,7 +38,8 @@ func FetchPassport(ctx context.Context, l *client.Client, r wire.InclusionReques
 				p.Events = append(p.Events, item)
 			}
 		}
-		if cursor = page.Cursor; cursor == "" {
+		cursor = page.Cursor
+		if cursor == "" {
 			return p, nil
 		}
 	}

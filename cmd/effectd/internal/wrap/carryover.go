@@ -17,7 +17,8 @@ import (
 // follow [Plan.Inspect]. The directory is nil for a new ledger.
 func (p *Plan) CheckCarryOver(h *home.Home) error {
 	for _, s := range p.wrapped() {
-		if s.Left = p.checkSteps(s); s.Left != nil {
+		s.Left = p.checkSteps(s)
+		if s.Left != nil {
 			continue
 		}
 		if slices.Contains(p.Record.Servers, s.known) {

@@ -42,7 +42,8 @@ func isMissing(path string) bool {
 // identify sets the checksums by which the server is compared with earlier ones. They stay empty
 // if the entry cannot be launched, and then it is not imported.
 func (s *Server) identify(getenv func(string) string) {
-	if s.launch, s.launchErr = s.original.Launch(getenv); s.launchErr == nil {
+	s.launch, s.launchErr = s.original.Launch(getenv)
+	if s.launchErr == nil {
 		s.address = checksum(fmt.Appendf(nil, "%q %q", s.original.Address(), s.launch.Substituted))
 		s.settings = checksum(fmt.Appendf(nil, "%q %q", s.launch.Env, s.launch.Headers))
 	}
@@ -81,7 +82,8 @@ func (p *Plan) findOrigins(all []*Server) {
 
 // declareOrigin records the owner's statement that the server has the steps of an earlier one.
 func (s *Server) declareOrigin(o origin) {
-	if s.isDeclaredSame = true; !o.server.sharesSteps(s.origin.server) {
+	s.isDeclaredSame = true
+	if !o.server.sharesSteps(s.origin.server) {
 		s.origin, s.seen = o, sighting{}
 	}
 }

@@ -71,7 +71,8 @@ func NewPlan(f *clientconfig.File, l Ledger, c Selection, getenv func(string) st
 	for i, e := range f.Entries {
 		s := &Server{Name: e.Name, entry: e, original: original.Entries[i], place: placeOf(f, e), isDeclaredNew: slices.Contains(c.NewOperations, e.Name)}
 		s.identify(getenv)
-		if p.all = append(p.all, s); len(c.Only) == 0 || slices.Contains(c.Only, s.Name) {
+		p.all = append(p.all, s)
+		if len(c.Only) == 0 || slices.Contains(c.Only, s.Name) {
 			p.Servers = append(p.Servers, s)
 		}
 	}
@@ -113,7 +114,8 @@ func (p *Plan) Inspect(ctx context.Context, getenv func(string) string, plain []
 	var all errgroup.Group
 	all.SetLimit(4)
 	for _, s := range p.wrapped() {
-		if s.plain = slices.Clone(s.earlier.Plain); plain != nil {
+		s.plain = slices.Clone(s.earlier.Plain)
+		if plain != nil {
 			s.plain = s.ownNames(plain)
 		}
 		all.Go(func() error {
@@ -234,7 +236,8 @@ func (p *Plan) remember(s *Server) {
 	for _, old := range s.leftBehind {
 		old.IsReplaced = old.sharesSteps(known)
 	}
-	if p.entries[s.entry] = (origin{p.Record, known, o}); !slices.Contains(p.Record.Servers, known) {
+	p.entries[s.entry] = (origin{p.Record, known, o})
+	if !slices.Contains(p.Record.Servers, known) {
 		p.Record.Servers = append(p.Record.Servers, known)
 	}
 	records := &p.ledger.Records

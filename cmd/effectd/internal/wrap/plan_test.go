@@ -128,7 +128,8 @@ func (p *project) wrapAll(c Choices) ([]Report, error) {
 	if err = plan.Choose(c); err == nil && p.isDryRun {
 		err = plan.SpareWaitingCalls(p.home)
 	}
-	if p.abandoned = plan.AbandonedCalls(); err == nil && !plan.IsEmpty() {
+	p.abandoned = plan.AbandonedCalls()
+	if err == nil && !plan.IsEmpty() {
 		if _, err = plan.Install(p.home, p.apply); err == nil && !p.isDryRun {
 			p.warnings, err = plan.Write(p.home, "/bin/effectd")
 		}

@@ -35,8 +35,11 @@ func (p *Plan) Reports(data, homeDir string) (all []Report) {
 		for _, c := range s.candidates {
 			if c.ReadOnly {
 				r.Reads = append(r.Reads, c.Source)
-			} else if r.Writes = append(r.Writes, c.Source); c.LooksReadOnly {
-				r.Suggested = append(r.Suggested, c.Source)
+			} else {
+				r.Writes = append(r.Writes, c.Source)
+				if c.LooksReadOnly {
+					r.Suggested = append(r.Suggested, c.Source)
+				}
 			}
 		}
 		if len(s.dropped) > 0 {

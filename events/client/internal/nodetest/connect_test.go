@@ -16,7 +16,8 @@ type stallingDialer struct {
 }
 
 func (s *stallingDialer) Dial(network, address string) (net.Conn, error) {
-	if s.dials++; s.dials == 1 {
+	s.dials++
+	if s.dials == 1 {
 		address = s.silent.Addr().String()
 	}
 	return net.Dial(network, address)

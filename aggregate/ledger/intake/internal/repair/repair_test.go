@@ -66,7 +66,8 @@ func (c *cluster) fill() []string {
 	}
 	all := c.requests()
 	c.remove(10, 11, uint64(len(all)))
-	if all = c.requests(); len(all) <= batchRequests || !strings.HasPrefix(all[1], "2 effects.requests.main.raw ") {
+	all = c.requests()
+	if len(all) <= batchRequests || !strings.HasPrefix(all[1], "2 effects.requests.main.raw ") {
 		c.Fatalf("the queue has %q, want more than a batch, and no forged origin", all)
 	}
 	return all

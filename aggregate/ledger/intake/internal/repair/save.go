@@ -110,7 +110,8 @@ func (r *Repairer) save(ctx context.Context, queue *jetstream.StreamInfo, replic
 	err = source.walk(ctx, 0, func(batch []*Request) error {
 		var copies []*nats.Msg
 		for _, m := range batch {
-			if position++; position <= saved.stored {
+			position++
+			if position <= saved.stored {
 				continue
 			}
 			if err := source.fillInTime(ctx, m); err != nil {

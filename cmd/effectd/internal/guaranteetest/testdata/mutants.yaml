@@ -872,8 +872,8 @@ once overlooks a nested call:
 denied request reads as done:
   guarantee: A queued request that reuses a step
   file: events/client/stepcall.go
-  old: if denial := e.RequestError(); denial != nil {
-  new: if denial := e.RequestError(); denial != nil { e.Request = nil }; if denial := e.RequestError(); denial != nil {
+  old: "if denial := e.RequestError(); denial != nil {"
+  new: "if denial := e.RequestError(); denial != nil {\n\t\te.Request = nil\n\t}\n\tif denial := e.RequestError(); denial != nil {"
   test: events/client.TestEarlierEffectIsNotTheResultOfAQueuedRequest
 
 one request retries twice:

@@ -122,7 +122,8 @@ func TestAskLastsUntilItsToolIsNamed(t *testing.T) {
 		o := newOptions()
 		o.Allow, o.Ask, o.Forget = strings.Fields(run.allow), strings.Fields(run.ask), strings.Fields(run.forget)
 		var r []Report
-		if text, r = mustGuard(t, text, o); strings.Join(r[0].Ask, " ") != run.want {
+		text, r = mustGuard(t, text, o)
+		if strings.Join(r[0].Ask, " ") != run.want {
 			t.Errorf("after %+v, --ask = %q, want %q", run, r[0].Ask, run.want)
 		}
 	}

@@ -59,7 +59,8 @@ func (o *Options) guardRemote(e *clientconfig.Entry, d clientconfig.Draft, words
 	}
 	urlFlag := "--url"
 	if canHoldSecret(d.Scalar(member)) {
-		if urlFlag = "--url-env"; !d.Has(env) {
+		urlFlag = "--url-env"
+		if !d.Has(env) {
 			d.Add(member, env, "{}")
 		}
 		d.Child(env).Add("", urlVariable, d.Get(member))

@@ -65,7 +65,8 @@ func (l *Ledger) Admit(ctx context.Context, x wire.Effect) (guard.Claim, error) 
 func (l *Ledger) receive(ctx context.Context, c *claim, x wire.Effect) (err error) {
 	for {
 		if c.message, err = c.subscription.NextMsg(claimPoll); err == nil {
-			if c.request = (wire.ExecRequest{}); json.Unmarshal(c.message.Data, &c.request) == nil && c.isFor(x) {
+			c.request = (wire.ExecRequest{})
+			if json.Unmarshal(c.message.Data, &c.request) == nil && c.isFor(x) {
 				return nil
 			}
 			continue

@@ -89,7 +89,8 @@ func (l *Ledger) connect(ctx context.Context) (link, error) {
 
 func (l *Ledger) redial(ctx context.Context) (err error) {
 	l.link.close()
-	if l.link = (link{task: l.link.task}); ctx.Err() == nil {
+	l.link = (link{task: l.link.task})
+	if ctx.Err() == nil {
 		_, err = l.SetUp(ctx)
 	}
 	if err == nil {

@@ -36,11 +36,13 @@ func findTask(ctx context.Context, c *client.Client) (newest wire.Task, number i
 		page, err := c.TaskList(ctx, r)
 		for _, t := range page.Items {
 			n, _ := strconv.Atoi(strings.TrimPrefix(string(t.TaskID), string(producer)+"."))
-			if n = max(n, 1); t.TaskID == taskID(n) && t.Parent == "" && n > number {
+			n = max(n, 1)
+			if t.TaskID == taskID(n) && t.Parent == "" && n > number {
 				newest, number = t, n
 			}
 		}
-		if r.Cursor = events.TaskID(page.Cursor); err != nil || r.Cursor == "" {
+		r.Cursor = events.TaskID(page.Cursor)
+		if err != nil || r.Cursor == "" {
 			return newest, number, err
 		}
 	}
@@ -60,12 +62,14 @@ func (n Node) renewTask(ctx context.Context) (id events.TaskID, err error) {
 		}
 		expiry, calls := time.Now().Add(taskLife).UTC().Format(time.RFC3339Nano), int64(taskCalls)
 		if left := time.Until(t.ExpiresAt.Time()); t.Closed == nil && left > 0 {
-			if id = t.TaskID; left < taskRenewal {
+			id = t.TaskID
+			if left < taskRenewal {
 				_, err = c.TaskAmend(ctx, wire.TaskAmendRequest{TaskID: id, ExpiresAt: expiry})
 			}
 			return err
 		}
-		if id = taskID(number + 1); number > 0 {
+		id = taskID(number + 1)
+		if number > 0 {
 			if err := n.checkReplaceable(ctx, c, t, id); err != nil {
 				return err
 			}

@@ -116,7 +116,8 @@ func (a *account) advise() (advice string, isCurable bool) {
 func (a *account) load() (g grant, r *rejection, isUsable bool) {
 	text, _ := os.ReadFile(a.file) // a sign-in replaces a missing or damaged file
 	g = decode[grant](text)
-	if r = a.rejection.Load(); r != nil && r.token == g.AccessToken {
+	r = a.rejection.Load()
+	if r != nil && r.token == g.AccessToken {
 		return g, r, false
 	}
 	return g, nil, g.RenewAt.IsZero() || time.Now().Before(g.RenewAt)

@@ -37,7 +37,8 @@ func newService(t *testing.T, o mcp.StreamableHTTPOptions) *service {
 	handler := mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return s.Server }, &o)
 	s.web = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
-		if r.Body = io.NopCloser(bytes.NewReader(body)); bytes.Contains(body, []byte(`"tools/call"`)) {
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		if bytes.Contains(body, []byte(`"tools/call"`)) {
 			s.calls.Add(1)
 			if fault := s.fault.Swap(nil); fault != nil {
 				(*fault)(w, r)
@@ -102,7 +103,8 @@ func (s *service) connect(t *testing.T, revision string, o Options) *agent {
 	if s.web.URL == "" {
 		s.web.Start()
 	}
-	if o.URL = s.web.URL + "/mcp?key=secret"; o.Data == "" {
+	o.URL = s.web.URL + "/mcp?key=secret"
+	if o.Data == "" {
 		// With an Idempotency-Key, net/http would repeat a POST after a lost connection.
 		o.Header = http.Header{"Authorization": {"Bearer secret"}, "Idempotency-Key": {"1"}}
 	}
@@ -212,7 +214,8 @@ func TestNoCallIsSentTwice(t *testing.T) {
 	for _, revision := range []string{sessionRevision, statelessRevision} {
 		for _, isHTTP2 := range []bool{false, true} {
 			s := newService(t, mcp.StreamableHTTPOptions{Stateless: revision == statelessRevision})
-			if s.web.EnableHTTP2 = isHTTP2; isHTTP2 {
+			s.web.EnableHTTP2 = isHTTP2
+			if isHTTP2 {
 				s.web.StartTLS()
 			}
 			a := s.connect(t, revision, Options{})

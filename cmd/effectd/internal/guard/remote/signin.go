@@ -71,7 +71,8 @@ func (a *account) signIn(g *grant) error {
 	defer cancel()
 	resource, challenge := a.findResource(ctx, config.Client, g.Challenge)
 	refusal := &http.Response{StatusCode: http.StatusUnauthorized, Header: http.Header{"Www-Authenticate": challenge}, Body: http.NoBody}
-	switch err = handler.Authorize(ctx, &http.Request{URL: resource}, refusal); {
+	err = handler.Authorize(ctx, &http.Request{URL: resource}, refusal)
+	switch {
 	case err == nil:
 		return nil
 	case hasLink:

@@ -31,13 +31,15 @@ func (st *stream) read(body io.Reader, handle func(data []byte) (isDone bool)) {
 	id, isMessage := st.lastID, true
 	for lines.Scan() && len(data) < maxMessageBytes {
 		if len(lines.Bytes()) == 0 {
-			if st.lastID = id; isMessage && handle(data) {
+			st.lastID = id
+			if isMessage && handle(data) {
 				return
 			}
 			data, isMessage = nil, true
 		}
 		field, value, _ := bytes.Cut(bytes.TrimPrefix(lines.Bytes(), []byte("\ufeff")), []byte(":"))
-		switch value = bytes.TrimPrefix(value, []byte(" ")); string(field) {
+		value = bytes.TrimPrefix(value, []byte(" "))
+		switch string(field) {
 		case "data":
 			data = append(append(data, value...), '\n')
 		case "event":
