@@ -12,12 +12,10 @@ import (
 	"strings"
 	"testing"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// mutatedSections lists the sections of the page in which every guarantee needs a mutant.
+// mutatedSections lists the sections in which every guarantee needs a mutant.
 var mutatedSections = []string{"At-most-once sending", "Retries", "Replacements", "Calls", "Duplicates", "Budgets and authority"}
 
 // A mutant is a change to the source that violates a guarantee. testdata/mutants.yaml describes the
@@ -26,11 +24,7 @@ type mutant struct{ Guarantee, File, Old, New, Test string }
 
 func readMutants(t *testing.T) (all map[string]mutant) {
 	t.Helper()
-	decoder := yaml.NewDecoder(strings.NewReader(readFile(t, "testdata/mutants.yaml")))
-	decoder.KnownFields(true)
-	if err := decoder.Decode(&all); err != nil {
-		t.Fatalf("testdata/mutants.yaml: %v", err)
-	}
+	readYAML(t, "testdata/mutants.yaml", &all)
 	return all
 }
 
@@ -44,40 +38,40 @@ func (m mutant) apply(t *testing.T) string {
 	return strings.Replace(source, m.Old, m.New, 1)
 }
 
-// citation returns the row of the mutant's guarantee, and the row's citation of the mutant's test.
-func (m mutant) citation(t *testing.T, rows []row) (row, citation) {
+// citation returns the mutant's guarantee, and the guarantee's citation of the mutant's test.
+func (m mutant) citation(t *testing.T, guarantees []guarantee) (guarantee, citation) {
 	t.Helper()
-	matching := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return !strings.HasPrefix(r.cells[0], m.Guarantee) })
+	matching := slices.DeleteFunc(slices.Clone(guarantees), func(g guarantee) bool { return !strings.HasPrefix(g.Text, m.Guarantee) })
 	if len(matching) != 1 {
-		t.Fatalf("%d rows of the page start with %q, want 1", len(matching), m.Guarantee)
+		t.Fatalf("%d guarantees start with %q, want 1", len(matching), m.Guarantee)
 	}
-	cited := citations(matching[0].cells[2])
-	i := slices.IndexFunc(cited, func(c citation) bool { return c.dir+"."+c.name == m.Test })
+	g := matching[0]
+	i := slices.IndexFunc(g.Tests, func(c citation) bool { return c.dir+"."+c.name == m.Test })
 	if i < 0 {
-		t.Fatalf("the row %q does not cite %s", m.Guarantee, m.Test)
+		t.Fatalf("the guarantee %q does not cite %s", m.Guarantee, m.Test)
 	}
-	return matching[0], cited[i]
+	return g, g.Tests[i]
 }
 
 // Every mutant still applies and names a test that its guarantee cites, and every guarantee about
 // sending once, money and authority has a mutant.
-func TestMutantsMatchSourceAndPage(t *testing.T) {
-	rows, mutated := readRows(t), map[string]bool{}
+func TestMutantsMatchSourceAndGuarantees(t *testing.T) {
+	guarantees, mutated := readGuarantees(t), map[string]bool{}
 	for name, m := range readMutants(t) {
 		t.Run(name, func(t *testing.T) {
-			r, _ := m.citation(t, rows)
-			mutated[r.cells[0]] = true
+			g, _ := m.citation(t, guarantees)
+			mutated[g.Text] = true
 			m.apply(t)
 		})
 	}
 	for _, section := range mutatedSections {
-		if !slices.ContainsFunc(rows, func(r row) bool { return r.section == section }) {
-			t.Errorf("the page has no section %q", section)
+		if !slices.ContainsFunc(guarantees, func(g guarantee) bool { return g.section == section }) {
+			t.Errorf("testdata/guarantees.yaml has no section %q", section)
 		}
 	}
-	for _, r := range rows {
-		if slices.Contains(mutatedSections, r.section) && !mutated[r.cells[0]] {
-			t.Errorf("testdata/mutants.yaml has no mutant for the guarantee %q", r.cells[0])
+	for _, g := range guarantees {
+		if slices.Contains(mutatedSections, g.section) && !mutated[g.Text] {
+			t.Errorf("testdata/mutants.yaml has no mutant for the guarantee %q", g.Text)
 		}
 	}
 }
@@ -85,14 +79,14 @@ func TestMutantsMatchSourceAndPage(t *testing.T) {
 // Each mutant's test passes without the mutant, and fails with it.
 func TestMutantsAreCaught(t *testing.T) {
 	tiertest.Soak(t)
-	rows, mutants, passed := readRows(t), readMutants(t), map[citation]bool{}
+	guarantees, mutants, passed := readGuarantees(t), readMutants(t), map[citation]bool{}
 	switchDir := t.TempDir()
 	overlay, isShared := writeSharedOverlay(t, mutants, filepath.Join(switchDir, "switch"))
 	shared := newBuild(t, overlay)
 	for _, name := range slices.Sorted(maps.Keys(mutants)) {
 		t.Run(name, func(t *testing.T) {
 			m := mutants[name]
-			_, test := m.citation(t, rows)
+			_, test := m.citation(t, guarantees)
 			if !passed[test] {
 				writeFile(t, switchDir, "switch", "")
 				if verdict, output := shared.runTest(t, test); verdict != "pass" {

@@ -1,10 +1,10 @@
 # Each mutant is a small change to the source that violates a guarantee of
-# docs/verification.md. See ../README.md.
+# guarantees.yaml. See ../README.md.
 #
-#   guarantee  the first words of the guarantee's row
+#   guarantee  the first words of the guarantee
 #   file, old  the text to replace, which must occur exactly once in the file
 #   new        its replacement
-#   test       the test that must fail, which the row must cite
+#   test       the test that must fail, which the guarantee must cite
 
 # At-most-once sending
 

@@ -2,6 +2,7 @@ package guaranteetest
 
 import (
 	"cmp"
+	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -12,79 +13,78 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"go.yaml.in/yaml/v3"
 )
 
-const (
-	root     = "../../../.."
-	pageFile = root + "/docs/verification.md"
-)
+const root = "../../../.."
 
 var (
-	citedTestPattern = regexp.MustCompile("`([a-z0-9/]+)\\.(Test\\w+)`(?: \\((system|soak)\\))?")
-	citedFilePattern = regexp.MustCompile("`([a-z0-9_/]+(?:\\.go|/))`")
+	testPattern = regexp.MustCompile(`^([a-z0-9/]+)\.(Test\w+)(?: \((system|soak)\))?$`)
+	codePattern = regexp.MustCompile(`^[a-z0-9_/]+(?:\.go|/)$`)
 )
 
-// A row is one row of a table of guarantees on the page.
-type row struct {
+// A guarantee is an entry of testdata/guarantees.yaml, which describes the fields.
+type guarantee struct {
+	Text  string `yaml:"guarantee"`
+	Code  []string
+	Tests []citation
+
 	section string
-	cells   []string // always three
 }
 
-func readRows(t *testing.T) (rows []row) {
+func readGuarantees(t *testing.T) (all []guarantee) {
 	t.Helper()
-	section, listsGuarantees := "", false
-	for line := range strings.Lines(readFile(t, pageFile)) {
-		if heading, ok := strings.CutPrefix(line, "## "); ok {
-			section = strings.TrimSpace(heading)
-		}
-		if isHeader := strings.Contains(line, "| verified by |"); isHeader || !strings.HasPrefix(line, "| ") {
-			listsGuarantees = isHeader
-			continue
-		}
-		if !listsGuarantees || strings.HasPrefix(line, "| ---") {
-			continue
-		}
-		cells := strings.Split(strings.Trim(line, "| \n"), " | ")
-		if len(cells) != 3 {
-			t.Fatalf("the row has %d cells, want 3: %s", len(cells), line)
-		}
-		rows = append(rows, row{section, cells})
+	var sections []struct {
+		Section    string
+		Guarantees []guarantee
 	}
-	return rows
-}
-
-// A citation is a test as the page names it.
-type citation struct{ dir, name, tier string }
-
-func citations(text string) (all []citation) {
-	for _, m := range citedTestPattern.FindAllStringSubmatch(text, -1) {
-		all = append(all, citation{m[1], m[2], cmp.Or(m[3], "default")})
+	readYAML(t, "testdata/guarantees.yaml", &sections)
+	for _, s := range sections {
+		for _, g := range s.Guarantees {
+			g.section = s.Section
+			all = append(all, g)
+		}
 	}
 	return all
 }
 
-// Every file and test cited in docs/verification.md exists, and each test is cited with its
-// correct tier. Each guarantee cites a test and a file.
-func TestGuaranteesPageCitesExistingFilesAndTests(t *testing.T) {
-	page, rows := readFile(t, pageFile), readRows(t)
-	if len(rows) < 30 {
-		t.Errorf("the page has %d rows, want at least 30", len(rows))
+// A citation names a test and its tier.
+type citation struct{ dir, name, tier string }
+
+func (c *citation) UnmarshalText(text []byte) error {
+	m := testPattern.FindStringSubmatch(string(text))
+	if m == nil {
+		return fmt.Errorf("the test is %q, want DIRECTORY.NAME and an optional (system) or (soak)", text)
 	}
-	for _, r := range rows {
-		if left := strings.Trim(citedTestPattern.ReplaceAllString(r.cells[2], ""), ", "); left != "" || r.cells[2] == "" {
-			t.Errorf("the last cell is %q, want a list of tests", r.cells[2])
-		}
-		if !citedFilePattern.MatchString(r.cells[1]) {
-			t.Errorf("the guarantee %q cites no file", r.cells[0])
-		}
+	*c = citation{m[1], m[2], cmp.Or(m[3], "default")}
+	return nil
+}
+
+// Each guarantee cites a test and a file. They exist, and each test is cited with its correct tier.
+// The same holds for the tests and files that docs/verification.md cites.
+func TestCitedFilesAndTestsExist(t *testing.T) {
+	guarantees := readGuarantees(t)
+	if len(guarantees) < 30 {
+		t.Errorf("found %d guarantees, want at least 30", len(guarantees))
 	}
-	for _, m := range citedFilePattern.FindAllStringSubmatch(page, -1) {
-		if _, err := os.Stat(filepath.Join(root, m[1])); err != nil {
+	files, tests := readPageCitations(t)
+	for _, g := range guarantees {
+		if g.Text == "" || len(g.Code) == 0 || len(g.Tests) == 0 {
+			t.Errorf("the guarantee %q cites %d files and %d tests, want a text and at least one of each", g.Text, len(g.Code), len(g.Tests))
+		}
+		files, tests = append(files, g.Code...), append(tests, g.Tests...)
+	}
+	for _, file := range files {
+		if !codePattern.MatchString(file) {
+			t.Errorf("the code is %q, want a Go file or a directory with a final slash", file)
+		}
+		if _, err := os.Stat(filepath.Join(root, file)); err != nil {
 			t.Error(err)
 		}
 	}
 	packages := map[string]map[string]string{}
-	for _, c := range citations(page) {
+	for _, c := range tests {
 		if packages[c.dir] == nil {
 			packages[c.dir] = parseTestTiers(t, filepath.Join(root, c.dir))
 		}
@@ -95,6 +95,32 @@ func TestGuaranteesPageCitesExistingFilesAndTests(t *testing.T) {
 		default:
 			t.Errorf("%s.%s is in the %s tier, but is cited for the %s tier", c.dir, c.name, tier, c.tier)
 		}
+	}
+}
+
+// readPageCitations returns the files and tests that docs/verification.md names in code spans.
+func readPageCitations(t *testing.T) (files []string, tests []citation) {
+	t.Helper()
+	span := regexp.MustCompile("`([^`\\s]+)`( \\((?:system|soak)\\))?")
+	for _, m := range span.FindAllStringSubmatch(readFile(t, root+"/docs/verification.md"), -1) {
+		var c citation
+		if c.UnmarshalText([]byte(m[1]+m[2])) == nil {
+			tests = append(tests, c)
+		}
+		if codePattern.MatchString(m[1]) {
+			files = append(files, m[1])
+		}
+	}
+	return files, tests
+}
+
+// readYAML decodes a file, and fails on an unknown field.
+func readYAML(t *testing.T, file string, into any) {
+	t.Helper()
+	decoder := yaml.NewDecoder(strings.NewReader(readFile(t, file)))
+	decoder.KnownFields(true)
+	if err := decoder.Decode(into); err != nil {
+		t.Fatalf("%s: %v", file, err)
 	}
 }
 
