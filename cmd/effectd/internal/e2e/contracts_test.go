@@ -11,12 +11,12 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/go-json-experiment/json"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/cmd/effectd/internal/node"
@@ -57,51 +57,58 @@ func TestInitHelpListsContracts(t *testing.T) {
 	}
 }
 
-// responseRowPattern matches a table row in docs/reference/contracts.md. It captures the HTTP
-// status, an optional header or body, and the documented outcome for that response.
-var responseRowPattern = regexp.MustCompile("^\\| `([0-9]{3})`(?: `([a-z-]+): (.*)`| `(.*)`)? \\| ([a-z_]+(?:, accepted|, retryable)?)")
+// A documentedResponse is a test case in contracts/testdata, to which docs/reference/contracts.md
+// refers its readers.
+type documentedResponse struct {
+	Status  int64
+	Headers map[string]string
+	Body    string
+	Proves  string // the outcome, followed by ", accepted" or ", retryable" if that applies
+	Note    string // for readers, and not checked
+}
 
-// Each contract classifies responses as docs/reference/contracts.md describes.
+// Each contract classifies responses as its file in contracts/testdata describes.
 func TestContractsClassifyDocumentedResponses(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile(repoDir + "/docs/reference/contracts.md")
-	if err != nil {
-		t.Fatal(err)
+	const dir = programDir + "/contracts/testdata/"
+	names := node.ContractNames(bundledFiles)
+	if files, err := os.ReadDir(dir); err != nil || len(files) != len(names) {
+		t.Errorf("found %d files of responses (error %v), want one for each of the %d contracts", len(files), err, len(names))
 	}
-	rows := map[string]int{}
-	var c *operation.Contract
-	for line := range strings.Lines(string(page)) {
-		if name, ok := strings.CutPrefix(strings.TrimSpace(line), "## `"); ok {
-			name = strings.TrimSuffix(name, "`")
-			if c, err = operation.Propose(name, []byte(contractText(t, name))); err != nil {
-				t.Fatal(err)
+	for _, name := range names {
+		c, err := operation.Propose(name, []byte(contractText(t, name)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, err := os.ReadFile(dir + name + ".yaml")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var responses []documentedResponse
+		decoder := yaml.NewDecoder(bytes.NewReader(text))
+		decoder.KnownFields(true)
+		if err := decoder.Decode(&responses); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if len(responses) < 4 {
+			t.Errorf("%s has %d documented responses, want at least 4", name, len(responses))
+		}
+		for _, r := range responses {
+			if r.Status < 100 || r.Status > 999 {
+				t.Errorf("%s: status = %d, want three digits", name, r.Status)
 			}
-		}
-		if c == nil || !strings.HasPrefix(line, "| `") {
-			continue
-		}
-		row := responseRowPattern.FindStringSubmatch(line)
-		if row == nil {
-			t.Fatalf("%s: cannot parse %s", c.Name, line)
-		}
-		rows[string(c.Name)]++
-		status, _ := strconv.ParseInt(row[1], 10, 64)
-		response := operation.Response{Status: status, Headers: map[string]string{row[2]: row[3]}, Body: []byte(row[4])}
-		verdict, _ := c.Classify(response, operation.Input{Precondition: c.SamplePrecondition("u1")})
-		got := cmp.Or(string(verdict.Outcome), "unknown")
-		if verdict.Outcome == events.OutcomeSucceeded && verdict.Means == events.MeansAccepted {
-			got += ", accepted"
-		}
-		if verdict.Retry {
-			got += ", retryable"
-		}
-		if got != row[5] {
-			t.Errorf("%s concludes %q for %s", c.Name, got, line)
-		}
-	}
-	for _, name := range node.ContractNames(bundledFiles) {
-		if rows[name] < 4 {
-			t.Errorf("%s: only %d responses are documented", name, rows[name])
+			response := operation.Response{Status: r.Status, Headers: r.Headers, Body: []byte(r.Body)}
+			verdict, _ := c.Classify(response, operation.Input{Precondition: c.SamplePrecondition("u1")})
+			got := cmp.Or(string(verdict.Outcome), "unknown")
+			if verdict.Outcome == events.OutcomeSucceeded && verdict.Means == events.MeansAccepted {
+				got += ", accepted"
+			}
+			if verdict.Retry {
+				got += ", retryable"
+			}
+			if got != r.Proves {
+				t.Errorf("%s concludes %q from %d %v %s, want %q", name, got, r.Status, r.Headers, r.Body, r.Proves)
+			}
 		}
 	}
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"io/fs"
+	"path"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -15,13 +16,13 @@ import (
 
 // ContractNames returns the sorted names of the operation files that "init --example" can write.
 func ContractNames(bundled fs.FS) []string {
-	files, err := fs.ReadDir(bundled, "contracts")
+	files, err := fs.Glob(bundled, "contracts/*.yaml")
 	if err != nil {
-		panic(err) // cannot happen, because the directory is embedded in the binary
+		panic(err) // cannot happen, because the pattern is valid
 	}
 	names := make([]string, len(files))
 	for i, f := range files {
-		names[i] = strings.TrimSuffix(f.Name(), ".yaml")
+		names[i] = strings.TrimSuffix(path.Base(f), ".yaml")
 	}
 	return names
 }

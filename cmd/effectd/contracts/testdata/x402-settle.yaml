@@ -1,0 +1,45 @@
+# What each response proves under ../x402-settle.yaml.
+# TestContractsClassifyDocumentedResponses checks these cases.
+
+- status: 200
+  body: '{"success": true, "transaction": "0x12ab"}'
+  proves: succeeded
+
+- status: 200
+  body: '{"success": false, "errorReason": "insufficient_funds", "transaction": ""}'
+  proves: no_effect
+  note: this request broadcast nothing. The authorization stays valid until it expires
+
+- status: 200
+  body: '{"success": false, "errorReason": "invalid_exact_evm_recipient_mismatch", "transaction": ""}'
+  proves: no_effect
+
+- status: 200
+  body: '{"success": false, "errorReason": "invalid_exact_evm_insufficient_balance", "transaction": ""}'
+  proves: unknown
+  note: a failed broadcast has the same name
+
+- status: 200
+  body: '{"success": false, "errorReason": "unexpected_settle_error", "transaction": ""}'
+  proves: unknown
+  note: it may have been broadcast
+
+- status: 400
+  body: '{"success": false, "errorReason": "settlement_pending", "transaction": "0x12ab"}'
+  proves: unknown
+  note: it was broadcast
+
+- status: 400
+  body: '{"success": false, "errorReason": "insufficient_funds", "transaction": "0x12ab"}'
+  proves: unknown
+
+- status: 401
+  proves: no_effect, retryable
+
+- status: 403
+  body: '{"message": "Forbidden"}'
+  proves: no_effect
+
+- status: 429
+  proves: no_effect, retryable
+  note: it comes from a gateway in front of the facilitator
