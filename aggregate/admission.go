@@ -9,6 +9,33 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Permits and admission
+//
+// Being allowed and being affordable are separate questions, and an approval can put hours between
+// a request and the answers. A permit records that the policy or the approvers allow one binding,
+// until an expiry. Admission consumes the permit, and reserves the effect's maximum cost in the
+// same event.
+//
+// For example, a permitted refund of USD 50 finds only USD 30 left in its task. The ledger records
+// the refusal, and the effect stays permitted, so the producer can repeat the request after an
+// operator has raised the budget. If the task has been closed instead, the effect ends as refused.
+//
+// Admission checks, in order, that the effect is still authorized (sending.go), is not paused
+// (pause.go), is no unapproved duplicate (businesskey.go), has an unfinished run, and fits its
+// budgets and limits (budget.go). The event records the intent: the digests of the binding, the
+// permit and the context, with the idempotency key and the reservation.
+//
+// A permit is issued and consumed at most once (A2), and an effect is admitted at most once (A3).
+// Admission respects the holders of a business key (A11) and every limit that no approval lifts
+// (A12).
+//
+// The chapter has no other file. See specification section 7, and "Permits" in section 11.
+//
+// Replay: Apply reaches [Effect.applyAdmissionRefused] and [State.policyContext]. In log format 1
+// it also runs [draft.buildAdmittedEvent], and stores the text of its errors. The rest, including a
+// permit's expiry, only decides new commands or builds views. aggregate/audit rechecks permits in
+// its permit.go and admissions in its admit.go, which need the same change.
+
 // permitTTLBeforeFormat5 is the default permit TTL of a ledger that was created before log format 5.
 const permitTTLBeforeFormat5 = 5 * time.Minute
 

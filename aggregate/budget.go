@@ -11,6 +11,32 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Budgets, limits and quotas
+//
+// An effect's cost is known only afterwards, so admission reserves its maximum cost in its task and
+// every ancestor. Settlement releases that reservation and charges the cost.
+//
+// For example, a task has USD 100, and an effect may cost USD 60. While it is unsettled, a second
+// such effect is not admitted. If the first settles at USD 25, the second fits.
+//
+// A budget caps a task's total in one unit, and an exposure cap its reserved amount. A limit caps
+// usage within a window of time, and an approval can lift a soft limit. The quota caps a producer's
+// unadmitted effects (A37).
+//
+// Reserved plus spent stays within the budget, except for recorded overruns (A1). The reserved
+// amount is exactly that of the admitted, dispatched and unknown effects (A5), and a claimed effect
+// keeps its share until it is settled (A6). An admission fits every limit that is not lifted (A12).
+//
+// This file has reservations, costs, the quota and the capacity that is reserved for small
+// backlogs. budget_limit.go checks limits and computes their windows, and budget_counter.go counts
+// their usage. See specification section 10, and "Quotas" in section 12.
+//
+// Replay: Apply reaches the updates of accounts and counters, [Task.setLimits] and the windows. It
+// also reaches [draft.reserve] and [draft.checkLimits], and stores the former's errors in log
+// format 1. [chargedCost], [resolveApprovers], the quota and the reserved capacity only decide new
+// commands. aggregate/audit rechecks accounts in its books.go, limits in its limits.go and costs in
+// its settle.go, which need the same change. It does not recheck the quota or the capacity.
+
 // reserve computes an effect's reservation in its task and every ancestor. If a budget or an
 // exposure cap cannot cover the reservation, it returns an error for the first check that fails.
 //

@@ -12,6 +12,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file counts the usage of each limit: the maximum cost of the unsettled effects, and the
+// settled costs until their windows end (invariant A12).
+
 // A Limit is one of a task's usage limits. ID identifies the counters that track the usage. Limits
 // with the same usage can share an ID; see [Task.setLimits]. A limit with a new ID starts with empty
 // counters.

@@ -11,6 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file checks an effect against its tasks' limits (invariant A12), applies changes of those
+// limits, and computes their windows.
+
 // limitViolation describes a limit that would be exceeded if an effect were admitted.
 type limitViolation struct {
 	wire.LimitStatus

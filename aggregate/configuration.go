@@ -12,6 +12,32 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Configuration
+//
+// A decision must not depend on the files that one node happens to have. So the owner's contracts,
+// policy, user list and limits are recorded in the log, and decisions read only those copies.
+// [rules] holds the first three, and is replaced as a whole on each change.
+//
+// For example, the owner changes the policy to forbid refunds above USD 500. [ChangePolicy] records
+// the whole text as the next revision. Every later decision uses it, including the claim of a
+// refund that was admitted before. [State.EndedByPolicy] shows beforehand which effects the change
+// would end.
+//
+// A contract is one version of an operation. A registered version never changes, and can only be
+// retired. A change can name the revision that it is based on, and is then refused if another
+// change came first. The chapter has no numbered invariant.
+//
+// This file has the lookups, the evaluation of the policy for one action, and [ApplyConfig].
+// configuration_commands.go decides the other changes, and the commands that open the ledger,
+// upgrade its format or record a node. Packages operation and policy define what the texts mean,
+// and user.go covers identities. See specification sections 11, 13.
+//
+// Replay: Apply reaches the methods of [rules], the lookups of users and contracts, and
+// [State.authorize]. It compiles contracts and evaluates the policy, so an edit in packages
+// operation and policy can change a replay too. It reaches none of configuration_commands.go.
+// aggregate/audit rechecks those commands' events, mostly in its rules.go, which needs the same
+// change.
+
 // rules contains the logged contracts, policy, users and pauses. It is immutable.
 type rules struct {
 	users  map[events.Actor]events.User

@@ -11,6 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file decides the commands that open the ledger, record its nodes, and change its limits,
+// keys, contracts, policy and user list.
+
 // systemSubject is the subject of events that the ledger itself emits.
 var systemSubject = eventEnvelope{tenant: events.SystemTenant, actor: events.SystemActor}
 
@@ -226,8 +229,8 @@ func checkUsers(users []events.User) *wire.Error {
 	return nil
 }
 
-// This file has what the log records only for an investigator. No rule depends on it, and a log
-// before format 7 omits it.
+// The rest of the file has what the log records only for an investigator. No rule depends on it,
+// and a log before format 7 omits it.
 
 // RecordStop records that an incarnation has shut down cleanly.
 type RecordStop struct{ events.Dispatcher }

@@ -14,6 +14,30 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Commands, events and the state
+//
+// The leader, its standbys and every later replay must derive the same state from the log. So a
+// command never changes a record itself. [State.Decide] runs it on a draft, which emits events, and
+// [State.evolve] folds each event into the state, exactly as it does for [State.Apply].
+//
+// For example, [CloseTask] checks the caller and emits one TaskClosed event. The fold marks the
+// task as closed. A replay repeats only the fold, and does not check the caller again.
+//
+// An entry is the events that the log stores together. Ledger time is the time of a decision, and
+// can be ahead of the wall clock. Folding a log in parts gives the same state as folding it at once
+// (A8). After a confirmation of the clock, an earlier send is not resubmitted (A23), and an earlier
+// admission is checked against its limits again (A24).
+//
+// This file has the draft and most command types, whose decide methods are in their chapters.
+// core_apply.go has the fold, core_state.go and core_effect.go the records, core_clock.go the
+// clock, core_formats.go the first log format of each rule, and core_check.go the state's
+// self-checks. See specification sections 3, 4.
+//
+// Replay: Apply reaches all of core_apply.go, the lookups of records, and most methods of [Effect]
+// and [Clock]. The state's digest covers the JSON of its records, so a new field can change it. Of
+// the draft, it reaches only the helpers that recompute an admission in log format 1.
+// aggregate/audit has its own state machine, clock and format numbers, which need the same change.
+
 // Input contains the external values that a decision depends on.
 type Input struct {
 	At events.Instant // ledger time

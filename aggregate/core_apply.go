@@ -9,6 +9,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file folds events into the state. Every function here is part of a replay, so a new behavior
+// needs a new log format; see core_formats.go.
+
 // Apply folds the next entry into the state. The caller must have verified the entry's sequence
 // number and hash chain.
 func (s *State) Apply(e *events.Stored) {

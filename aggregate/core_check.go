@@ -14,6 +14,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file has the state's self-checks: [State.Check] recomputes the accounts and counts from the
+// effects, and a [Trace] finds the entry at which two replays diverge.
+
 // Check verifies the state against invariants A1, A5 and A6. It uses the effects to recompute the
 // task accounts and the amounts reserved against limits, and returns an error for every
 // discrepancy. It also verifies that no record of a business key has been lost (invariant A11).

@@ -8,6 +8,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file converts between ledger time and the wall clock, and decides what a confirmation of the
+// clock puts in doubt (invariants A23 and A24).
+
 // A Clock converts between ledger time and the wall clock. It lists the log's confirmations of the
 // wall clock, oldest first. Without any, the two times are the same.
 type Clock []ClockConfirmation

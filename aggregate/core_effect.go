@@ -7,6 +7,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file has the records of an effect, of its step and of its run, and the predicates that all
+// chapters share.
+
 // Effect is the live record of one effect.
 type Effect struct {
 	ID        events.EffectID  `json:"id"`

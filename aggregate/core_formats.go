@@ -1,5 +1,7 @@
 package aggregate
 
+// This file names the rules that depend on the log format.
+
 // Each constant is the first log format that has a rule. A ledger in an earlier format must not write
 // what its readers do not know, and must fold its log as it always has.
 const (

@@ -9,6 +9,8 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
+// This file has the [State] and its [Head], branching, and the lookups of records.
+
 // State is the live state of the ledger as of a particular log entry (see [State.Seq]). Finished and
 // waiting records may be evicted to a [Snapshot], but this is transparent to callers.
 //

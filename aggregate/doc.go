@@ -12,20 +12,65 @@
 // copies it on write. The writer decides a sequence of commands on a branch, and discards the
 // branch if the append fails.
 //
-// # Files
+// # Chapters
 //
-//	admission.go advice.go advice_remedies.go approval.go approval_lifts.go approval_toolcall.go
-//	approval_view.go attention.go attention_dismiss.go attention_notdone.go budget.go budget_counter.go
-//	budget_limit.go businesskey.go businesskey_release.go businesskey_rivals.go businesskey_versions.go
-//	call.go call_finish.go collection.go configuration.go configuration_commands.go core.go
-//	core_apply.go core_check.go core_clock.go core_effect.go core_formats.go core_state.go doc.go
-//	evidence.go evidence_correct.go evidence_step.go pause.go pause_failures.go pause_hold.go repeat.go
-//	replacement.go request.go request_binding.go request_evaluation.go request_reference.go restore.go
-//	restore_alreadysent.go result.go retry.go retry_keeptrying.go retry_operator.go retry_reissue.go
-//	secret.go sending.go storage.go storage_capacity.go storage_index.go storage_snapshot.go task.go
-//	task_run.go unknown.go unknown_absence.go unknown_job.go unknown_operator.go unknown_resubmit.go
-//	unsent.go unsent_sweep.go user.go view.go view_totals.go waiting.go waiting_reports.go
-//	waiting_rows.go
+// A chapter is the file CHAPTER.go and any files CHAPTER_*.go. The first of them opens with the
+// chapter's problem, an example, its terms and its invariants. Begin with the life of an effect:
+//
+//	prepared ─▶ permitted ─▶ admitted ─▶ dispatched ─▶ settled
+//	    │           │                        │            ▲
+//	    └▶ refused ◀┘                        └▶ unknown ──┘
+//
+// An admitted effect that ends before its claim is settled as no_effect.
+//
+//	core           how a command becomes events, and how events become the state
+//	request        whether a request is valid, what it binds, and whether the policy allows it
+//	repeat         whether a request repeats an earlier one
+//	approval       who must approve an effect, and whether they have
+//	admission      how long a permit lasts, and whether it may be consumed
+//	sending        whether an effect may be claimed, resubmitted or retried
+//	result         whether the result of a send settles the effect or makes it unknown
+//	unknown        how a query, a resubmission, a webhook or an operator finds the outcome
+//
+// These chapters stop an effect, or continue its step:
+//
+//	unsent         how an unclaimed effect ends: withdrawn, revoked, expired or unauthorized
+//	pause          when a pause or a failing service holds effects back
+//	retry          when the producer, the ledger or an operator may make another attempt
+//	replacement    when a producer may correct a step's request
+//	evidence       what later evidence or an operator's correction changes after a settlement
+//	call           how an effect that its producer performs begins and ends
+//
+// These chapters decide who may do how much:
+//
+//	task           who may open, amend or close a task, and how a run ends
+//	budget         what an effect reserves and costs, and whether it fits budgets, limits and quotas
+//	businesskey    whether an effect duplicates the work of another step
+//	configuration  which contracts, policy, users and limits are in force
+//	user           who is behind a name, a key, a passkey or a token
+//	secret         which secrets a permit is bound to, and what the log has of a protected payload
+//
+// These chapters answer readers:
+//
+//	view           what a reply shows, and who may see it
+//	advice         what became of a step, and who can do what next
+//	attention      which work needs a person
+//
+// These chapters keep the state:
+//
+//	storage        how records are stored and evicted, and when the ledger is full
+//	waiting        how a backlog is counted and found without being in memory
+//	collection     when a finished effect is removed, and what remains of it
+//	restore        what may be sent after a restore, a move or a gap in the history
+//
+// # Replays
+//
+// Every version must fold an existing log into the same state. [State.Apply] reaches much more than
+// core_apply.go, including the policy, and testdata/apply_reaches.txt lists those functions. An
+// edit to one of them can change a replay, so new behavior there needs a new log format, and a name
+// in core_formats.go. Any other code only decides new commands or serves reads. If package audit
+// rechecks a rule, it needs the same change, and must still accept the logs that the old rule
+// wrote. The last paragraph of each chapter's opening says which of these cases apply.
 //
 // # Invariants
 //

@@ -12,7 +12,29 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file compares a request with the attempts of its step.
+// # Repeated requests
+//
+// A producer that gets no reply sends its request again, and that must not create a second effect:
+// a run ID and a causal ID identify at most one in a tenant (A4). This chapter compares a request
+// with the attempts of its step, and explains a difference.
+//
+// For example, a producer requests a refund of USD 50, crashes, and sends the same request after
+// its restart. It gets the existing effect, in whatever state that is. If it sends USD 60 under the
+// same step, it gets `binding_mismatch`, which names the members that differ. A correction has to
+// name the attempt in `replaces`; see replacement.go.
+//
+// A request matches if it has the digest of the step's current request. A retry only has to
+// describe the same action: the operation, version, payload and precondition. A payload is
+// superseded once a correction has replaced it, and a late copy of it must not undo that
+// correction. A repeat is frozen if it comes from another context, or from a later user of the same
+// name. It then returns the effect, but does not admit it.
+//
+// The chapter has no other file. [Prepare.continueStep] and [Prepare.replyToRepeat] in request.go
+// act on the comparison. See "Repeated requests" in specification section 6.
+//
+// Replay: Apply reaches none of this file, which only decides new commands. aggregate/audit does
+// not recheck the comparison, because a repeated request is not in the log. It does check any event
+// that results, such as an admission or a new attempt.
 
 // matches reports whether the command repeats the current request of the given step. A retry only has
 // to describe the same action, and may specify a different task and expiry than the earlier attempts.

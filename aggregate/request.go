@@ -11,6 +11,32 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Requests
+//
+// A request must be fixed before anyone authorizes it, so that the action that is sent is the one
+// that was allowed. [Prepare] validates it and records a binding: the operation's version, the
+// digests of the payload and the caller's context, the task, the maximum cost, the expiry and the
+// idempotency key.
+//
+// For example, a producer requests a refund of USD 50 as the step "refund" of the run "order-17".
+// The step is new, so the ledger binds an effect and asks the policy. The effect gets a permit,
+// waits for an approval, or is refused. A submit also admits a permitted effect in the same
+// decision.
+//
+// A step is a run ID and a causal ID, and each of its attempts is an effect. That pair identifies
+// at most one effect in a tenant (A4), so a request for a known step goes to repeat.go, retry.go or
+// replacement.go. An effect is prepared only if it meets its operation's conditions (A18).
+//
+// request_binding.go has the context, the expiry, required guarantees, the idempotency key and
+// previews. request_evaluation.go validates the payload, and evaluates the contract's expressions
+// and the policy. request_reference.go handles payloads that refer to other effects. See
+// specification sections 3, 6, 13.
+//
+// Replay: Apply reaches [State.taskEndReason], [State.stepKeys], [State.isReadOnly],
+// [Prepare.validate], [Prepare.computeTerms] and nearly all of request_reference.go. The rest only
+// decides new commands or builds views. aggregate/audit rechecks the binding in its prepare.go and
+// reference.go, which need the same change. It does not recheck the ledger's capacity.
+
 // decide creates the effect's binding and evaluates the policy to issue a permit. If Admit is set,
 // it also admits the effect.
 func (c Prepare) decide(t *draft) *wire.Error {

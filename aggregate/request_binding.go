@@ -14,6 +14,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file computes the parts of a binding: the sealed context, the expiry, the required
+// guarantees and the idempotency key. It also attaches previews, settles an inconclusive read-only
+// send, and explains a denial by the policy.
+
 // authentication describes how a caller was authenticated: by the bearer token with the given ID
 // or, if the ID is empty, by the NATS server. Log formats before 4 cannot record a token.
 func (s *State) authentication(tokenID string) events.Auth {

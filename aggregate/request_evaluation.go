@@ -11,6 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file validates a payload, and evaluates the contract's expressions and the policy for it.
+// [State.Evaluate] does that work ahead of the writer.
+
 // An evaluation caches the results of computations that are expensive for large payloads. Each
 // result is stored with the state values that it depends on, and is reused only if those values are
 // unchanged.

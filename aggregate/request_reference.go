@@ -9,6 +9,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file resolves the effects that a payload refers to, and tracks whether an effect relies on
+// one that has since been revised (invariant A18).
+
 // resolveReferences resolves the effects that the payload refers to, and returns the values that
 // the contract reads from them. It fails if such an effect was collected or is not visible to the
 // caller, or if the contract relies on it and it was revised. A retry reuses the values of the

@@ -10,6 +10,31 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Results
+//
+// Once a request may have left, an error does not show that nothing happened. So only typed
+// evidence settles a claimed effect, and any other result makes it unknown (A7). The effect keeps
+// its whole reservation until it is settled (A6), and is settled at most once (A3).
+//
+// For example, the service answers a refund with a response that the contract classifies as
+// succeeded. The dispatcher's [Report] settles the effect, and its cost is charged. If no report
+// arrives within [Grace] of the claim's deadline, the sweep makes the effect unknown. A late report
+// can still settle it, and otherwise unknown.go takes over. Evidence for an effect that is already
+// settled goes to evidence.go.
+//
+// A [Result] has an outcome, if one is proven, and evidence, from which secrets are removed before
+// it is stored. A result is spooled if the dispatcher had to keep it locally before it reached the
+// log. An effect that is found unsendable before its claim settles as no_effect, and so does an
+// inconclusive send of a read-only operation ([draft.settleReadOnly]).
+//
+// The chapter has no other file. Package operation classifies responses, [chargedCost] in budget.go
+// computes the cost, and storage_capacity.go trims evidence to the space that is reserved for it.
+// See specification sections 5, 8.
+//
+// Replay: Apply reaches none of this file, which only prepares and decides new commands.
+// core_apply.go folds the events. aggregate/audit rechecks outcomes, evidence and costs in its
+// settle.go and result.go, which need the same change.
+
 // decide records the result of a claimed send. A proven outcome settles the effect, and any other
 // result makes it unknown (invariant A7).
 func (c Report) decide(t *draft) *wire.Error {

@@ -9,6 +9,30 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Secrets and protected payloads
+//
+// Two kinds of data must stay out of the log although decisions depend on them: an operation's
+// secrets, and the hidden fields of a protected payload. The log has digests in their place. A
+// decision cannot read or store either, so it asks its caller through [Decision.Credential] or
+// [Decision.Seal], and is then made again.
+//
+// For example, a payout is permitted while the node has the API key of a test account. Someone
+// installs the live account's key before the payout is claimed. The claim's fingerprint differs
+// from the permit's, so the effect ends as credential_changed, and is not sent.
+//
+// A [Credential] is such a keyed fingerprint of secrets. To seal a payload is to encrypt it and
+// store it outside the log. Its event then has only a salted digest, a reference and the exposed
+// fields; see [Sealing]. The chapter has no invariant of its own, but the ledger's retries keep the
+// secrets of the previous attempt (A27).
+//
+// The chapter has no other file. result.go removes secrets from evidence. See "Permits" in
+// specification section 11, and "Protected payloads" in section 14.
+//
+// Replay: Apply reaches only [State.trackCredential]. The rest decides new commands, or serves the
+// code that sends an effect. aggregate/audit rechecks a permit's fingerprint in its permit.go and
+// admit.go, and a payload's reference in its prepare.go, which need the same change. It cannot
+// check the secrets or the hidden fields themselves.
+
 // DeclaresSecret reports whether any registered operation declares a secret with the given name.
 func (s *State) DeclaresSecret(name string) bool {
 	return slices.ContainsFunc(s.Operations(), func(o *Operation) bool { return slices.Contains(o.Contract.Secrets, name) })

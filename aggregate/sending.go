@@ -11,6 +11,32 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Sending
+//
+// Several dispatchers can see the same admitted effect, and its authority can end while it waits. A
+// dispatcher therefore sends only after the log has recorded its claim, which makes the effect
+// dispatched. The claim has a deadline, and the digest of a nonce with which that dispatcher later
+// reports the result.
+//
+// For example, two nodes claim the same refund. The first wins, and the second finds that the
+// effect is no longer admitted. Had the owner changed the policy to forbid the refund in the
+// meantime, the first claim would have settled it as no_effect instead. A pause, a hold or a
+// retry's delay only postpones the claim.
+//
+// An effect is claimed at most once (A3). A claim, a resubmission and a retry pass the same checks,
+// apart from the differences in [State.sendRefusal] (A16), so a new reason not to send belongs
+// there. One of those checks is that an approved effect still has its approvers (A15).
+//
+// The chapter has no other file. This one also answers an executor that asks whether its effect is
+// still authorized, and selects an operation's [Pacing]. Package dispatcher does the waiting and
+// the sending. See "May this be sent?" in specification section 5, and section 8.
+//
+// Replay: Apply reaches [State.sendRefusal] and everything that it calls, including the policy, as
+// well as [State.lapseReason], [State.PacingOf], [State.trackRate] and [Claim.deadline]. A check
+// that only a new claim must pass belongs in [ClaimEffect.decide], which Apply does not reach.
+// aggregate/audit rechecks claims in its admit.go and effect.go, and the reasons for ending an
+// effect in its permit.go, which need the same change.
+
 // decide grants the exclusive right to send the effect. Only an admitted effect gets it, and no command
 // returns an effect to that state, so there is never a second claim (invariant A3).
 //

@@ -15,6 +15,31 @@ import (
 	"github.com/effectd/effectd/events/workers"
 )
 
+// # Storage and capacity
+//
+// A ledger outgrows memory, and a restart should not need the whole log. The state is therefore a
+// set of records, each with a [Key], which a [Snapshot] stores together with index rows that lead
+// to them. A record that the snapshot has can be evicted from memory, and is read back on demand.
+//
+// For example, a producer repeats a request that was settled yesterday and has been evicted. The
+// state finds the effect in the snapshot, and decides as if it had been in memory. If that read
+// fails, [State.Unread] reports it, and the caller discards the decision.
+//
+// A state that is restored from its records equals the original (A8), and a record that cannot be
+// read never passes for absent (A36). The live records and the space reserved for unfinished
+// effects stay within the byte limit, so an admitted effect can always be settled (A9).
+//
+// This file encodes, loads and digests records. storage_snapshot.go evicts, reads and restores
+// them, storage_index.go has the keys of the indexes, and storage_capacity.go enforces the byte
+// limit and trims results. waiting.go covers evicted admitted effects. See specification sections
+// 14, 16.
+//
+// Replay: Apply reaches the reads of evicted records, most of storage_index.go, and the sums of
+// reserved space and weight. Existing snapshots and digests also depend on the encoding of records
+// and on [State.Digest]. Refusing a command for capacity and trimming a result affect only new
+// commands. aggregate/audit does not recheck the byte limit, but its result.go checks which results
+// may be stored, and their size.
+
 // Kind is the kind of a stored record.
 type Kind byte
 

@@ -8,6 +8,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file keeps the live state within its byte limit (invariant A9): it reserves space for future
+// events, and trims results to fit. It also weighs the records in memory.
+
 // These constants define how many bytes the live state reserves for each of an effect's future
 // events, assuming that every event has its maximum size (invariant A9). No space is reserved in
 // log format 1.

@@ -12,7 +12,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file has the keys of the indexes, each with its decoders. Snapshots store them, so no layout may change.
+// This file has the keys of the indexes, each with its decoders. Snapshots store them, so no layout
+// may change. It also has the index of open effects by age, the state's sorted maps, and the hints
+// and memos that save reads.
 
 const (
 	instantBytes  = 8

@@ -14,6 +14,8 @@ import (
 	"github.com/effectd/effectd/events/workers"
 )
 
+// This file evicts records to a [Snapshot], reads them back, and restores a state from one.
+
 // A Snapshot is an immutable copy of a state's records as of a particular log entry. When a record
 // is not in memory, the state reads it from the snapshot.
 type Snapshot interface {

@@ -12,6 +12,29 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Tasks and runs
+//
+// A producer may spend only what an operator has delegated. Every effect is charged to a task,
+// which has holders who may use it, budgets and an expiry. Tasks form trees. Only an operator opens
+// a root, and a holder can open a child within the parent's budgets, holders and expiry.
+//
+// For example, an operator opens "support" with USD 1,000 for an agent, which opens a child with
+// USD 100 for one ticket. A refund in the child counts against both tasks. Closing "support" takes
+// one event, and stops the unclaimed effects of both. A claimed effect keeps its reservation (A6).
+//
+// An amendment changes the terms of an open task. It cannot lower a budget below the amount that is
+// spent or reserved (A1). A run groups the steps of one invocation of a program, and has no budget.
+// Its producer can cancel it, or finish it with an outcome that the log does not contradict.
+//
+// This file opens, amends and closes tasks, and task_run.go cancels and finishes runs. budget.go
+// keeps the accounts and limits, and [State.closeReason] in sending.go decides when a task or a run
+// no longer authorizes an effect. See specification sections 10, 15.
+//
+// Replay: Apply reaches [State.amendTask], the lookups of ancestors and holders, and most methods
+// of [Task] and [Account]. core_apply.go folds the other events. The commands and their checks,
+// including all of task_run.go, do not affect a replay. aggregate/audit rechecks them in its
+// tasks.go, amend.go and runs.go, which need the same change.
+
 // MaxTaskDepth is the maximum depth of a task tree, counting both the root and the deepest task.
 const MaxTaskDepth = 16
 

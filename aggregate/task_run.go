@@ -8,6 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file cancels and finishes runs, and checks a run's outcome against its effects.
+
 // decide cancels a run, so that no more of its effects can be admitted.
 func (c CancelRun) decide(t *draft) *wire.Error {
 	run, refusal := t.lookupCallerRun(c.Caller, c.RunID)

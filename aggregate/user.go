@@ -11,9 +11,31 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A user name can be reassigned to a different user, who does not inherit the previous user's
-// effects, runs or tasks. Log format 1 does not distinguish between users who have had the same
-// name.
+// # Users
+//
+// Requests and tasks name their users, but a name can be reassigned to a different user, who does
+// not inherit the previous user's effects, runs or tasks. The ledger therefore distinguishes a name
+// from an identity, which survives the rotation of a key. A [Tenure] records until when a name had
+// an earlier identity. Log format 1 does not distinguish between users who have had the same name.
+//
+// For example, the owner removes the producer acme/billing, and later gives that name to a new
+// user. The old tasks still list acme/billing as a holder, but [State.Holds] is false for the new
+// user, and [State.Owned] is false for the old effects.
+//
+// The chapter also keeps the other means by which a user is recognized: passkeys, bearer tokens,
+// and the account at an OpenID provider that is pinned at the first sign-in. They are dropped when
+// their user is removed. A key never moves to another user, who could otherwise approve requests
+// that were made with it. Counting distinct approvers (A15) relies on that.
+//
+// The chapter has no other file. [ChangeAccess] is decided in configuration_commands.go,
+// [draft.requireUser] in core.go checks a caller's role, and view.go decides who may read an
+// effect. See specification section 12, and "Passkeys" in section 11.
+//
+// Replay: Apply reaches the methods of [rules], [State.Owned], [State.Holds], [State.isOwnerSince],
+// [State.identityPosition] and the code for removed tokens. The commands, the validation of a user
+// list and the other predicates only decide new commands or serve reads. aggregate/audit rechecks
+// these rules in its users.go, rules.go, passkeys.go, tokens.go and accounts.go, which need the
+// same change.
 
 // A Tenure records a period during which a name belonged to a particular user. The period ended
 // when the name was reassigned or removed from the user list.

@@ -16,6 +16,30 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Views
+//
+// Clients never see the state's records. A view is the API's representation of an effect, a task, a
+// run or an operation, and is computed when it is read. This chapter builds views, decides who may
+// see an effect or a task, and provides the values by which lists search and filter.
+//
+// For example, an effect expires at noon while it waits for an approval. A read just after noon
+// shows it as refused, although no sweep has recorded that yet. The effect has lapsed: its reason
+// is permanent, so the log will agree. A refusal by a changed policy is not shown early, because
+// the owner could revert the change.
+//
+// A producer sees its own effects. Operators, auditors and approvers see those that the policy lets
+// them observe, and anyone else is told that the effect does not exist. The chapter has no numbered
+// invariant.
+//
+// view_totals.go has the counts that spare reports a scan: a [Total] for each producer and
+// operation, and a [Tally] for each run, which [FinishRun] also reads. Other chapters add their
+// parts to an effect's view, such as advice.go and approval_view.go. See specification sections 6,
+// 12.
+//
+// Replay: Apply reaches [State.HasLapsed] and [State.MaySee], and updates the totals and tallies.
+// Those counts are part of no digest, but the record of a collected effect keeps fields of
+// [Effect.status]. The rest only serves reads, which aggregate/audit does not check.
+
 // View returns the API representation of an effect at the given ledger time. If the effect has
 // expired, or its task or run has been closed, the view already shows it as terminated, even if the
 // log has not recorded that yet.

@@ -10,6 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file counts effects by producer and operation, and by run. It also gives reports the amounts
+// that an effect has spent or holds.
+
 // A Total counts the live effects for one combination of principal and operation, broken down by
 // state.
 type Total struct {

@@ -14,11 +14,30 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file counts the backlog, so that its records need not stay in memory (invariant A36).
+// # Waiting effects
 //
-// Waiting effects that every pause, hold and route treats alike form a group. A group is divided, in the
-// order of admission, into cohorts. A cohort's record has exact totals, and bounds for the times of its
-// members. The division depends on the history, so it is part of no digest and no decision.
+// An outage or a pause can leave more admitted effects than fit in memory. This chapter counts that
+// backlog, so that its records need not stay there. Evicting a waiting effect changes no decision
+// and no digest, and the counts cover exactly the effects that may be evicted (A36).
+//
+// For example, a producer submits 100,000 emails while their service is down. Their records are
+// evicted to the snapshot. A report gets their number and maximum cost from the counts, and the
+// dispatcher lists them in order from index rows, without reading their records.
+//
+// Waiting effects that every pause, hold and route treats alike form a group. A group is divided,
+// in the order of admission, into cohorts. A cohort's record has exact totals, and bounds for the
+// times of its members. The division depends on the history, so it is part of no digest and no
+// decision. [State.isGrouped] says which admitted effects belong to a group, and the others stay in
+// memory.
+//
+// waiting_rows.go evicts the effects and finds them again. waiting_reports.go describes cohorts to
+// reports and to the scheduler. The reasons for waiting are in pause.go and pause_hold.go. See
+// "Waiting effects" in specification section 16.
+//
+// Replay: Apply maintains the cohorts, and reads them and the index rows when an event concerns the
+// whole backlog, such as a new limit of a task. It reaches neither the eviction nor
+// waiting_reports.go. aggregate/audit has no rule about cohorts, but [State.Check] compares them
+// with the effects.
 
 // A new cohort takes a 32nd of its group's size, within these bounds.
 const (
