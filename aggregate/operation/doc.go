@@ -12,6 +12,12 @@
 // the contract's source and the arguments, so anyone who can read the log can recompute every
 // decision.
 //
+// A node validates a payload, and computes its resource and cost, before the request reaches the
+// writer, which reuses the results. The writer evaluates a payload itself, under the same limits,
+// only if the contract, the policy or a referenced effect has changed in the meantime, or if a
+// retry uses an older version of the contract. The expressions that build a send or read a response
+// run outside of the writer.
+//
 // Invariants:
 //
 //	O1  Compile is deterministic: the same source always produces the same contract and

@@ -18,6 +18,10 @@ var ErrTooComplex = errors.New("the payload is too complex to validate; send few
 // The cost of validating a payload is measured in steps (invariant O15). A step corresponds to
 // roughly 100 ns of work, but steps are counted rather than timed, so the total depends only on the
 // schema and the payload.
+//
+// Each subschema is applied to each value at most once, at a cost of about five steps. A `pattern`
+// costs the length of the string multiplied by the size of the compiled regular expression, divided
+// by regexpOpsPerStep.
 const (
 	baseStepLimit         = 1_000_000 // step limit that every payload starts with
 	stepsPerByte          = 32        // extra steps allowed for each byte of the payload

@@ -6,6 +6,9 @@
 //
 // The package does not read the clock, use randomness or perform I/O.
 //
+// For a new effect, a node evaluates the policy before the request reaches the writer. The later
+// checks of that effect run in the writer.
+//
 // Invariants:
 //
 //	P1  Requests are denied by default. The zero Decision, a nil Policy and an empty
