@@ -78,6 +78,10 @@ func (d *Dispatcher) anchorClaim(ctx context.Context, s *aggregate.State) error 
 // an acknowledgment from the log. The process sends an effect only after its claim has been
 // acknowledged. So if the claim in the log carries one of this process's nonces, the effect is
 // known not to have been sent, and resolveOwnClaim reports that result.
+//
+// On the leader, this follows every claim that the writer logs but does not acknowledge. A standby that
+// loses the leader's reply takes the claim in its own copy of the log as the acknowledgment, and sends.
+// It gets here if it has not seen the claim by the deadline.
 func (d *Dispatcher) resolveOwnClaim(e *aggregate.Effect) nextAction {
 	if e == nil || e.Claim == nil {
 		return actionDone

@@ -18,6 +18,8 @@ import (
 // out of those, so it adds the effects that have been unknown since before them. Their tasks and
 // resources may have been answered in between. Such a hold ends with its first test, which is due
 // at once.
+//
+// The log does not show a resume that recorded no event, so a hold that it ended can return in the same way.
 
 // These limit the read of the log.
 const (

@@ -12,6 +12,15 @@ import (
 	"github.com/effectd/effectd/events/wait"
 )
 
+// This file lets a standby help with sends (invariant D17). It claims an effect only if all of these hold:
+//
+//   - [canHelpWith] accepts the effect.
+//   - The effect was still unclaimed helpDelay after the standby received it, or the node queued it while
+//     it was the leader.
+//   - The standby has connected to the service or its proxy, or has found an executor.
+//   - The [helpGate] is not suspended. A failed connection, or any result but a success, suspends it.
+//   - One of its sends for the operation has succeeded within helpProof, or none is in flight.
+
 // helpDelay is how long a standby leaves an effect to the leader, whose claim needs fewer round trips.
 const helpDelay = time.Second
 

@@ -19,6 +19,9 @@ import (
 
 // This file records that the queue has been full (invariant I15). The server does not count the publishes
 // that it refuses. But only a removal or a higher limit makes room, so the node looks at those moments.
+//
+// The leader checks the queue's limit and each producer's share every second, and before and after each removal.
+// The check afterward counts the removed requests too, so it can report a queue that was only nearly full.
 
 // An Overflow records that the queue, or one producer's share of it, had no room.
 type Overflow struct {

@@ -18,6 +18,9 @@ import (
 
 // A worker processes one principal's queued requests in order (invariant I2). While the ledger decides
 // one batch, the worker reads the next batch and removes the requests of earlier ones.
+//
+// The ledger decides a batch in one entry, which ends at a request that must wait, that is denied, or that
+// repeats a step of the batch.
 type worker struct {
 	*Intake
 	caller   aggregate.Caller

@@ -10,6 +10,13 @@ import (
 
 // This file counts the failures of each scope, as [aggregate.Hold] does for a version (invariants
 // D20 and D23).
+//
+// Each failure of a resource counts. A task counts one for each of its resources, and not the tests of
+// held resources. standing.go has the limits on a scope that has failed but is not held yet.
+//
+// The first answer for another scope after a hold began, or after a failed probe, may be the end of an
+// outage. The next test is then due firstTestDelay after the latest failure. From then on, a delay that
+// a test's response requests applies only to its scope.
 
 const (
 	// The delay before a test starts at firstTestDelay, and doubles up to maxTestDelay.

@@ -8,6 +8,21 @@ import (
 
 // This file chooses the probes of a version's hold, so that failing tasks and resources do not
 // prolong it for the others (invariant D25).
+//
+// The ledger decides when a probe is due. It has a main schedule, which every test uses, and one for
+// the resources that the hold has not tried (see aggregate.Hold). The scheduler picks the effect:
+//
+//   - A probe prefers a task that has not failed since its last answer, and then an untried resource.
+//     Among such tasks, it takes in rotation the one that was answered last, the one whose work
+//     arrived last, and the one whose turn it is. A new leader continues the rotation.
+//   - Among failed resources, the one that failed longest ago comes first.
+//   - If a failing task is a child task, or the operation has a second task, its probes are sent as
+//     tests. That leaves the schedule of untried resources to the other tasks. This stops once a tried
+//     resource or a held scope has been probed, except for a child task that has `hold_after` failures
+//     while the operation has another task.
+//   - With `per_resource`, every second probe of an untried resource comes from the end of a
+//     producer's backlog, unless another task is preferred.
+//   - An effect that ends without a claim is not a probe, and the next effect takes its place.
 
 // maxProbeReads limits the ranges that are read to find a probe. Their effects may all have ended.
 const maxProbeReads = 64

@@ -7,6 +7,18 @@ import (
 )
 
 // This file decides when the effects of a scope may start (invariants D15, D20 and D21).
+//
+// A scope is slowed down before it is held, once another scope has been answered after its first failure:
+//
+//   - A resource gets one new send at a time, which is a test from the second failure on.
+//   - Each send of a task is a test, and from the second failure on they start one at a time.
+//
+// These tests have no delay, and are ordinary probes if the version is held. The tests of held scopes,
+// and of tasks that have failed twice, use at most a quarter of the slots, or one. When such a slot
+// becomes free, a task that is not held gets it first.
+//
+// If an operation waits for its service, the effects of a failed resource also go behind all others for
+// behindFor. Among such resources, the one that failed longest ago comes first.
 
 // A standing is how a scope affects the start of its effects.
 type standing int

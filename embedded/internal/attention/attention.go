@@ -1,5 +1,14 @@
 // Package attention lists the work that needs attention. The API, the status, the metrics and the
 // notifications all use [Sources.Report].
+//
+// An item has a summary, details and choices. These files decide what it names:
+//
+//	holds.go         the tasks, runs and resources whose sends fail
+//	quota.go         the largest group of effects that fills a producer's quota
+//	quotadenials.go  the tasks whose queued requests were denied at a full quota
+//	queued.go        the pause, the full quota or storage, or the correction that stops a queue
+//	denied.go        the denied requests, and an expired user or an unregistered operation behind them
+//	refused.go       the tokens or operations for which a producer's direct requests are refused
 package attention
 
 import (
@@ -83,7 +92,8 @@ func suggestVerb(verb wire.Verb, text string, c hint.Command) choice {
 	return choice{Text: text, Command: c.String(), Verb: verb}
 }
 
-// composeMessage joins the item's parts. It adds the risks, because a program sees no prompt.
+// composeMessage joins the item's parts, without the choice that lists the effects. It adds the risks,
+// because a program sees no prompt.
 func (i *Item) composeMessage() {
 	i.Details = dropEmpty(i.Details)
 	parts := append([]string{i.Summary}, i.Details...)

@@ -14,6 +14,19 @@ import (
 )
 
 // This file adds to an operation's items why its sends fail, and what to do about the waiting work.
+//
+// The items of an operation with `hold_after` or `per_resource` name up to maxNames of each of these:
+//
+//   - `failing`, `retry_after`, `retrying` and `unknown` name resources, unless a task or a run is the cause.
+//   - `retrying` and `unknown`, with several effects, name tasks. They name the run if all effects are in
+//     one, apart from those whose results effectd itself lost.
+//   - During a hold, the first of those four items that exists names the held tasks. It also names the task
+//     and the run of the latest failed sends, if each is only one.
+//
+// If that first item's task is held, or other work waits behind it, its first choice sets the failing work
+// aside. It moves the run to another task if the task also has other work, and otherwise pauses the task.
+// A resume is never the first way to continue held effects, and its text states that more sends can fail.
+// If only tasks are held, it names one task.
 
 // A HoldPage is a page of the holds for which a user's effects wait.
 type HoldPage struct {

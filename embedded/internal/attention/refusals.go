@@ -66,6 +66,7 @@ func (c RefusalCause) holds(s *aggregate.State, now events.Instant) bool {
 }
 
 // isOpen reports whether the refusal needs attention. An invalid token stays invalid, so its remedy is a new one.
+// Every refusal ends when its user is removed.
 func (x Refusal) isOpen(s *aggregate.State, now events.Instant) bool {
 	if now.Sub(x.At) >= refusalTTL || !x.holds(s, now) {
 		return false

@@ -25,6 +25,10 @@ type throttling struct{ throttled, sent int }
 
 // findThrottling returns nil unless most resources, and most tasks, have been throttled since the
 // items' effects began to wait.
+//
+// "Most" is more than half of those with a send: at least minThrottledResources resources, and at least two
+// tasks if several have sent. Once the version has been held for lastingHold, only the sends after the last
+// answer count.
 func (b *builder) findThrottling(c *operation.Contract, sends []Send, waiting []*Item) *throttling {
 	since := b.Now
 	for _, item := range waiting {

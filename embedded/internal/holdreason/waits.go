@@ -32,6 +32,16 @@ type routeWait struct {
 // Waits returns what holds each admitted effect of s. The times and the forecast follow from the log, so
 // they are the same on every node and after a restart, apart from those of resources and tasks.
 // The work is done at the first admitted effect.
+//
+// A backlog's wait counts from its latest progress plus one interval of its rate, or from when its oldest
+// effect could first be sent, if that is later. Probes and a change of `held_by` do not restart it. For
+// `unreachable` and `credential`, only progress of the same tenant and version counts.
+//
+// The forecast is [monitor.LateEffects]. It uses the slowest of three paces: the rate, the average time of a
+// send divided by `concurrency`, and the pace at which effects have been leaving the backlog. The observations
+// in [aggregate.Progress] start again with a new version, and after a silence of more than 4 s plus three
+// intervals of the rate. A backlog has the `concurrency` of the version with most of its effects, and keeps its
+// time of a send until the next result.
 func (h *Annotator) Waits(ctx context.Context, s *aggregate.State, now events.Instant) func(*aggregate.Effect) aggregate.Wait {
 	load := sync.OnceValues(func() (map[route]routeWait, func(*aggregate.Effect) bool) {
 		return h.routeWaits(ctx, s, now), monitor.LateEffects(s, now)
