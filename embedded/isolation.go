@@ -18,6 +18,8 @@ const lateReplyDelay = wire.DefaultWait + 500*time.Millisecond
 // A lateRouter holds back the replies that report a silent or missing leader while this node may be
 // cut off. A client takes the first reply, and a leader that this node cannot hear may be serving
 // the same request. Only the reply is delayed, never the execution of a command.
+//
+// The doubt lasts while a check of the server fails, and for 3 s after that or a reconnect.
 type lateRouter struct {
 	endpoint.Shared
 	isInDoubt func() bool

@@ -32,6 +32,11 @@ const (
 
 // A keyFollower compares a node's keys with the keys that the ledger uses. It fetches the missing
 // keys if it can, and otherwise reports them (invariant M16).
+//
+// A node needs the newest `heads` and `payloads` keys that the log announces, and the key that the
+// payload stream records. It checks this at its start, after each key change and every 10 s. With a
+// root key, it asks the running nodes and then the backup for their encrypted keyrings. A standby
+// that lacks a key waits up to three times failover_timeout for another standby to take over.
 type keyFollower struct {
 	dir      *site.Directory
 	js       jetstream.JetStream

@@ -18,6 +18,10 @@ const stopRecordTimeout = time.Second
 // Stop shuts down the node. If the node is the leader, it first hands over to another node. It then
 // accepts no new work, but serves other requests until its sends in flight have ended (invariant
 // M6). Stop returns once everything has been written to disk, or when ctx is canceled.
+//
+// After its last send, the node submits the results in its spool, for up to 3 s. A leader then
+// hands over to any node that is still running. Finally the node answers the waiting requests,
+// appends `node-stopped`, and writes its last signed head and backup.
 func (n *Node) Stop(ctx context.Context) error {
 	n.isStopping.Store(true)
 	n.monitor.Raise(monitor.Problem{Check: "stopping", Warning: true, Unready: true,

@@ -33,6 +33,12 @@ import (
 
 // store holds the ledger's log, its anchor and its projection. The ledger is trusted as long as all
 // three agree and the NATS server reports no lost messages (specification section 16).
+//
+// At startup, a node reads segments of the archive only if it must rebuild its projection or catch
+// up (invariant M12). Other lost data that is derived from the log is rebuilt from the segments in
+// the background. The feed waits for those that it needs, unless they were forgotten. Readers use
+// the archive directory from their own settings, or else the one that the newest `archived` event
+// records.
 type store struct {
 	home          *home.Home
 	scrubInterval time.Duration

@@ -19,6 +19,10 @@ import (
 )
 
 // This file creates and removes checkpoints (invariant P16).
+//
+// The oldest are removed once the files that only checkpoints keep exceed the size of the
+// projection, or minCheckpointBytes if that is more. One that is being read stays. A file system
+// without hard links has no checkpoints.
 
 // CheckpointDir is the subdirectory of a projection that holds its checkpoints. They share files with the
 // projection through hard links, so a copy of the projection should leave it out.

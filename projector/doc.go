@@ -67,6 +67,19 @@
 // Entries are not synced individually, and Pebble's write-ahead log is disabled. A crash loses the
 // backlog and any unflushed data, which are then replayed from the log.
 //
+// # Memory
+//
+// A node keeps in memory the rules, the open tasks, a few thousand terminal records, and the
+// non-terminal effects except for a large backlog. It reads any other record from Pebble when a
+// request or an event refers to it, and not at startup. A large record counts as several; see
+// [aggregate.Effect.ExtraWeight].
+//
+// If more than [aggregate.Resident] admitted effects wait, their records leave memory, and the
+// state counts them in cohorts of up to 512. The effects of a cohort were admitted one after
+// another, and have the same producer, task, operation version, credential and delay. The status,
+// attention and the metrics read those counts, so the forecast of expiries is exact to one cohort.
+// If only a part of a cohort needs attention, its records are read, up to maxEvictedReads.
+//
 // # Key space
 //
 // The first byte of a key identifies its table. Each name in a key is prefixed with its length

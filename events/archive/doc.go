@@ -36,6 +36,9 @@
 //
 //	FIRST-LAST.gGENERATION.DIGEST.jsonl.zst    mRANK.FIRST-LAST.gGENERATION.DIGEST.manifest.json
 //
+// There, a writer lists the manifests that begin at the same entry before and after it writes one,
+// and fails if its generation has another.
+//
 // Segments have the following invariants:
 //
 //	S1  A published segment never changes. Its file is synced to disk and read back before its

@@ -11,6 +11,11 @@
 //	Ensure(8) ─┐
 //	Ensure(9) ─┴▶ group 2 ── waits ── write slot 1 ── sync ──▶ 8 and 9 are durable
 //
+// JetStream does not report such failures. After a bit flips on disk, it either skips the damaged
+// message, or truncates the stream at that message and reuses the sequence numbers. If the store's
+// directory is lost or the encryption key is wrong, the stream appears to be empty, and creating
+// the stream at that point deletes the data.
+//
 // Invariants:
 //
 //	K1  Once Ensure returns nil, its mark or a later one survives any crash.

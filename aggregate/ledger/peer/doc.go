@@ -7,6 +7,23 @@
 //	               ▲  ◀── claimed, seq, sha256 ───────────┘                     │
 //	               └────────────── folds the log itself ◀───────────────────────┘
 //
+// The subjects below effects.node.<ledger> are not an interface for users. These are the main ones,
+// and [wire.NodeVerb] has their messages:
+//
+//	claim, abandon, result  the writer serves the dispatchers of other nodes
+//	webhook                 the writer records the result of a webhook that a standby has verified
+//	unapplied               the writer records that such a webhook cannot be applied
+//	propose                 a node with the owner's files proposes those files to the writer
+//	enter                   a standby registers its incarnation, so that it may claim effects
+//
+// Package embedded and its internal packages serve others:
+//
+//	ask    a standby forwards a request from its console to the writer
+//	api    a standby forwards a request of the HTTP API, with the digest of its token, which the
+//	       writer checks again
+//	held   a standby asks the leader why admitted effects are waiting
+//	alive  a probe for the leader, which replies even before its ledger-opened is appended
+//
 // Invariants:
 //
 //	R1  Serve accepts only claims, results, abandon requests, rule changes and standby

@@ -145,7 +145,7 @@ func (a *Archiver) reproduceIfLost(ctx context.Context, previous, segment events
 }
 
 // rebuildManifests reports whether it has rebuilt any manifest. The caller reports those that are
-// still missing.
+// still missing. A manifest is rebuilt from its segment, and only if the result has the recorded digest.
 func (a *Archiver) rebuildManifests(ctx context.Context, newest events.Archived) bool {
 	if a.Settings.Dir == "" || !a.Ledger.IsLeader() {
 		return false

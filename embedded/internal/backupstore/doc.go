@@ -9,6 +9,13 @@
 //	            expired/GENERATION/TIME.json
 //	            keyring.json, keyrings/DIGEST.json
 //
+// Objects below 4 MiB are merged, the newest ones as soon as there are 32. The log and the payloads
+// therefore each need at most two objects for every 4 MiB that they store, and 32 more. The writer
+// verifies each object once, and again if its ETag changes, at about 4 MiB of the log in each
+// upkeep. A payload object in cold storage is replaced from the stream, and an unused part of the
+// queue is deleted by the next update. A refused deletion does fail an update if it leaves a
+// damaged payload object.
+//
 // The objects have the following invariants:
 //
 //	B1  Each generation is a whole backup that begins at entry 1. A writer changes only the

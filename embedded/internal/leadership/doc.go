@@ -18,6 +18,14 @@
 // in that order. To stop it, call [Member.Drain], cancel Run's context, and then call
 // [Member.Leave] and [Member.Stop].
 //
+// Probe replies, on the node subject "alive", and heartbeats have these headers:
+//
+//	Effectd-Phase         reply: "starting" or "serving"
+//	Effectd-Blocked       reply: appends have hung or failed for 2.5 times failover_timeout (L7)
+//	Effectd-Time          reply: the ledger time
+//	Effectd-Clock-Jumped  reply: the leader distrusts its clock, so a standby may ask to lead (L11)
+//	Effectd-Unfit         heartbeat: "stopping" or "clock"; the node should not lead
+//
 // Invariants:
 //
 //	L1  A leader that has been superseded does not append anything until it takes over again. It

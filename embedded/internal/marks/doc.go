@@ -7,6 +7,10 @@
 //	running peers ───────────┤                    └─ conflict ─▶ Memory and Notes, until recover
 //	Memory, Notes ───────────┘
 //
+// Only the stream's leader can confirm that an entry is missing. A node records a conflict in its
+// [Memory], which is the file marks.json. On an external server it also records it in the [Notes],
+// and tells the running nodes.
+//
 // Invariants:
 //
 //	R1  A mark is read before the log is, so a log that only grows never conflicts with a mark.

@@ -140,6 +140,9 @@ func (rec *recovery) migrateStore(ctx context.Context, mark anchor.Mark) (former
 
 // checkMigrated verifies the log against the anchor, after first updating the anchor if the log
 // records a migration. It then creates the archive directory and returns the stream's status.
+//
+// An anchor that still has the old fingerprint accepts the new stream as long as the stream
+// contains both the migration's event and the entry that the anchor records.
 func (n *offlineNode) checkMigrated(ctx context.Context, log eventlog.Log, mark anchor.Mark) (status eventlog.Status, err error) {
 	if mark, err = trust.FollowMigration(ctx, log, n.anchor, mark); err != nil {
 		return status, err

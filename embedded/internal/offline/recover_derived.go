@@ -17,6 +17,7 @@ import (
 
 // The node's projection and tree are evidence until the recovery has been recorded, so the new ones are
 // built beside them. A node can rebuild both, so a recovery does not fail for their sake.
+// Without --accept-loss, a recovery keeps an existing projection instead.
 
 func (rec *recovery) startDerived(ctx context.Context) {
 	d := rec.node.dir

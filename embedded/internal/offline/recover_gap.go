@@ -20,6 +20,11 @@ import (
 // findGapStart returns the time of the last entry that the recovered log shares with every history
 // that it gives up. A log that has diverged went on after that entry, and the lost sends can be
 // older than its end. An entry that cannot be read makes the result earlier.
+//
+// A backup or an archive that the node can read shows the shared entry, as does its Merkle tree.
+// For any other mark, it is the last entry that precedes the mark in both position and time. If a
+// node's own mark is dated in the future, the gap also starts before the first change of leader
+// since that node last opened the log.
 func (rec *recovery) findGapStart(ctx context.Context) events.Instant {
 	return min(rec.findPartingFromMarks(ctx), rec.findPartingFromAnchor())
 }

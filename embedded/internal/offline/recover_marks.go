@@ -192,6 +192,10 @@ func (rec *recovery) contribute(r *marks.Restore) {
 
 // conclude returns the nodes that a restore still waits for. If there are none, it decides whether
 // the log gets a gap.
+//
+// An anchor was rolled back, and the log gets a gap, if a node's own backup or reached-N is ahead
+// of its anchor, if a shared mark is ahead of every anchor, or if the log has the outcome of a send
+// that the sender's anchor does not cover.
 func (rec *recovery) conclude(r *marks.Restore) (awaited []string) {
 	awaited = awaitedNodes(rec.audit.State().Head(), rec.GapAt, r.Anchors)
 	if len(awaited) > 0 && !rec.acceptLoss {
@@ -202,6 +206,8 @@ func (rec *recovery) conclude(r *marks.Restore) (awaited []string) {
 }
 
 // concludeAlone decides whether a log that is recovered into an embedded store gets a gap.
+//
+// It does if the last writer to an embedded server was another node.
 func (rec *recovery) concludeAlone() error {
 	if rec.migrated != nil {
 		rec.historyMissing = rec.historyMissing || rec.isAnchorOutdated()

@@ -22,7 +22,10 @@ import (
 
 // A denial is not in the log, so a complete log does not prove that a copy of the queue is current.
 // A request in an older copy may have been denied since, and its producer may have acted on that.
-// A recovery therefore keeps a request only if a copy that is as new as the log contains it.
+// A recovery therefore keeps a request only if a copy that is as new as the log contains it. That
+// copy is the backup's if the backup reaches the log's last entry, and otherwise the store's if the
+// store does. Entries that only record a recovery do not count, and a request that was queued after
+// the last entry is kept.
 
 // queueEvidence is what a recovery has learned about the age of the queue.
 type queueEvidence struct {

@@ -23,6 +23,10 @@ import (
 
 // A spare is a [logPass] over a backup that has been saved, so that a restore can continue it
 // (invariant M17). A spare that cannot be continued makes a restore slower, and never different.
+//
+// A run checks the backup's listing for holes, audits the new entries, and verifies the new segments.
+// A restore reads the backup from the spare's end or from the end of the intact segments, whichever
+// is earlier.
 type spare struct {
 	spareFiles
 	opts  site.Options

@@ -4,6 +4,25 @@
 // package trust reaches. A [Backup] keeps the copy from which a loss is repaired. The two belong
 // together because the backup is itself a mark.
 //
+// The cost of an update does not depend on what the backup already has. It writes the payloads
+// before the entries that refer to them, and only the first update of a node or a leader copies the
+// whole queue. If EFFECT_PAYLOADS has been recreated or rolled back, the next update copies its
+// payloads under their new numbers. A node merges its keys into the keyring at its start, at a
+// takeover, at a reload, and before each update.
+//
+// Upkeep drops a payload from the current generation only if EFFECT_PAYLOADS has no payload with
+// its subject, and one of these holds:
+//
+//   - It has expired, or belongs to no retained effect and is an hour old. A directory judges that
+//     at the time of its last entry, and object storage at the present time.
+//   - It is logged as shredded, after the last change of each attempt that needs it.
+//   - In object storage only: it belongs to finished effects, and left the stream while the leader
+//     was running and connected.
+//
+// To prune a directory, the node writes payloads.jsonl.new, updates the log, touches .pruned, and
+// renames the new file. A shutdown interrupts upkeep, and then allows that of the last update one
+// second in object storage.
+//
 // The package maintains the following invariants:
 //
 //	S1  Every update of the backup follows a comparison that found no conflict.

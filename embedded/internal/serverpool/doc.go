@@ -4,6 +4,9 @@
 // The NATS client cannot do that: an isolated server still accepts clients and answers their pings.
 // It also withdraws the other servers' addresses, which the client then forgets.
 //
+// In a cluster, the pool checks its server each second. After 3 s of failed checks, it tries the
+// other servers. It moves to one that reaches the log if its own fails two more checks.
+//
 // Invariants:
 //
 //	S1  Every connection tries the ledger connection's server first, and the others in one order.

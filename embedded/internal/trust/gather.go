@@ -232,7 +232,10 @@ func (g *gathering) readArchive(ctx context.Context, stream eventlog.Status) err
 	if g.Dir == nil || g.Log == nil { // the node's next start makes the comparison
 		return nil
 	}
-	// Such a manifest is either foreign or proof of a rollback, and only the key can tell which.
+	// Such a manifest is either foreign or proof of a rollback, and only the key can tell which. A
+	// node without a signing key therefore treats the archive as unreadable if it does not match the
+	// log. Other nodes ignore a manifest with an unknown key, unless the archived entries confirm a
+	// gap with that key.
 	r, err := marks.Compare(ctx, g.history(), end.Mark)
 	if len(r.Conflicts) > 0 {
 		g.found.Unread = append(g.found.Unread, Unread{Mark: end.Mark, NeedsKey: g.Dir.Home.HeadKeyFile()})
