@@ -43,7 +43,7 @@ const permitTTLBeforeFormat5 = 5 * time.Minute
 // default. A ledger that was created in log format 5 or later has no default. An older ledger keeps
 // its five minutes after an upgrade, because its owner may rely on them.
 func (h Head) WithDefaultPermitTTL(limits events.Limits) events.Limits {
-	if limits.PermitTTLMS == 0 && h.CreatedIn < 5 {
+	if limits.PermitTTLMS == 0 && h.CreatedIn < formatWithLastingPermits {
 		limits.PermitTTLMS = permitTTLBeforeFormat5.Milliseconds()
 	}
 	return limits
@@ -263,11 +263,11 @@ const MaxAdmissionRefusals = 8
 // visible after the effect expires. It returns the refusal.
 func (t *draft) refuseAdmission(e *Effect, why *wire.Error) *wire.Error {
 	last := e.NotAdmitted
-	if t.s.Format() < 2 || last != nil && (last.Times >= MaxAdmissionRefusals || last.Code == string(why.Code) && last.Field == why.Field) {
+	if t.s.Format() < formatWithAdmissionRefusals || last != nil && (last.Times >= MaxAdmissionRefusals || last.Code == string(why.Code) && last.Field == why.Field) {
 		return why
 	}
 	refused := events.AdmissionRefused{Code: string(why.Code), Field: why.Field, Message: why.Message}
-	if t.s.Format() >= 5 {
+	if t.s.Format() >= formatWithShortfalls {
 		refused.Shortfall = why.Shortfall
 	}
 	t.emitEffectEvent(e, events.SystemActor, refused)

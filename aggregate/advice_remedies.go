@@ -117,7 +117,7 @@ func (r *review) waitRemedies() []wire.Remedy {
 // awaitsNewPermit reports whether the service rejects the secrets of the held attempt, and replacing them
 // will void its permit.
 func (r *review) awaitsNewPermit() bool {
-	isRejected := r.s.Format() >= 6 && r.s.RejectedCredential(r.latest.Operation()) != ""
+	isRejected := r.s.Format() >= formatWithHoldCredential && r.s.RejectedCredential(r.latest.Operation()) != ""
 	return isRejected && r.contract().CredentialIdentity == "" && r.s.newerVersion(r.latest) == nil
 }
 
@@ -408,7 +408,7 @@ func (r *review) isRevocable() bool {
 		if n == nil || n.Revoked {
 			return false
 		}
-		if s.Format() < 7 {
+		if s.Format() < formatWithStepRevocation {
 			return n.Interrupted && !n.Unlisted
 		}
 		return s.hasCollectedComeToNothing(r.attempts)
@@ -418,10 +418,10 @@ func (r *review) isRevocable() bool {
 		return true
 	case e.isRevoked(), s.isGuarded(e), s.isReadOnly(e):
 		return false
-	case s.Format() >= 7:
+	case s.Format() >= formatWithStepRevocation:
 		return s.HasLapsed(e, r.at) || s.hasComeToNothing(e, r.attempts)
-	case s.Format() >= 5 && e.StepEnded == nil && s.endingReason(e, r.at) == events.ReasonExpired:
+	case s.Format() >= formatWithExpiredRevocation && e.StepEnded == nil && s.endingReason(e, r.at) == events.ReasonExpired:
 		return true
 	}
-	return s.Format() >= 4 && s.canHaveNextAttempt(r.attempts, e, r.at)
+	return s.Format() >= formatWithStepEnding && s.canHaveNextAttempt(r.attempts, e, r.at)
 }

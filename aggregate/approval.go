@@ -390,7 +390,7 @@ func (s *State) addApprovalsToView(e *Effect, p *wire.Permit, at events.Instant)
 		return
 	}
 	p.Approvals = &signed
-	if s.Format() < 3 {
+	if s.Format() < formatWithQuorums {
 		p.Approvals, p.Needed = nil, 0
 	}
 }
@@ -398,7 +398,7 @@ func (s *State) addApprovalsToView(e *Effect, p *wire.Permit, at events.Instant)
 // checkQuorums rejects a proposed policy if the ledger cannot enforce the policy's @approvals or
 // @approvers annotations.
 func (s *State) checkQuorums(p *policy.Policy) *wire.Error {
-	if p.HasQuorums() && s.Format() < 3 {
+	if p.HasQuorums() && s.Format() < formatWithQuorums {
 		return wire.FieldError(wire.Unsupported, "policy", "the @approvals and @approvers annotations require log format 3; "+
 			"run effectd ledger upgrade")
 	}
@@ -412,7 +412,7 @@ func (s *State) checkQuorums(p *policy.Policy) *wire.Error {
 // the log format does not support them.
 func (s *State) checkGroups(users []events.User) *wire.Error {
 	for _, u := range users {
-		if len(u.Groups) > 0 && s.Format() < 3 {
+		if len(u.Groups) > 0 && s.Format() < formatWithQuorums {
 			return wire.FieldError(wire.Unsupported, "users", "user groups require log format 3; run effectd ledger upgrade")
 		}
 		if err := events.CheckGroups(u.Groups); err != nil {

@@ -58,7 +58,7 @@ func (s *State) evaluateApprovalRequest(e *Effect, producer events.User) (policy
 func (s *State) requiredLifts(e *Effect, at events.Instant) (needed events.Lifts) {
 	if others := s.rivals(e, forAdmission, at); len(others) > 0 && s.allowsDuplicates(e) {
 		needed.DuplicateOf = others[0].EffectID
-		for i := 0; i < len(others) && s.Format() >= 4; i++ {
+		for i := 0; i < len(others) && s.Format() >= formatWithNamedHolders; i++ {
 			needed.Holders = append(needed.Holders, others[i].EffectID)
 		}
 	}
@@ -86,14 +86,16 @@ func (s *State) isLiftable(e *Effect, signed policy.Statement) bool {
 			return err != nil
 		}
 		if isInvalid(lifts.DuplicateOf) || slices.ContainsFunc(lifts.Holders, isInvalid) || !s.allowsDuplicates(e) ||
-			len(lifts.Holders) > 0 && s.Format() < 4 {
+			len(lifts.Holders) > 0 && s.Format() < formatWithNamedHolders {
 			return false
 		}
 	}
-	if slices.ContainsFunc(lifts.Limits, func(l events.LiftedLimit) bool { return !l.IsSoft() || namesApprovers(l.TaskLimit) && s.Format() < 4 }) {
+	if slices.ContainsFunc(lifts.Limits, func(l events.LiftedLimit) bool {
+		return !l.IsSoft() || namesApprovers(l.TaskLimit) && s.Format() < formatWithLimitApprovers
+	}) {
 		return false
 	}
-	return s.Format() >= 3 && signed.Decision == policy.DecisionApprove
+	return s.Format() >= formatWithLifts && signed.Decision == policy.DecisionApprove
 }
 
 // checkLifts checks an approval of e against controls such as soft limits and business keys. If e

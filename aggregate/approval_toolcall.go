@@ -320,7 +320,7 @@ func (s *State) countToolError(e *Effect) {
 }
 
 func (s *State) isHeldToolError(e *Effect) bool {
-	if e.State != wire.StateUnknown || e.CountsAsSent || s.Format() < 6 {
+	if e.State != wire.StateUnknown || e.CountsAsSent || s.Format() < formatWithHeldToolErrors {
 		return false
 	}
 	return e.Unknown.isErrorResponse() && len(e.Prepared.Binding.MaxCost) == 0 && s.isGuarded(e)

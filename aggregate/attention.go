@@ -121,7 +121,7 @@ func (s *State) isDecided(e *Effect, at events.Instant) bool {
 	case e.State == wire.StateUnknown:
 		return e.Acknowledged != nil
 	case e.isKeyReleasedByOperator(), e.isCorrectedToZero() && !e.failedWithoutCost():
-		return s.Format() >= 7 && e.isRevoked()
+		return s.Format() >= formatWithStepRevocation && e.isRevoked()
 	case isDecision(s.endingReason(e, at)) && !e.IsUndecided:
 		return true
 	case !e.State.Terminal():
@@ -181,7 +181,7 @@ func (s *State) hasExpectedJobFailure(e *Effect) bool {
 		return false
 	}
 	c := s.contract(&e.Prepared.Binding).Contract
-	return c.Format >= 7 && c.RuleIsExpected(end.Evidence.Rule) && len(c.StatedUnits(end.Evidence.Rule)) > 0
+	return c.Format >= formatWithExpectedJobFailures && c.RuleIsExpected(end.Evidence.Rule) && len(c.StatedUnits(end.Evidence.Rule)) > 0
 }
 
 func (s *State) isRunCancelled(tenant events.Tenant, id events.RunID) bool {
@@ -252,7 +252,7 @@ func (s *State) isHeldWithNewerVersion(e *Effect) bool {
 }
 
 func (s *State) canTakeNewerVersion(e *Effect) bool {
-	return s.Format() >= 7 && !s.withNewestVersion(s.destinationOf(e), e, nil).isThatOf(e)
+	return s.Format() >= formatWithReissues && !s.withNewestVersion(s.destinationOf(e), e, nil).isThatOf(e)
 }
 
 // retriedTooLongAt returns the time at which the delays of the ledger's own attempts add up to the grace
@@ -297,7 +297,7 @@ func (s *State) concernOf(e *Effect, wait Wait, at, by events.Instant) *Concern 
 
 // ownConcernOf is the part of [State.concernOf] that a collection keeps.
 func (s *State) ownConcernOf(e *Effect, wait Wait, at, by events.Instant) *Concern {
-	if s.Format() < 6 || s.contract(&e.Prepared.Binding) == nil {
+	if s.Format() < formatWithAttention || s.contract(&e.Prepared.Binding) == nil {
 		return nil
 	}
 	from := s.attentionFrom(e, wait, at)
@@ -510,7 +510,7 @@ func (r *review) earlierReleaseRemedies() []wire.Remedy {
 // whose latest attempt is done or dismissed.
 func (s *State) findQuietDoubt(attempts step) events.EffectID {
 	latest := s.Effect(attempts.latest().EffectID)
-	if s.Format() < 6 || latest == nil || latest.Dismissed != nil || s.isDone(latest) {
+	if s.Format() < formatWithAttention || latest == nil || latest.Dismissed != nil || s.isDone(latest) {
 		return ""
 	}
 	for _, c := range attempts[:len(attempts)-1] {

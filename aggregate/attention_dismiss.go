@@ -29,7 +29,7 @@ type DismissDenials struct {
 
 func (c Dismiss) decide(t *draft) *wire.Error {
 	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
-	refusal = cmp.Or(refusal, t.requireFormat(6, ""), checkReason(c.Reason))
+	refusal = cmp.Or(refusal, t.requireFormat(formatWithAttention, ""), checkReason(c.Reason))
 	if refusal != nil {
 		return refusal
 	}
@@ -100,7 +100,7 @@ func endsDismissal(old *Effect, data events.Data) bool {
 
 func (c DismissDenials) decide(t *draft) *wire.Error {
 	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
-	refusal = cmp.Or(refusal, t.requireFormat(6, ""), checkReason(c.Reason))
+	refusal = cmp.Or(refusal, t.requireFormat(formatWithAttention, ""), checkReason(c.Reason))
 	if refusal != nil {
 		return refusal
 	}

@@ -152,7 +152,7 @@ func (s *State) hasLoggedRival(n *NotDone, q question) bool {
 				continue
 			}
 			// Without the payloads, a former key counts only if it has been taken since the request.
-			isRetaken := s.Format() >= 6 && r.hasRetakenKey()
+			isRetaken := s.Format() >= formatWithRivalsOfAllVersions && r.hasRetakenKey()
 			if !slices.Contains(n.FormerKeys, key) || r.record.hasLaterTaker(e) || isRetaken {
 				return true
 			}
@@ -298,7 +298,7 @@ func (s *State) addKeys(n *NotDone, e *Effect, attempts step) {
 		}
 	}
 	s.addStepKeys(n, attempts)
-	if s.Format() >= 6 && !s.hasAlarm(e) {
+	if s.Format() >= formatWithRivalsOfAllVersions && !s.hasAlarm(e) {
 		n.IsFree, n.Duplicates = e.provablyDidNothing() || e.isKeyReleasedByOperator(), e.liftedControls().Holders
 	}
 }
@@ -306,7 +306,7 @@ func (s *State) addKeys(n *NotDone, e *Effect, attempts step) {
 // isSettledAcrossGap reports whether e was open before the latest gap, and has since been shown to have
 // done nothing. Since log format 6, its step is listed with a warning.
 func (s *State) isSettledAcrossGap(e *Effect) bool {
-	if s.Format() < 6 || e.Unknown == nil || e.Settled == nil || !s.precedesGap(e) {
+	if s.Format() < formatWithAttention || e.Unknown == nil || e.Settled == nil || !s.precedesGap(e) {
 		return false
 	}
 	return s.head.Gap.Position.Less(e.Position) && e.provablyDidNothing()
@@ -316,7 +316,7 @@ func (s *State) isSettledAcrossGap(e *Effect) bool {
 // still may, if somebody decided against it, or if it is a read.
 func (s *State) notDoneReason(e *Effect, at events.Instant) events.Reason {
 	isReleased := e.isKeyReleasedByOperator()
-	isStopped := s.Format() >= 8 && e.isStopped() // a correction is no decision against the work
+	isStopped := s.Format() >= formatWithReturns && e.isStopped() // a correction is no decision against the work
 	isEnded := e.StepEnded != nil && !isStopped
 	if e.holdsReservation() || isEnded {
 		return ""
@@ -446,7 +446,7 @@ func (m DropMark) Max(o DropMark) DropMark {
 // foldEnding examines an effect that the event has just ended.
 func (s *State) foldEnding(e *Effect, at events.Instant) {
 	switch reason := s.endingReason(e, at); {
-	case s.Format() < 6:
+	case s.Format() < formatWithAttention:
 	case reason == events.ReasonPolicyDenied && s.isEndedByLaterPolicy(e, at):
 		e.IsUndecided = true
 	case reason == events.ReasonPolicyDenied && e.Permit != nil:
@@ -461,7 +461,7 @@ func (s *State) foldEnding(e *Effect, at events.Instant) {
 func (s *State) isEndedByLaterPolicy(e *Effect, at events.Instant) bool {
 	producer, _ := s.User(e.Actor())
 	hasProducer := producer.Role == events.RoleProducer && !producer.Expired(at) && s.Owned(e)
-	return s.Format() >= 7 && hasProducer && s.acceptingRevision(e) < s.rules.revision
+	return s.Format() >= formatWithUndecidedDenials && hasProducer && s.acceptingRevision(e) < s.rules.revision
 }
 
 // acceptingRevision returns the revision of the policy that has accepted e's request, if any has. A retry

@@ -54,7 +54,7 @@ func (t *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wi
 			}
 			if limit, capped := task.Exposure[u]; capped && want+account.Reserved > limit {
 				refusal := shortfallError(wire.ExposureExceeded, "", events.Shortfall{Kind: events.ShortfallExposure, TaskID: task.ID, Unit: u, Max: limit})
-				if t.s.Format() < 5 {
+				if t.s.Format() < formatWithShortfalls {
 					refusal.Message = "task " + string(task.ID) + t.refusalText(" would be exposed beyond its cap", " would exceed its cap on unsettled effects")
 				}
 				return nil, refusal
@@ -99,7 +99,7 @@ func (t *Task) budgetExceededError(u events.Unit, want int64, format int) *wire.
 	account, budgeted := t.Accounts[u]
 	if !budgeted {
 		refusal := shortfallError(wire.BudgetExceeded, "", events.Shortfall{Kind: events.ShortfallNoBudget, TaskID: t.ID, Unit: u})
-		if format < 5 {
+		if format < formatWithShortfalls {
 			refusal.Message = fmt.Sprintf("task %s has no budget in this unit", t.ID)
 		}
 		refusal.Message += ", only in " + t.describeUnits()
@@ -107,7 +107,7 @@ func (t *Task) budgetExceededError(u events.Unit, want int64, format int) *wire.
 	}
 	refusal := shortfallError(wire.BudgetExceeded, "", events.Shortfall{Kind: events.ShortfallBudget, TaskID: t.ID, Unit: u,
 		Available: account.available(), Requested: want})
-	if format < 5 {
+	if format < formatWithShortfalls {
 		refusal.Message = fmt.Sprintf("task %s has %d left and the effect may cost %d", t.ID, account.available(), want)
 	}
 	return refusal
@@ -234,7 +234,7 @@ func (s *State) spend(tenant events.Tenant, id events.TaskID, cost, overrun even
 		s.updateTask(tenant, task.ID, func(t *Task) {
 			for u, amount := range cost {
 				a := t.Accounts[u]
-				if s.Format() >= 4 {
+				if s.Format() >= formatWithExactSums {
 					a.Excess = clampAmount(a.Excess + a.Spent + amount - clampAmount(a.Spent+amount))
 				}
 				a.Spent = clampAmount(a.Spent + amount)
@@ -464,7 +464,7 @@ func (s *State) addBacklogCount(principal events.Actor, change int64) {
 // principals, and so are unavailable to the given principal's new effects. Without this reserve, a
 // single producer that calls a slow service could use up the ledger's entire capacity.
 func (s *State) backlogReserve(principal events.Actor) int64 {
-	if count, _ := s.backlog.Get(string(principal)); count <= maxSmallBacklog || s.Format() < 3 {
+	if count, _ := s.backlog.Get(string(principal)); count <= maxSmallBacklog || s.Format() < formatWithBacklogReserve {
 		return 0
 	}
 	return s.head.Limits.LiveBytes / 8

@@ -70,7 +70,7 @@ func (b *bucket) isCapped() bool { return b.Amount >= events.MaxAmount && !b.Exa
 // grow adds an amount. Since log format 4 the sum stays exact up to twice the maximum amount, so that
 // the correction of an absurd cost leaves the usage of the other effects.
 func (b *bucket) grow(amount int64, format int) {
-	isKnown := format >= 4 && !b.isCapped()
+	isKnown := format >= formatWithExactSums && !b.isCapped()
 	b.Amount += amount
 	b.Exact = isKnown && events.MaxAmount <= b.Amount && b.Amount <= 2*events.MaxAmount
 	if !b.Exact {
@@ -120,7 +120,7 @@ const keptBuckets = 64
 // addUsage adds a settled cost to a limit's counter, and drops the buckets that are no longer needed.
 func (s *State) addUsage(c *counter, task *Task, l *Limit, cost bucket, at events.Instant) {
 	kept := keptBuckets
-	if s.Format() < 5 {
+	if s.Format() < formatWithLastUsageTime {
 		kept, cost.Last = 0, 0
 	}
 	c.add(cost, s.Format())
@@ -336,7 +336,7 @@ func (e *Effect) admissionTime() events.Instant {
 // usageTime returns the time that determines the window in which a settled effect counts. Since log
 // format 4, that is when the request was last authorized to leave: at the claim or a resubmission.
 func (s *State) usageTime(e *Effect) events.Instant {
-	if s.Format() < 4 || e.Claim == nil {
+	if s.Format() < formatWithUsageAtLastSend || e.Claim == nil {
 		return e.admissionTime()
 	}
 	at := e.Claim.At
@@ -403,7 +403,7 @@ func (s *State) countUsage(old, e *Effect, cost, released events.Amounts) {
 				// The number of effects is released only when a tool error is settled.
 				isReleasable := l.Unit != UnitEffects || e.CountsAsSent
 				counted.Amount = clampAmount(counted.Amount + spent - returned)
-				if s.Format() >= 4 && isReleasable && spent+returned > 0 {
+				if s.Format() >= formatWithReleasableUsage && isReleasable && spent+returned > 0 {
 					e.Counted = append(slices.DeleteFunc(slices.Clone(e.Counted), counted.hasSameCounter), counted)
 				}
 			})
@@ -424,7 +424,7 @@ func (s *State) countedCost(old, e *Effect, task *Task, l *Limit) countedCost {
 	counted.Until = s.windowEnd(l.Window, task.Zone, s.usageTime(e))
 	// Earlier log formats kept no such record. An effect that was settled in one of them is certain to
 	// be in the counter only if the limit and the time zone date from the opening of the task.
-	if s.Format() >= 4 && old.Settled != nil && l.ID < 2*events.MaxTaskLimits && l.Unit != UnitEffects &&
+	if s.Format() >= formatWithReleasableUsage && old.Settled != nil && l.ID < 2*events.MaxTaskLimits && l.Unit != UnitEffects &&
 		(!l.Window.IsCalendar() || task.Amended == nil || task.Amended.Original.Zone.String() == task.Zone.String()) {
 		if spent := old.totalSpent()[l.Unit]; spent > 0 {
 			counted.Until, counted.Amount = usageExpiryTime(l.Window, task.Zone, e.admissionTime()), clampAmount(spent)

@@ -98,7 +98,7 @@ func (t *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
 	case !worst.IsSoft():
 	case t.s.canRequestApproval(e):
 		refusal.Message += "; the effect already has its only permit, so it cannot wait for approval"
-		if t.s.Format() >= 5 {
+		if t.s.Format() >= formatWithStartOverHints {
 			refusal.Message += "; to ask for one, " + t.s.howToStartOver(e, t.in.At)
 		}
 	default:
@@ -182,7 +182,7 @@ func (t *Task) setLimits(terms []events.TaskLimit, format int) (added []Limit) {
 	// Before log format 4, a soft and a hard limit had a counter each. The older one has counted more.
 	for i, l := range known {
 		for _, other := range known {
-			if format >= 4 && other.SameUsage(l.TaskLimit) {
+			if format >= formatWithSharedUsage && other.SameUsage(l.TaskLimit) {
 				known[i].ID = min(known[i].ID, other.ID)
 			}
 		}
@@ -191,7 +191,7 @@ func (t *Task) setLimits(terms []events.TaskLimit, format int) (added []Limit) {
 		l := Limit{TaskLimit: term, ID: t.Revision()*events.MaxTaskLimits + int64(i)}
 		if kept := slices.IndexFunc(before, func(b Limit) bool { return b.SameCounter(term) }); kept >= 0 {
 			l.ID = before[kept].ID
-		} else if shared := indexOfUsage(known, term); shared >= 0 && format >= 4 {
+		} else if shared := indexOfUsage(known, term); shared >= 0 && format >= formatWithSharedUsage {
 			l.ID = known[shared].ID
 		} else {
 			added, known = append(added, l), append(known, l)
@@ -199,7 +199,7 @@ func (t *Task) setLimits(terms []events.TaskLimit, format int) (added []Limit) {
 		t.Limits = append(t.Limits, l)
 	}
 	for _, l := range known {
-		if format >= 4 && indexOfUsage(t.Limits, l.TaskLimit) < 0 && indexOfUsage(t.Removed, l.TaskLimit) < 0 && len(t.Removed) < events.MaxTaskLimits {
+		if format >= formatWithSharedUsage && indexOfUsage(t.Limits, l.TaskLimit) < 0 && indexOfUsage(t.Removed, l.TaskLimit) < 0 && len(t.Removed) < events.MaxTaskLimits {
 			t.Removed = append(t.Removed, l)
 		}
 	}
@@ -258,7 +258,7 @@ func resolveApprovers(requested, current, removed []events.TaskLimit) []events.T
 // checkLimitsSupported refuses limits that the log's format cannot store.
 func (t *draft) checkLimitsSupported(limits []events.TaskLimit) *wire.Error {
 	if slices.ContainsFunc(limits, namesApprovers) {
-		return t.requireFormat(4, "limits")
+		return t.requireFormat(formatWithLimitApprovers, "limits")
 	}
 	return nil
 }

@@ -114,7 +114,7 @@ func (s *State) updateKeyRecord(id string, f func(*businessKey)) {
 // is updated. Since log format 5, the other holders are removed only by [State.takeKey].
 func (s *State) dropLapsedHolders(k *businessKey, own events.EffectID, at events.Instant) {
 	k.Holders = slices.DeleteFunc(k.Holders, func(h keyHolder) bool { return h.EffectID == own && !h.isActive(s.head.Clock, at) })
-	if s.Format() < 5 {
+	if s.Format() < formatWithKeyHistory {
 		k.dropLapsedBy(s.head.Clock, at)
 	}
 }
@@ -124,7 +124,7 @@ func (s *State) takeKey(e *Effect, at events.Instant, pos events.Position) {
 	s.updateKeyRecord(e.keyRecordID(e.BusinessKey()), func(k *businessKey) {
 		k.LastTaker = &keyTaker{EffectID: e.ID, Position: pos}
 		lapsedBy := at
-		if s.Format() >= 5 {
+		if s.Format() >= formatWithKeyHistory {
 			lapsedBy = k.lastLapse(s.head.Clock, at) - 1
 		}
 		k.dropLapsedBy(s.head.Clock, lapsedBy)
@@ -177,7 +177,7 @@ func (s *State) updateHolder(e *Effect, at events.Instant, contradicted events.P
 			k.Holders = slices.Delete(k.Holders, i, i+1)
 		} else if within > 0 && e.hasSucceeded() {
 			h.Until = at.Add(within)
-			if s.Format() >= 5 {
+			if s.Format() >= formatWithKeyHistory {
 				h.Since = at
 			}
 		}
@@ -356,7 +356,7 @@ func (s *State) foldBusinessKey(old, e *Effect, ev *events.Event, pos events.Pos
 		return
 	}
 	row, isFound := findKeyTransition(old.currentKeyState(), s.keyNewsOf(old, e, ev.Data))
-	if row.to != "" && s.Format() >= 4 {
+	if row.to != "" && s.Format() >= formatWithKeyStates {
 		e.KeyState = row.to
 	}
 	switch {
@@ -414,7 +414,7 @@ func (s *State) keyNewsOf(old, e *Effect, data events.Data) keyNews {
 		return newsAction
 	case events.Corrected:
 		switch {
-		case d.ReleaseKey && s.Format() >= 5:
+		case d.ReleaseKey && s.Format() >= formatWithUndoing:
 			return newsUndoing
 		case d.ReleaseKey:
 			return newsRelease
@@ -430,7 +430,7 @@ func (s *State) keyNewsOf(old, e *Effect, data events.Data) keyNews {
 // is the operation's newest unretired version if it has such a section, and `own` otherwise. Before
 // log format 4, it is always `own`.
 func (s *State) keyContract(own *operation.Contract) *operation.Contract {
-	if newest := s.Operation(own.Name, 0); s.Format() >= 4 && newest != nil && newest.Contract.Unique != nil {
+	if newest := s.Operation(own.Name, 0); s.Format() >= formatWithNewestUnique && newest != nil && newest.Contract.Unique != nil {
 		return newest.Contract
 	}
 	return own
@@ -457,11 +457,11 @@ func businessKeyOf(keyed, own *operation.Contract, payload operation.Payload) (s
 // that key cannot be computed.
 func (s *State) currentKey(e *Effect) (key string, computed bool) {
 	op, versions := s.contract(&e.Prepared.Binding), s.rules.versions[e.Operation()]
-	if s.Format() < 4 || op == nil {
+	if s.Format() < formatWithNewestUnique || op == nil {
 		return e.BusinessKey(), true
 	}
 	// The last registered version has given e its key, and governs until it is retired.
-	isRolledBack := op.Retired && s.Format() >= 6
+	isRolledBack := op.Retired && s.Format() >= formatWithRivalsOfAllVersions
 	if op == versions[len(versions)-1] && op.Contract.Unique != nil && !isRolledBack {
 		return e.BusinessKey(), true
 	}
@@ -479,7 +479,7 @@ const maxNamedHolders = 200
 // allowsDuplicates reports whether a person may approve e although other effects hold its key.
 func (s *State) allowsDuplicates(e *Effect) bool {
 	u := s.unique(e)
-	return u != nil && u.Approval && (s.Format() < 4 || len(s.keyHolders(e, e.BusinessKey())) <= maxNamedHolders)
+	return u != nil && u.Approval && (s.Format() < formatWithNamedHolders || len(s.keyHolders(e, e.BusinessKey())) <= maxNamedHolders)
 }
 
 // isUnapprovedDuplicate reports whether another effect holds e's business key without e's permit
@@ -492,7 +492,7 @@ func (s *State) isUnapprovedDuplicate(e *Effect, at events.Instant) bool {
 			named++
 		}
 	}
-	if s.Format() < 4 {
+	if s.Format() < formatWithNamedHolders {
 		return len(others) > 0 && named == 0
 	}
 	return len(others) > 0 && (named < len(others) || !s.allowsDuplicates(e))

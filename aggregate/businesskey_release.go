@@ -37,7 +37,7 @@ func (s *State) isStepUndone(e *Effect, attempts step) bool {
 // reopened, the ledger must also be able to notice when something does.
 func (s *State) undoneAdvice(e *Effect, at events.Instant) wire.Advice {
 	switch {
-	case e.isRevoked(), e.StepEnded != nil && s.Format() < 7, s.hasRival(e, forUndoneAdvice, at):
+	case e.isRevoked(), e.StepEnded != nil && s.Format() < formatWithReopening, s.hasRival(e, forUndoneAdvice, at):
 		return wire.AdviceStop
 	case s.precedesGap(e), s.isAlreadySent(e): // the missing history may contain the replacement
 		return wire.AdviceAskOperator
@@ -59,7 +59,7 @@ func (s *State) foldRelease(old, e *Effect, d events.Corrected) {
 
 // canBeReopened excludes an effect whose cost was taken back while the only remedy was a new step.
 func (s *State) canBeReopened(e *Effect) bool {
-	if s.Format() < 7 || s.isGuarded(e) || s.isReadOnly(e) {
+	if s.Format() < formatWithReopening || s.isGuarded(e) || s.isReadOnly(e) {
 		return false
 	}
 	return !s.lacksBusinessKey(e) || !slices.ContainsFunc(e.Corrections, func(c Correction) bool {
@@ -79,7 +79,7 @@ func (s *State) mayStillStand(c *Causal) bool {
 	}
 	attempt := s.Effect(c.EffectID)
 	if attempt == nil {
-		isUndone := c.Undone && s.Format() >= 7 // it may have had no key to release
+		isUndone := c.Undone && s.Format() >= formatWithReopening // it may have had no key to release
 		return c.Contradicted && c.ReleasedKey == "" && !isUndone
 	}
 	if attempt.OpenContradictions() > 0 {

@@ -160,7 +160,7 @@ func (r rival) hasSameWork() bool {
 	if r.hasOwnKey() {
 		return true
 	}
-	if s.Format() < 6 {
+	if s.Format() < formatWithRivalsOfAllVersions {
 		return r.isLater() || !s.isKeyRetired(e, r.key)
 	}
 	if s.hasEndedBeforeFormat6(e) && !s.isKeyRetired(e, r.key) { // the upgrade must not lift the advice to stop
@@ -214,9 +214,9 @@ func (r rival) isDuplicated() bool { return r.of.BusinessKey() != "" && r.isInLo
 func (r rival) isInLogFormat() bool {
 	awaitsAdmission := r.of.Admission == nil && !r.of.PreparedIn.IsZero()
 	switch {
-	case r.s.Format() >= 6:
+	case r.s.Format() >= formatWithRivalsOfAllVersions:
 		return true
-	case r.s.Format() == 5 && awaitsAdmission:
+	case r.s.Format() == formatWithKeyHistory && awaitsAdmission:
 		return r.hasOwnKey()
 	}
 	return r.hasOwnKey() && r.holdsKeyNow()
@@ -388,7 +388,7 @@ func (e *Effect) waitingPrefix() string { return e.keyRecordID(e.BusinessKey()) 
 // isTwin reports whether r is a twin that waits for approval. That matters since log format 5, and only
 // if the operation refuses duplicates.
 func (r rival) isTwin() bool {
-	if u := r.s.unique(r.of); r.s.Format() < 5 || u == nil || u.Approval {
+	if u := r.s.unique(r.of); r.s.Format() < formatWithTwins || u == nil || u.Approval {
 		return false
 	}
 	other := r.s.Effect(r.EffectID)
@@ -406,7 +406,7 @@ func (s *State) exposedFieldsOf(e *Effect) events.Raw {
 
 // recordDenial notes in the record of e's business key that an approver has denied e.
 func (s *State) recordDenial(e *Effect, ev *events.Event) {
-	if s.Format() >= 5 {
+	if s.Format() >= formatWithKeyHistory {
 		s.updateKeyRecord(e.keyRecordID(e.BusinessKey()), func(k *businessKey) {
 			k.LastDenial = &wire.EarlierDenial{EffectID: e.ID, By: ev.Actor, At: ev.Time}
 		})

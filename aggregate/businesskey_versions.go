@@ -69,7 +69,7 @@ func (s *State) isKeyRetired(e *Effect, key string) bool {
 // request for that work may have no other key in common with e. The holds last until `within` has passed
 // after a success, or until a correction releases the key.
 func (s *State) foldAdoptedKeys(old, e *Effect, ev *events.Event, pos events.Position) {
-	if s.Format() < 6 || old.Settled == nil {
+	if s.Format() < formatWithRivalsOfAllVersions || old.Settled == nil {
 		return
 	}
 	if d, isCorrection := ev.Data.(events.Corrected); isCorrection && d.ReleaseKey {

@@ -32,7 +32,7 @@ func (c Prepare) checkRunKind(t *draft) *wire.Error {
 		return wire.FieldError(wire.Unsupported, "operation", `the run "`+string(id)+`" already has submitted effects, so it cannot hold the `+
 			"operation's keys; give the operation another name")
 	case c.isBegin():
-		return t.requireFormat(6, "")
+		return t.requireFormat(formatWithCalls, "")
 	case !isOrdinary && slices.ContainsFunc(t.s.rules.versions[events.OperationName(name)], (*Operation).isByCaller):
 		return wire.FieldError(wire.Unsupported, "run_id", "this run holds the keys of an operation that its producers perform, and only "+
 			"effect.begin can use it")

@@ -31,7 +31,7 @@ type FinishCall struct {
 }
 
 func (c FinishCall) decide(t *draft) *wire.Error {
-	if refusal := t.requireFormat(6, ""); refusal != nil {
+	if refusal := t.requireFormat(formatWithCalls, ""); refusal != nil {
 		return refusal
 	}
 	user, refusal := t.requireUser(c.Caller, events.RoleProducer)
@@ -171,7 +171,7 @@ func (s *State) hasLaterClaim(e *Effect) (found bool) {
 		switch {
 		case c.EffectID == e.ID:
 			found = false
-		case s.Format() >= 7 && attempt != nil && attempt.hasEnded() && attempt.provablyDidNothing():
+		case s.Format() >= formatWithCallEndings && attempt != nil && attempt.hasEnded() && attempt.provablyDidNothing():
 		case c.Claimed, attempt != nil && attempt.Claim != nil:
 			found = true
 		}
@@ -240,13 +240,13 @@ func (s *State) CheckSignOfLife(c Caller, id events.EffectID, secret string) *wi
 // recordEnd records the report of an unknown outcome. Before log format 7, only a report before the deadline
 // is recorded, and without its ending.
 func (c FinishCall) recordEnd(t *draft, e *Effect, r Result) {
-	if t.s.Format() < 7 {
+	if t.s.Format() < formatWithCallEndings {
 		c.Ending = ""
 	}
 	switch {
 	case e.State == wire.StateDispatched:
 		t.markUnknown(e, events.Unknown{Reason: r.Reason, Evidence: &r.Evidence, Ending: c.Ending, SendEnded: c.Ending != events.EndingAbandoned})
-	case e.State == wire.StateUnknown && e.AwaitsReport() && t.s.Format() >= 7:
+	case e.State == wire.StateUnknown && e.AwaitsReport() && t.s.Format() >= formatWithCallEndings:
 		t.emitEffectEvent(e, c.Actor(), events.CallEnded{Ending: c.Ending})
 	default:
 		return
@@ -283,7 +283,7 @@ func (s *State) CallCheck(c Caller, e *Effect, at events.Instant) *wire.CallChec
 func (s *State) notFoundObstacle(c Caller, e *Effect) string {
 	current := s.Operation(e.Operation(), 0)
 	switch {
-	case s.Format() < 7:
+	case s.Format() < formatWithCallEndings:
 		return "this needs log format 7 at the time of the call; the ledger's owner can run effectd ledger upgrade"
 	case !s.MaySee(c, e):
 		return "another producer has made the call"
@@ -309,7 +309,7 @@ func (s *State) notFoundObstacle(c Caller, e *Effect) string {
 // recordNotFound settles an unknown call whose action its producer has not found at the service. If the call
 // is no longer unknown, the search is out of date, and nothing is recorded.
 func (c FinishCall) recordNotFound(t *draft, e *Effect) *wire.Error {
-	if refusal := t.requireFormat(7, "not_found_at"); refusal != nil {
+	if refusal := t.requireFormat(formatWithCallEndings, "not_found_at"); refusal != nil {
 		return refusal
 	}
 	switch {

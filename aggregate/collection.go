@@ -35,7 +35,7 @@ func (c Collect) decide(t *draft) *wire.Error {
 		case t.s.isKeptForDoubt(e):
 		case t.s.jobRetention(e) < t.in.At:
 			gone = append(gone, id)
-		case t.s.Format() >= 4:
+		case t.s.Format() >= formatWithRetainedDisputes:
 			retained = append(retained, id)
 		}
 	}
@@ -191,7 +191,7 @@ func (s *State) keepConcern(e *Effect) {
 // While e seemed to have done the work, the latest attempt ended as a duplicate, or was collected without a
 // concern.
 func (s *State) isLastWitness(e *Effect) bool {
-	if s.Format() < 6 {
+	if s.Format() < formatWithAttention {
 		return false
 	}
 	latest := s.step(e.causalRecord()).latest()
@@ -204,7 +204,7 @@ func (s *State) isLastWitness(e *Effect) bool {
 // collectedConcern is [State.EndedConcern] for a collected effect.
 func (s *State) collectedConcern(id events.EffectID) *Concern {
 	kept := findRecord(s, s.notDone, KindNotDone, string(id))
-	if s.Format() < 6 || kept == nil || kept.Revoked || kept.Dismissed || s.openWarning(id) != nil {
+	if s.Format() < formatWithAttention || kept == nil || kept.Revoked || kept.Dismissed || s.openWarning(id) != nil {
 		return nil
 	}
 	own := s.Causal(kept.Tenant, kept.RunID, kept.CausalID)
@@ -245,7 +245,7 @@ func (s *State) wasCollectedUnproven(id events.EffectID) bool {
 // unappliedConcern returns the concern about an open warning for a collected effect, or nil.
 func (s *State) unappliedConcern(id events.EffectID) *Concern {
 	u, isKnown := s.unapplied.Get(string(id))
-	if s.Format() < 6 || !isKnown || !u.Open {
+	if s.Format() < formatWithAttention || !isKnown || !u.Open {
 		return nil
 	}
 	return &Concern{Cause: wire.AttentionContradicted, From: u.Since,
@@ -264,7 +264,7 @@ func (s *State) dismissCollected(id events.EffectID) {
 // keepNotDone stores the [NotDone] record of an effect that is about to be collected, if its step is
 // not done. It also does so while an earlier effect holds the key, which can still prove not to have happened.
 func (s *State) keepNotDone(e *Effect) {
-	if s.Format() < 5 {
+	if s.Format() < formatWithNotDoneRecords {
 		return
 	}
 	n := s.notDoneOf(e, e.UpdatedAt)
@@ -409,7 +409,7 @@ func ArchiveUnsupported() *wire.Error {
 func (c RecordArchived) decide(t *draft) *wire.Error {
 	s, newest := c.Segment, t.s.head.Archived
 	switch {
-	case t.s.Format() < 3:
+	case t.s.Format() < formatWithArchives:
 		return ArchiveUnsupported()
 	case !events.ValidDigest(string(s.LastSHA256)) || !events.ValidDigest(string(s.ManifestSHA256)):
 		return wire.NewError(wire.InvalidRequest, "the archive segment has an invalid digest")

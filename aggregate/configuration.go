@@ -192,7 +192,7 @@ func (s *State) authorize(action string, who events.User, o *operation.Contract,
 // operation regardless of the payload.
 func (s *State) MayAsk(who events.User, o *Operation) bool {
 	// Format 1 uses plain Cedar, which skips policies that fail to evaluate.
-	return s.Format() < 2 || s.isPossible(who, policy.ActionCommit, o.Contract) || s.isPossible(who, policy.ActionRequestApproval, o.Contract)
+	return s.Format() < formatWithHiddenOperations || s.isPossible(who, policy.ActionCommit, o.Contract) || s.isPossible(who, policy.ActionRequestApproval, o.Contract)
 }
 
 // isPossible reports whether the policy might allow an action on some effect of a contract.
@@ -211,7 +211,7 @@ func (s *State) isPossible(who events.User, action string, k *operation.Contract
 
 // loggableErrors converts policy errors to a form that the log can store.
 func (s *State) loggableErrors(errors []events.PolicyError) []events.PolicyError {
-	if s.Format() < 2 {
+	if s.Format() < formatWithPolicyErrors {
 		return nil
 	}
 	return policy.Loggable(errors)
@@ -222,7 +222,7 @@ func (s *State) loggableErrors(errors []events.PolicyError) []events.PolicyError
 func (s *State) policyErrors(e *Effect) []events.PolicyError {
 	user, _ := s.User(e.Actor())
 	contract := s.contract(&e.Prepared.Binding)
-	if s.Format() < 2 || contract == nil || s.rules.policy == nil {
+	if s.Format() < formatWithPolicyErrors || contract == nil || s.rules.policy == nil {
 		return nil
 	}
 	_, r := s.authorize(policy.ActionCommit, user, contract.Contract, s.policyContext(e, contract.Contract))
@@ -243,7 +243,7 @@ type ApplyConfig struct {
 
 func (c ApplyConfig) decide(t *draft) *wire.Error {
 	switch {
-	case t.s.Format() < 4:
+	case t.s.Format() < formatWithConfigRevisions:
 		return wire.NewError(wire.Unsupported, "applying a revision of the configuration requires log format 4; run effectd ledger upgrade")
 	case c.Revision <= 0 || c.Revision > events.MaxAmount:
 		return wire.FieldError(wire.InvalidRequest, "revision", "must be an integer from 1 to 2^53−1")
@@ -288,7 +288,7 @@ func (s *State) DescribeIgnoredQuorums() string {
 	if s.rules.policy.CheckQuorums() != nil {
 		next = "correct the annotations that effectd policy check reports, then " + next
 	}
-	if s.Format() < 3 {
+	if s.Format() < formatWithQuorums {
 		next = "run effectd ledger upgrade, then " + next
 	}
 	return "the @approvals and @approvers annotations have no effect, so any one approver's signature is enough: the policy " +
@@ -304,7 +304,7 @@ func (s *State) DescribeUnenforcedRules() (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(s.rules.versions)) {
 		if o := s.Operation(name, 0); o != nil && o.Contract.IgnoresStringFormats() {
 			next := "increase the version in the operation file, then run effectd policy apply"
-			if s.Format() < 2 {
+			if s.Format() < formatWithEnforcedSchemaFormats {
 				next = "run effectd ledger upgrade, " + next
 			}
 			warnings = append(warnings, fmt.Sprintf("the format and content keywords in the schema of operation %s have no effect, "+
@@ -318,7 +318,7 @@ func (s *State) DescribeUnenforcedRules() (warnings []string) {
 // change to the given policy would end. It does not change s.
 func (s *State) EndedByPolicy(text string, at events.Instant) (ended []*Effect) {
 	trial := s.Branch()
-	trial.rules = s.rules.withPolicy(events.PolicyChanged{Revision: s.rules.revision + 1, Policy: text}, s.Format() >= 3)
+	trial.rules = s.rules.withPolicy(events.PolicyChanged{Revision: s.rules.revision + 1, Policy: text}, s.Format() >= formatWithQuorums)
 	for _, state := range []wire.State{wire.StatePrepared, wire.StatePermitted, wire.StateAdmitted} {
 		s.Longest(state, func(e *Effect, _ events.Instant) bool {
 			if trial.endReason(e, at) == events.ReasonPolicyDenied && s.endReason(e, at) == "" {

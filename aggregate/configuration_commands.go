@@ -32,13 +32,13 @@ func (c OpenLedger) decide(t *draft) *wire.Error {
 	}
 	opened := events.LedgerOpened{Format: format, LedgerID: c.LedgerID, Writer: c.Writer, Node: c.Node, Program: c.Program,
 		Limits: c.Limits, StoreFingerprint: c.Fingerprint}
-	if h.LedgerID != "" && t.s.Format() >= 2 {
+	if h.LedgerID != "" && t.s.Format() >= formatWithLimitChanges {
 		opened.Limits = h.Limits
 	}
-	if format >= 2 {
+	if format >= formatWithStoreKind {
 		opened.Store = c.Store
 	}
-	opened.Handover = h.Format >= 8 && c.HandedOverBy != "" && c.HandedOverBy == h.Writer().Incarnation
+	opened.Handover = h.Format >= formatWithHandovers && c.HandedOverBy != "" && c.HandedOverBy == h.Writer().Incarnation
 	t.emit(systemSubject, opened)
 	return nil
 }
@@ -50,7 +50,7 @@ func (c ChangeLimits) decide(t *draft) *wire.Error {
 	case c.Limits == h.Limits:
 		t.d.Repeat = true
 		return nil
-	case t.s.Format() < 2:
+	case t.s.Format() < formatWithLimitChanges:
 		return wire.NewError(wire.Unsupported, "changing the ledger's limits requires log format 2; run effectd ledger upgrade")
 	}
 	if refusal := cmp.Or(t.s.checkConfigRevision(c.ConfigRevision), checkRevision(h.LimitsRevision, c.Replaces, "limits")); refusal != nil {
@@ -63,7 +63,7 @@ func (c ChangeLimits) decide(t *draft) *wire.Error {
 // decide records a rotation of one of the ledger's keys, unless it is already recorded.
 func (c ChangeKey) decide(t *draft) *wire.Error {
 	h := t.s.head
-	if t.s.Format() < 2 {
+	if t.s.Format() < formatWithKeyRotation {
 		return wire.NewError(wire.Unsupported, "rotating a key requires log format 2; run effectd ledger upgrade")
 	}
 	t.d.Repeat = slices.Contains(h.Keys, c.KeyChanged)
@@ -78,7 +78,7 @@ func (c ChangeKey) decide(t *draft) *wire.Error {
 func (c EnterStandby) decide(t *draft) *wire.Error {
 	h := t.s.head
 	switch known := h.Nodes[c.Node]; {
-	case t.s.Format() < 2:
+	case t.s.Format() < formatWithStandbys:
 		return wire.NewError(wire.Unsupported, "running a standby node requires log format 2; run effectd ledger upgrade")
 	case known.Incarnation == c.Incarnation:
 		t.d.Repeat = true
@@ -135,7 +135,7 @@ func (c ChangePolicy) decide(t *draft) *wire.Error {
 		t.d.Repeat = true
 		return nil
 	}
-	if len(c.Text) > policy.MaxTextBeforeFormat3 && t.s.Format() < 3 {
+	if len(c.Text) > policy.MaxTextBeforeFormat3 && t.s.Format() < formatWithLargePolicies {
 		return wire.FieldError(wire.Unsupported, "policy", "a policy file larger than 48 KiB requires log format 3; run "+
 			"effectd ledger upgrade")
 	}
@@ -143,11 +143,11 @@ func (c ChangePolicy) decide(t *draft) *wire.Error {
 	if err != nil {
 		return wire.FieldError(wire.InvalidRequest, "policy", err.Error())
 	}
-	if parsed.ReadsGuarantees() && t.s.Format() < 2 {
+	if parsed.ReadsGuarantees() && t.s.Format() < formatWithRequiredGuarantees {
 		return wire.FieldError(wire.Unsupported, "policy", "a policy that uses \"context.supports\" requires log format 2; "+
 			"run effectd ledger upgrade")
 	}
-	if t.s.Format() < 7 && parsed.TestsGuarantee(events.GuaranteeSentByNode) {
+	if t.s.Format() < formatWithSentByNode && parsed.TestsGuarantee(events.GuaranteeSentByNode) {
 		return wire.FieldError(wire.Unsupported, "policy", "a policy that uses the guarantee \"sent_by_node\" requires log format 7; "+
 			"run effectd ledger upgrade")
 	}
@@ -243,14 +243,14 @@ type RecordShred struct {
 
 func (c RecordStop) decide(t *draft) *wire.Error {
 	isCurrent := c.Incarnation != "" && t.s.head.Nodes[c.Node].Incarnation == c.Incarnation
-	if isCurrent && t.s.Format() >= 7 {
+	if isCurrent && t.s.Format() >= formatWithTrail {
 		t.emit(systemSubject, events.NodeStopped{Node: c.Node, Writer: c.Incarnation})
 	}
 	return nil
 }
 
 func (c RecordShred) decide(t *draft) *wire.Error {
-	if _, refusal := t.requireUser(c.Caller, events.RoleOperator); refusal != nil || t.s.Format() < 7 {
+	if _, refusal := t.requireUser(c.Caller, events.RoleOperator); refusal != nil || t.s.Format() < formatWithTrail {
 		return refusal
 	}
 	for _, id := range c.Effects {
@@ -263,7 +263,7 @@ func (c RecordShred) decide(t *draft) *wire.Error {
 
 // loggable returns a, or nothing if the log cannot store it. An attribution never blocks its change.
 func (t *draft) loggable(a events.Attribution) events.Attribution {
-	if t.s.Format() < 7 || !a.IsValid() {
+	if t.s.Format() < formatWithTrail || !a.IsValid() {
 		return events.Attribution{}
 	}
 	return a

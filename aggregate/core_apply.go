@@ -39,31 +39,31 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	s.head.Events++
 	switch d := ev.Data.(type) {
 	case events.LedgerOpened:
-		if s.head.LedgerID == "" && d.Format >= 5 {
+		if s.head.LedgerID == "" && d.Format >= formatWithLastingPermits {
 			s.head.CreatedIn = d.Format
 		}
-		if s.head.LedgerID != "" && s.Format() < 2 && d.Format >= 2 {
+		if s.head.LedgerID != "" && s.Format() < formatWithKeysFromSteps && d.Format >= formatWithKeysFromSteps {
 			s.head.Upgraded = ev.Time
 		}
-		if s.head.LedgerID != "" && s.Format() < 4 && d.Format >= 4 {
+		if s.head.LedgerID != "" && s.Format() < formatWithTokens && d.Format >= formatWithTokens {
 			s.head.Format4From = pos
 			s.head.Retractions++ // the newest business keys now govern every version
 		}
-		if s.head.LedgerID != "" && s.Format() < 5 && d.Format >= 5 {
+		if s.head.LedgerID != "" && s.Format() < formatWithRetryAfterExpiry && d.Format >= formatWithRetryAfterExpiry {
 			s.head.Format5From = pos
 		}
-		if s.head.LedgerID != "" && s.Format() < 6 && d.Format >= 6 {
+		if s.head.LedgerID != "" && s.Format() < formatWithReplacements && d.Format >= formatWithReplacements {
 			s.head.Format6From, s.head.Format6At = pos, ev.Time
 			s.head.Retractions++ // rivals now count under the key of every version
 		}
-		if s.head.LedgerID != "" && s.Format() < 7 && d.Format >= 7 {
+		if s.head.LedgerID != "" && s.Format() < formatWithReissues && d.Format >= formatWithReissues {
 			s.head.Format7From, s.head.Format7At = pos, ev.Time
 			s.head.Retractions++ // the ledger's own attempts now need their token
 		}
 		s.head.LedgerID, s.head.Fingerprint, s.head.Limits = d.LedgerID, d.StoreFingerprint, d.Limits
-		hadSharedHolds := s.Format() < 7
+		hadSharedHolds := s.Format() < formatWithVersionHolds
 		s.head.Format = d.Format
-		if hadSharedHolds && d.Format >= 7 {
+		if hadSharedHolds && d.Format >= formatWithVersionHolds {
 			s.splitHolds()
 		}
 		if s.head.Format6From == pos {
@@ -72,7 +72,7 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		if !d.Standby {
 			s.head.Store = d.Store
 		}
-		if d.Format >= 2 {
+		if d.Format >= formatWithLimitChanges {
 			s.head.LimitsRevision = max(s.head.LimitsRevision, 1)
 		}
 		s.head.Nodes = maps.Clone(s.head.Nodes)
@@ -95,17 +95,17 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		s.applyRecovered(ev, pos, &d)
 	case events.OperationRegistered:
 		s.setRules(s.rules.withOperation(s.Format(), ev.Operation, d))
-		if s.Format() >= 4 {
+		if s.Format() >= formatWithNewestUnique {
 			s.head.Retractions++ // the new version may declare a business key
 		}
 	case events.OperationRetired:
 		s.setRules(s.rules.withRetiredVersion(ev.Operation, d.Version))
 		s.head.Retractions++
 	case events.PolicyChanged:
-		s.setRules(s.rules.withPolicy(d, s.Format() >= 3))
+		s.setRules(s.rules.withPolicy(d, s.Format() >= formatWithQuorums))
 		s.head.Retractions++
 	case events.AccessChanged:
-		if s.Format() >= 2 {
+		if s.Format() >= formatWithUserIDs {
 			s.setRules(s.rules.withTenures(d, pos, ev.Time))
 		}
 		s.setRules(s.rules.withUsers(d))
@@ -325,7 +325,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		e.Corroborated = &d
 	case events.StepEnded:
 		e.foldStepEnded(d, ev.Time, s.head.Clock)
-		if s.Format() >= 7 {
+		if s.Format() >= formatWithTimelessStepEnds {
 			e.UpdatedAt = old.UpdatedAt // as for a dismissal
 		}
 	case events.CallEnded:
@@ -519,11 +519,11 @@ func (s *State) collect(ids []events.EffectID) {
 		if e.PreparedIn != (events.Position{}) {
 			c.Claimed, c.Contradicted = e.Claim != nil, len(e.Contradicted) > 0
 		}
-		if s.Format() >= 4 {
+		if s.Format() >= formatWithRetainedDisputes {
 			c.Contradicted, c.Operation, c.Free = left.Disputed, e.Operation(), e.Settled != nil && e.failedWithoutCost()
 			c.Revised, c.Undone = e.isRevised(), e.isUndone()
-			c.Cleared = s.Format() >= 6 && e.isCleared()
-			if s.Format() >= 5 && e.hasLateJob() && e.finalOutcome() != events.OutcomeSucceeded {
+			c.Cleared = s.Format() >= formatWithReplacements && e.isCleared()
+			if s.Format() >= formatWithLateJobs && e.hasLateJob() && e.finalOutcome() != events.OutcomeSucceeded {
 				c.Contradicted = true // the job may have paid, so the advice stays ask_operator
 			}
 			if e.MayHaveBeenSent() && e.releasesKey() {

@@ -120,7 +120,7 @@ func (c ConfirmClock) decide(t *draft) *wire.Error {
 	if c.Offset < 0 {
 		return wire.FieldError(wire.InvalidRequest, "offset", "ledger time cannot be behind the wall clock")
 	}
-	if refusal := t.requireFormat(5, "offset"); refusal != nil {
+	if refusal := t.requireFormat(formatWithClockOffsets, "offset"); refusal != nil {
 		return refusal
 	}
 	t.emit(systemSubject, events.ClockConfirmed{OffsetMS: c.Offset.Milliseconds()})

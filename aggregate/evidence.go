@@ -22,7 +22,7 @@ type testimony struct {
 // statedCost returns the valid amounts that r states. It returns nil before log format 4, which
 // does not record them.
 func (s *State) statedCost(r Result) events.Amounts {
-	if s.Format() < 4 || len(r.Cost) == 0 || r.Outcome == events.OutcomeNoEffect {
+	if s.Format() < formatWithComparedValues || len(r.Cost) == 0 || r.Outcome == events.OutcomeNoEffect {
 		return nil
 	}
 	stated := maps.Clone(r.Cost)
@@ -97,11 +97,11 @@ func (was testimony) valueDifferences(now testimony, retried bool) (all []events
 // differences returns the values in which r differs from the evidence for the settled effect e. It
 // returns nil if r agrees with that evidence or with an earlier contradiction.
 func (s *State) differences(e *Effect, r Result) (all []events.Difference) {
-	if !e.isConsistentWith(r) || s.Format() >= 4 && e.isReversedBy(r) {
+	if !e.isConsistentWith(r) || s.Format() >= formatWithComparedValues && e.isReversedBy(r) {
 		all = append(all, events.DiffersInOutcome)
 	}
 	now := testimony{outcome: r.Outcome, accepted: !r.isFinal(), providerRef: r.ProviderRef, stated: s.statedCost(r)}
-	if s.Format() >= 4 {
+	if s.Format() >= formatWithComparedValues {
 		all = append(all, s.earlierTestimony(e, r).valueDifferences(now, e.hasEarlierRequest())...)
 	}
 	for _, c := range e.Contradicted {
@@ -111,7 +111,7 @@ func (s *State) differences(e *Effect, r Result) (all []events.Difference) {
 			return nil
 		case len(c.Differs) == 0:
 			if c.Evidence.Source == SourceWebhook && r.Evidence.Source == SourceWebhook &&
-				(s.Format() < 4 || len(namedTestimony(c, e).valueDifferences(now, e.hasEarlierRequest())) == 0) {
+				(s.Format() < formatWithComparedValues || len(namedTestimony(c, e).valueDifferences(now, e.hasEarlierRequest())) == 0) {
 				return nil
 			}
 		case c.ProviderRef == "" && c.Evidence.Source != sourceOperator && e.isDeniedBy(r):
@@ -193,7 +193,7 @@ func (t *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
 	case d.PutsInDoubt():
 		d.Cost, _ = costChange(e.totalSpent(), t.s.statedCost(r))
 	}
-	if t.s.Format() >= 4 {
+	if t.s.Format() >= formatWithComparedValues {
 		d.Means, d.ProviderRef, d.StatedCost = r.Means, r.ProviderRef, t.s.statedCost(r)
 	} else {
 		d.Differs = nil
@@ -256,7 +256,7 @@ func (s *State) EachContradicted(f func(*Effect) bool) {
 
 // corroborate records evidence that agrees with a settled effect, if it adds something.
 func (t *draft) corroborate(e *Effect, actor events.Actor, r Result) {
-	if t.s.Format() < 4 || !e.isConsistentWith(r) || !t.s.isNews(e, r) {
+	if t.s.Format() < formatWithComparedValues || !e.isConsistentWith(r) || !t.s.isNews(e, r) {
 		return
 	}
 	r.Evidence.Result, r.Evidence.ResultSealed = nil, ""

@@ -37,7 +37,7 @@ func (c Correct) decide(t *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	if refusal := t.requireFormat(4, ""); refusal != nil {
+	if refusal := t.requireFormat(formatWithCorrections, ""); refusal != nil {
 		return refusal
 	}
 	e, refusal := t.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionCorrect)
@@ -120,7 +120,7 @@ func (c Correct) checkCost(e *Effect) *wire.Error {
 // by its first attempt would otherwise take the step for reopened.
 func (c Correct) checkAttempt(s *State, e *Effect) *wire.Error {
 	neverStood := e.currentKeyState() == keyFree && len(e.Contradicted) == 0 && !e.HasUnapplied && isZeroCost(e.currentCost())
-	if s.Format() < 7 || !c.ReleaseKey || !neverStood || e.hasLateJob() {
+	if s.Format() < formatWithReopening || !c.ReleaseKey || !neverStood || e.hasLateJob() {
 		return nil
 	}
 	if latest := s.step(e.causalRecord()).latest().EffectID; latest != e.ID {

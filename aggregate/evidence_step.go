@@ -129,7 +129,7 @@ type ReportUnapplied struct {
 }
 
 func (c ReportUnapplied) decide(t *draft) *wire.Error {
-	if refusal := t.requireFormat(4, ""); refusal != nil {
+	if refusal := t.requireFormat(formatWithUnappliedEvidence, ""); refusal != nil {
 		return refusal
 	}
 	known := t.s.Causal(c.Tenant, c.RunID, c.CausalID)

@@ -83,7 +83,7 @@ func (t *draft) validatePauseRequest(c Caller, scope wire.PauseScope, reason str
 	if _, refusal := t.requireUser(c, events.RoleOperator); refusal != nil {
 		return pauseKey{}, refusal
 	}
-	if t.s.Format() < 3 {
+	if t.s.Format() < formatWithPauses {
 		return pauseKey{}, wire.NewError(wire.Unsupported, "pausing requires log format 3; run effectd ledger upgrade")
 	}
 	scope.Principal = events.Principal(strings.TrimPrefix(string(scope.Principal), string(c.Tenant)+"/"))
@@ -152,7 +152,7 @@ func (s *State) PauseOfQueue(c Caller, o events.OperationName, version int64, ta
 	if len(versions) == 0 { // the request is denied
 		return nil
 	}
-	if op := cmp.Or(s.Operation(o, version), versions[len(versions)-1]); op.Contract.KeepTrying && s.Format() >= 8 {
+	if op := cmp.Or(s.Operation(o, version), versions[len(versions)-1]); op.Contract.KeepTrying && s.Format() >= formatWithQueueDuringPause {
 		return nil
 	}
 	return pause
@@ -260,7 +260,7 @@ func (s *State) applyResumed(ev *events.Event, d events.Resumed) {
 	s.setRules(n)
 	s.head.resetUnknownCount(ev.Tenant, ev.Operation)
 	s.resumeHolds(ev.Operation, ev.Time)
-	if s.Format() >= 6 && ev.Operation != "" {
+	if s.Format() >= formatWithHoldProgress && ev.Operation != "" {
 		s.head.Resumed = withEntry(s.head.Resumed, tenantOperationKey(ev.Tenant, ev.Operation), s.head.Last)
 	}
 }

@@ -176,7 +176,7 @@ func (s *State) SendableFrom(e *Effect) events.Instant {
 
 // trackUnpaused records the operations whose effects a pause holds that is about to be lifted.
 func (s *State) trackUnpaused(p *wire.Pause, at events.Instant) {
-	if s.Format() < 6 || p == nil {
+	if s.Format() < formatWithHoldProgress || p == nil {
 		return
 	}
 	s.eachCohort(func(c cohort) bool {
@@ -192,7 +192,7 @@ func (s *State) trackUnpaused(p *wire.Pause, at events.Instant) {
 func (s *State) trackProgress(was, e *Effect, at events.Instant) {
 	op := s.contract(&e.Prepared.Binding)
 	isDamaged := op == nil || e.Admission == nil // `verify` folds such a log too
-	if s.Format() < 6 || isDamaged || was.State != wire.StateDispatched || e.isSettledAsRetryable() {
+	if s.Format() < formatWithHoldProgress || isDamaged || was.State != wire.StateDispatched || e.isSettledAsRetryable() {
 		return
 	}
 	if s.admitted == 0 {

@@ -66,7 +66,7 @@ func (s *State) holdAfter(e *Effect) int64 {
 
 // holdKey returns the key of a version's hold in [Head.Holds].
 func (s *State) holdKey(name events.OperationName, version int64) events.OperationName {
-	if s.Format() < 7 {
+	if s.Format() < formatWithVersionHolds {
 		return name
 	}
 	return name + "@" + events.OperationName(strconv.FormatInt(version, 10))
@@ -113,7 +113,7 @@ func (s *State) isHeldBySameCredential(e, previous *Effect) bool {
 
 // hasOlderHold reports whether a version has a hold of its own in force, and a newer version exists.
 func (s *State) hasOlderHold(name events.OperationName, version int64) bool {
-	return s.Format() >= 7 && s.HoldOfVersion(name, version).InForce() && version < s.newestVersionNumber(name)
+	return s.Format() >= formatWithVersionHolds && s.HoldOfVersion(name, version).InForce() && version < s.newestVersionNumber(name)
 }
 
 // IsHeldInOlderVersion reports whether the effect is held, and its hold does not apply to a newer
@@ -142,19 +142,19 @@ func (s *State) trackHold(was, e *Effect, at events.Instant) {
 	if !isKnown && threshold == 0 {
 		return
 	}
-	h.endProbe(e.ID, at, s.Format() >= 8 && e.wasThrottled())
+	h.endProbe(e.ID, at, s.Format() >= formatWithProbeSchedules && e.wasThrottled())
 	isUnknown := e.State == wire.StateUnknown
 	hasFailed := e.isSettledAsRetryable()
 	if isUnknown {
 		hasFailed = !isNodeFault(e.Unknown.Reason)
 	}
-	if hasFailed && s.Format() >= 6 {
+	if hasFailed && s.Format() >= formatWithHoldResources {
 		h.addResource(e.Prepared.Binding.Resource)
 	}
-	if hasFailed && s.Format() >= 7 {
+	if hasFailed && s.Format() >= formatWithVersionHolds {
 		h.Status = e.sendStatus()
 	}
-	if hasFailed && s.Format() >= 8 {
+	if hasFailed && s.Format() >= formatWithProbeSchedules {
 		h.addTried(e.Prepared.Binding.Resource, int(threshold))
 	}
 	switch {
@@ -254,7 +254,7 @@ func (h Hold) countBefore(claim events.Position) (n int) {
 func (s *State) addFailure(h *Hold, e *Effect, at events.Instant) {
 	pacing, claim := s.PacingOf(s.contract(&e.Prepared.Binding).Contract), e.Claim.Position
 	h.Failed = slices.Clone(h.Failed)
-	if s.Format() >= 8 {
+	if s.Format() >= formatWithProbeSchedules {
 		own := &h.Tried[len(h.Tried)-1]
 		earlier := own.Counted
 		if earlier.Less(claim) {
@@ -269,9 +269,9 @@ func (s *State) addFailure(h *Hold, e *Effect, at events.Instant) {
 	h.Failed = failed[max(0, len(failed)-threshold):]
 	if len(h.Failed) == threshold && !h.InForce() {
 		h.Since = at
-		h.startDelays(at, s.Format() >= 8 && e.wasThrottled(), s.Format() >= 8)
+		h.startDelays(at, s.Format() >= formatWithProbeSchedules && e.wasThrottled(), s.Format() >= formatWithProbeSchedules)
 	}
-	if s.Format() >= 6 {
+	if s.Format() >= formatWithHoldCredential {
 		h.Credential = e.Claim.CredentialSHA256
 	}
 }
@@ -465,7 +465,7 @@ func (s *State) describeRejection(op *Operation) string {
 	}
 	h := s.HoldOfVersion(op.Contract.Name, op.Contract.Version)
 	status := h.Status
-	if s.Format() < 7 {
+	if s.Format() < formatWithVersionHolds {
 		status = s.head.Failing[op.Contract.Name].Status
 	}
 	if !h.InForce() || status != 401 {
@@ -484,7 +484,7 @@ func (s *State) RejectedCredential(name events.OperationName) string {
 		return ""
 	case op.Contract.CredentialIdentity != "": // the permits stay valid
 		return cause + "; after you replace it, effectd resume --operation " + string(name) + " sends the backlog"
-	case s.Format() < 6:
+	case s.Format() < formatWithHoldCredential:
 		return cause
 	}
 	return cause + "; after you replace it, effectd retry --operation " + string(name) + " --cause credential_changed sends the backlog with the new one"

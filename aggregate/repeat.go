@@ -106,7 +106,7 @@ func (c Prepare) wasTakenBack(s *State, p step) bool {
 
 // mayRevert reports whether c is a correction even if it has a superseded payload.
 func (c Prepare) mayRevert(s *State, p step) bool {
-	return s.Format() >= 7 && !c.NoRevert && c.asksToRevert(s, p)
+	return s.Format() >= formatWithStops && !c.NoRevert && c.asksToRevert(s, p)
 }
 
 // asksToRevert reports whether c, which has a superseded payload, cannot be a copy of a request that was applied.
@@ -282,7 +282,7 @@ func (c Prepare) describeLoss(s *State, e *Effect) string {
 		return "this correction was withdrawn for effect " + string(e.ID) + ", so it is not applied"
 	}
 	text := "this payload has been superseded by a correction, and the step's latest attempt is effect " + string(e.ID)
-	if s.Format() < 8 && e.isStopped() && c.hasPayloadOf(s, e.causalRecord()) {
+	if s.Format() < formatWithReturns && e.isStopped() && c.hasPayloadOf(s, e.causalRecord()) {
 		text += "; a return to a stopped payload requires log format 8 (effectd ledger upgrade)"
 	}
 	return text
@@ -310,7 +310,7 @@ func (c Prepare) repeatMismatch(s *State, e *Effect) string {
 		return "the effect was prepared with another kind of credentials (key or token)"
 	}
 	fields := differingContextFields(&e.Prepared.Context, c.Request.SealedContext)
-	if isSubmitted && s.Format() >= 5 {
+	if isSubmitted && s.Format() >= formatWithRepeatsFromNewProcess {
 		fields = slices.DeleteFunc(fields, func(name string) bool { return name == "session" || name == "process" })
 	}
 	if len(fields) == 0 {

@@ -127,7 +127,7 @@ func (s *State) isFromBeforeFormat6(e *Effect) bool { return e.PreparedIn.Less(s
 
 // latestReplaceObstacle is like [State.replaceObstacle] for the latest attempt of a step.
 func (s *State) latestReplaceObstacle(attempts step, at events.Instant) string {
-	if s.Format() < 6 {
+	if s.Format() < formatWithReplacements {
 		return "that requires log format 6"
 	}
 	st := s.latestStanding(attempts, at)
@@ -170,7 +170,7 @@ func (s *State) attemptToReplace(c Prepare, attempts step, at events.Instant) *E
 
 // checkNotWithdrawnSince refuses a queued replacement that its producer's withdrawal has overtaken.
 func (c Prepare) checkNotWithdrawnSince(s *State, attempts step) *wire.Error {
-	if s.Format() < 7 || c.Decided || !c.namesLatestAttempt(s, attempts) {
+	if s.Format() < formatWithStops || c.Decided || !c.namesLatestAttempt(s, attempts) {
 		return nil
 	}
 	if latest := attempts.latest().EffectID; c.wasQueuedBeforeWithdrawal(s.Effect(latest)) {
@@ -200,7 +200,7 @@ func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Err
 		t.displaced = previous
 		c.replaced = t.terminateEffectWithDetail(previous, c.Actor(), events.ReasonWithdrawn, "replaced by the next attempt")
 		// If a pause refused the request, the open attempt would be sent when the pause ends.
-		c.ignoresPause = c.Queued != 0 || t.s.Format() >= 7
+		c.ignoresPause = c.Queued != 0 || t.s.Format() >= formatWithStops
 	} else if c.Queued == 0 {
 		c.ignoresPause = t.s.isReplaceableInPause(previous)
 	}
@@ -237,7 +237,7 @@ func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Err
 // isReplaceableInPause reports whether a pause only holds the direct replacement of the ended attempt e. A
 // correction with a typo must not keep the right one from being applied.
 func (s *State) isReplaceableInPause(e *Effect) bool {
-	return s.Format() >= 8 && e.loggedReason() == events.ReasonSuperseded
+	return s.Format() >= formatWithReturns && e.loggedReason() == events.ReasonSuperseded
 }
 
 // linkReplacement makes b the binding of the attempt that replaces `previous`.
@@ -282,7 +282,7 @@ func (s *State) addReplacement(e *Effect, v *wire.Effect, attempts step, st *sta
 	if r := e.Prepared.Binding.Retry; r != nil && r.Replaces {
 		v.Replaces = r.Previous
 	}
-	if s.Format() < 6 || v.LatestAttempt != "" {
+	if s.Format() < formatWithReplacements || v.LatestAttempt != "" {
 		return
 	}
 	why := s.replaceObstacle(e, attempts, st, at)
@@ -362,7 +362,7 @@ func (e *Effect) correctedCost() events.Amounts {
 // namesLatestAttempt reports whether c's `replaces` acts on the latest attempt of its step. A producer
 // may not know the attempts that the ledger or an operator has made.
 func (c Prepare) namesLatestAttempt(s *State, attempts step) bool {
-	if s.Format() < 7 {
+	if s.Format() < formatWithStops {
 		return c.Replaces == attempts.latest().EffectID
 	}
 	return attempts.currentRequest().has(c.Replaces)
@@ -370,7 +370,7 @@ func (c Prepare) namesLatestAttempt(s *State, attempts step) bool {
 
 // stoppableAttempt returns the attempt that c would stop if its payload is new, or nil.
 func (s *State) stoppableAttempt(c Prepare, attempts step) *Effect {
-	if s.Format() < 7 || c.Decided || !attempts.has(c.Replaces) {
+	if s.Format() < formatWithStops || c.Decided || !attempts.has(c.Replaces) {
 		return nil
 	}
 	switch e := s.Effect(attempts.latest().EffectID); {
@@ -404,7 +404,7 @@ func (c Prepare) corrects(s *State, e *Effect) bool {
 	}
 	// Log format 7 has no return, and can only keep a waiting correction from being applied.
 	mayBeApplied := e.Stop.PayloadSHA256 != events.ZeroDigest && !e.Stop.IsWithdrawn && !s.isDone(e)
-	return s.Format() >= 8 || mayBeApplied
+	return s.Format() >= formatWithReturns || mayBeApplied
 }
 
 // contestsReturn reports whether c repeats a correction after a return that may still be applied. The ledger cannot
@@ -460,7 +460,7 @@ func (c Prepare) hasStopped(e *Effect) bool {
 // hasLostToCorrection reports whether c must not undo a correction of the latest attempt e, which may be nil.
 func (c Prepare) hasLostToCorrection(s *State, e *Effect) bool {
 	if e.isStopped() && c.hasPayloadOf(s, e.causalRecord()) {
-		mayReturn := s.Format() >= 8 && !c.NoRevert && c.namesLatestAttempt(s, s.step(e.causalRecord()))
+		mayReturn := s.Format() >= formatWithReturns && !c.NoRevert && c.namesLatestAttempt(s, s.step(e.causalRecord()))
 		if !mayReturn {
 			return true
 		}
@@ -560,7 +560,7 @@ func (t *draft) stopRequest(c Prepare, e *Effect) {
 // stopDigest returns the digest that identifies c in the stop of e. No request matches [events.ZeroDigest].
 func (c Prepare) stopDigest(s *State, e *Effect) events.Digest {
 	switch isReturn := c.hasPayloadOf(s, e.causalRecord()); {
-	case isReturn && s.Format() < 8, c.contestsReturn(s, e):
+	case isReturn && s.Format() < formatWithReturns, c.contestsReturn(s, e):
 		return events.ZeroDigest
 	case isReturn:
 		return e.Prepared.Binding.PayloadSHA256

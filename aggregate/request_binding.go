@@ -175,11 +175,11 @@ func describeMissingGuarantees(c *operation.Contract, lacks []events.Guarantee, 
 // checkGuaranteesSupported returns an error if the request specifies required guarantees but the
 // log format cannot record them.
 func (t *draft) checkGuaranteesSupported(wanted []events.Guarantee) *wire.Error {
-	if len(wanted) > 0 && t.s.Format() < 2 {
+	if len(wanted) > 0 && t.s.Format() < formatWithRequiredGuarantees {
 		return wire.FieldError(wire.Unsupported, "require", "requesting guarantees requires log format 2; run effectd ledger upgrade")
 	}
 	if slices.Contains(wanted, events.GuaranteeSentByNode) {
-		return t.requireFormat(7, "require")
+		return t.requireFormat(formatWithSentByNode, "require")
 	}
 	return nil
 }
@@ -189,7 +189,7 @@ func (t *draft) checkGuaranteesSupported(wanted []events.Guarantee) *wire.Error 
 // that is missing from its log. In log format 1, the key is derived from the effect ID and the
 // payload instead.
 func (s *State) idempotencyKey(id events.EffectID, payload events.Digest, c *events.Context) events.IdempotencyKey {
-	if s.Format() < 2 {
+	if s.Format() < formatWithKeysFromSteps {
 		return hashIdempotencyKey(struct {
 			V             int             `json:"v"`
 			LedgerID      events.LedgerID `json:"ledger_id"`
@@ -216,7 +216,7 @@ func (s *State) stepKey(tenant events.Tenant, run events.RunID, first events.Cau
 // missing history of a gap may have sent any of them.
 func (s *State) stepKeys(own events.IdempotencyKey, tenant events.Tenant, run events.RunID, first events.CausalID) []string {
 	keys := []string{string(own)}
-	if s.Format() < 6 {
+	if s.Format() < formatWithReplacements {
 		return keys
 	}
 	for changes := range events.MaxStepKeys {
@@ -305,7 +305,7 @@ func (t *draft) isEvaluating(e *Effect) bool { return t.verdict != nil && t.d.Ef
 func (s *State) forbiddingPolicies(e *Effect) *events.Refusal {
 	user, known := s.User(e.Actor())
 	op := s.contract(&e.Prepared.Binding)
-	if s.Format() < 3 || !known || op == nil {
+	if s.Format() < formatWithDenyingPolicies || !known || op == nil {
 		return nil
 	}
 	_, request := s.authorize(policy.ActionCommit, user, op.Contract, s.policyContext(e, op.Contract))

@@ -92,7 +92,7 @@ func (e *Effect) isRevisedBy(c Prepare) bool {
 
 // markReliedOn notes the claim of e in the effects that it relies on.
 func (s *State) markReliedOn(e *Effect) {
-	if s.Format() < 6 {
+	if s.Format() < formatWithReliedOnMarks {
 		return
 	}
 	for _, on := range e.ReliesOn {
@@ -104,7 +104,9 @@ func (s *State) markReliedOn(e *Effect) {
 // format 6, which does not mark that.
 func (s *State) mayBeReliedOnUnmarked(e *Effect) bool {
 	return s.isFromBeforeFormat6(e) &&
-		slices.ContainsFunc(s.Operations(), func(o *Operation) bool { return o.Contract.Format < 6 && o.Contract.ReliesOnReferences() })
+		slices.ContainsFunc(s.Operations(), func(o *Operation) bool {
+			return o.Contract.Format < formatWithReliedOnMarks && o.Contract.ReliesOnReferences()
+		})
 }
 
 // A reliance identifies an effect whose values another effect relies on. The run and causal ID lead

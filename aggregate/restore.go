@@ -48,7 +48,7 @@ func (s *State) HasGapDuring(since, until events.Instant) bool {
 // decide records the location from which the ledger resumes writing.
 func (c ConfirmPlace) decide(t *draft) *wire.Error {
 	h := t.s.head
-	if t.s.Format() < 2 {
+	if t.s.Format() < formatWithGaps {
 		if c.HistoryMissing || len(c.Place.Allowed) > 0 {
 			return wire.NewError(wire.Unsupported, "recording a gap in the ledger's history requires log format 2; run "+
 				"effectd ledger upgrade")
@@ -100,7 +100,7 @@ func (s *State) newGap(from events.Instant) *Gap {
 			gap.From, gap.Before = min(from, last.From), last.Before
 		}
 	}
-	gap.OtherKeys = s.Format() < 2 || gap.From < s.head.Upgraded
+	gap.OtherKeys = s.Format() < formatWithKeysFromSteps || gap.From < s.head.Upgraded
 	return gap
 }
 
@@ -114,7 +114,7 @@ func (s *State) mayHaveBeenSentByCopy(e *Effect) bool {
 // reservation were released. Another copy of the ledger could have admitted such an effect only
 // after amending the task. It always returns false before log format 3.
 func (s *State) needsAmendment(e *Effect) bool {
-	if s.Format() < 3 {
+	if s.Format() < formatWithAmendmentsAfterGap {
 		return false
 	}
 	amounts := requiredAmounts(e)
@@ -217,7 +217,7 @@ func (s *State) WouldRecognize(c *operation.Contract, since events.Instant, allo
 // The exemption applies only to requests that were made after the owner's confirmation. An earlier
 // request was already in the queue, so another copy of the ledger may have processed it.
 func (s *State) deduplicatedUntil(g *Gap, c *operation.Contract, requested events.Instant) events.Instant {
-	if g != nil && c.ReadOnly && s.Format() >= 4 && s.keyContract(c).Unique == nil {
+	if g != nil && c.ReadOnly && s.Format() >= formatWithReadsAfterGap && s.keyContract(c).Unique == nil {
 		return Never // a repeated read is harmless
 	}
 	until := Never
@@ -292,7 +292,7 @@ func (c RecoverLedger) decide(t *draft) *wire.Error {
 		return wire.NewError(wire.LedgerUntrusted, "cannot record a recovery: the log is empty or already belongs to this store")
 	}
 	recovered := events.LedgerRecovered{From: c.From, LastGood: h.Last, OldFingerprint: h.Fingerprint, NewFingerprint: c.Fingerprint}
-	if c.HistoryMissing && t.s.Format() >= 2 {
+	if c.HistoryMissing && t.s.Format() >= formatWithGaps {
 		recovered.HistoryMissing, recovered.Since = true, min(cmp.Or(c.Since, h.Time), h.Time)
 	}
 	t.emit(systemSubject, recovered)
@@ -326,7 +326,7 @@ func (c ForgetMark) decide(t *draft) *wire.Error {
 	if c.Mark.Mark != "backup" && c.Mark.Mark != "archive" {
 		return wire.NewError(wire.InvalidRequest, "only the backup and the archive can be forgotten")
 	}
-	if t.s.Format() >= 4 {
+	if t.s.Format() >= formatWithForgottenMarks {
 		t.emit(systemSubject, c.Mark)
 	}
 	return nil

@@ -125,7 +125,7 @@ func (c RecordAlreadySent) check(t *draft) *wire.Error {
 	case slices.ContainsFunc(c.BusinessKeys, func(key string) bool { return !operation.IsBusinessKey(key) }):
 		return wire.FieldError(wire.InvalidRequest, "keys", "one of the business keys is malformed or not normalized")
 	}
-	return t.requireFormat(5, "keys")
+	return t.requireFormat(formatWithAlreadySent, "keys")
 }
 
 // isRedundant reports whether c would leave a key as it is.

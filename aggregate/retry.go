@@ -42,7 +42,7 @@ func (s *State) readStep(c *Causal) step {
 		}
 	}
 	all := step{first}
-	for s.Format() >= 3 && len(all) < events.MaxAttemptNumber {
+	for s.Format() >= formatWithRetries && len(all) < events.MaxAttemptNumber {
 		next := s.Causal(c.Tenant, c.RunID, AttemptName(first.CausalID, len(all)+1))
 		if next == nil || next.Retry == nil || next.Retry.FirstEffectID != first.EffectID {
 			break
@@ -191,7 +191,7 @@ func (s *State) putsInDoubt(c, latest *Causal) bool {
 		return attempt.mayHaveHappened()
 	case attempt != nil:
 		return attempt.isDisputed()
-	case s.Format() >= 6 && c != latest && s.hasUnapplied(c.EffectID):
+	case s.Format() >= formatWithDoubtFromEarlierAttempts && c != latest && s.hasUnapplied(c.EffectID):
 		return true
 	case hasEarlierKey && c.Undone:
 		return false
@@ -309,7 +309,7 @@ func (s *State) canRetryExpiry(e *Effect) bool { return e.Permit != nil || s.isP
 
 // isPreparedInFormat5 reports whether e was prepared in log format 5 or later.
 func (s *State) isPreparedInFormat5(e *Effect) bool {
-	return s.Format() >= 5 && !e.PreparedIn.Less(s.head.Format5From)
+	return s.Format() >= formatWithRetryAfterExpiry && !e.PreparedIn.Less(s.head.Format5From)
 }
 
 // isSettledAsRetryable reports whether e's settlement leaves its step open for another attempt.

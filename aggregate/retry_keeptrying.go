@@ -51,7 +51,7 @@ func (t *draft) keepTrying(e *Effect) {
 		return
 	}
 	link := e.nextRetry()
-	isOutOfAttempts := t.s.Format() >= 7 && link.Number > lastLedgerAttempt
+	isOutOfAttempts := t.s.Format() >= formatWithLedgerRetryLimit && link.Number > lastLedgerAttempt
 	if isOutOfAttempts || e.TokenRemoved {
 		return
 	}
@@ -113,7 +113,7 @@ func (s *State) lastSendWithKey(e *Effect) events.Instant {
 // retryDelay returns how long the ledger's attempt after e waits.
 func (s *State) retryDelay(e *Effect, attempts step) time.Duration {
 	requested, earlier := time.Duration(e.Settled.RetryAfterMS)*time.Millisecond, len(attempts.ledgerRetries())
-	if s.Format() < 7 {
+	if s.Format() < formatWithGrowingRetryDelays {
 		return cmp.Or(requested, doubledDelay(earlier, maxRetryDelay))
 	}
 	var lifetime time.Duration

@@ -31,12 +31,12 @@ type RetryByOperator struct {
 
 func (c RetryByOperator) decide(t *draft) *wire.Error {
 	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
-	refusal = cmp.Or(refusal, t.requireFormat(6, ""))
+	refusal = cmp.Or(refusal, t.requireFormat(formatWithOperatorRetries, ""))
 	if refusal != nil {
 		return refusal
 	}
-	if c.Replace && t.s.Format() < 7 {
-		return t.requireFormat(7, "replace")
+	if c.Replace && t.s.Format() < formatWithReissues {
+		return t.requireFormat(formatWithReissues, "replace")
 	}
 	e, refusal := t.findOverseenEffect(user, c.EffectID, policy.ActionRetry)
 	if refusal != nil {
@@ -185,7 +185,7 @@ func (s *State) RetryObstacle(e *Effect, credential events.Digest, at events.Ins
 	switch {
 	case e == nil:
 		return wasCollected
-	case s.Format() < 6:
+	case s.Format() < formatWithOperatorRetries:
 		return "that requires log format 6"
 	}
 	why := s.retryObstacle(e, credential, at)

@@ -228,7 +228,7 @@ func (s *State) destinationObstacle(to destination, e *Effect, at events.Instant
 // or task. It returns "" if nothing in the step rules that out.
 func (s *State) reissueObstacle(e *Effect, at events.Instant) string {
 	switch {
-	case s.Format() < 7:
+	case s.Format() < formatWithReissues:
 		return "that requires log format 7"
 	case e.isRevoked():
 		return "an operator has revoked it"
@@ -316,7 +316,7 @@ func (s *State) lacksBusinessKey(e *Effect) bool {
 // laterStepObstacle explains that another step has requested the business key of e after e, or returns "".
 // e is the latest attempt of its step.
 func (s *State) laterStepObstacle(e *Effect, at events.Instant) string {
-	if s.Format() < 7 {
+	if s.Format() < formatWithReissues {
 		return ""
 	}
 	if later := s.findLaterRequest(e, at); later != "" {
@@ -350,10 +350,10 @@ func (s *State) findLaterRequest(e *Effect, at events.Instant) events.EffectID {
 // recordUnadmitted notes in the record of e's business key that e, which was refused, never took the key.
 func (s *State) recordUnadmitted(e *Effect, at events.Instant) {
 	wasNeverAccepted := e.wasDeniedOutright() && !s.isEndedByLaterPolicy(e, at)
-	if wasNeverAccepted && s.Format() >= 8 {
+	if wasNeverAccepted && s.Format() >= formatWithForbiddenRequestsInKeys {
 		s.updateKeyRecord(e.keyRecordID(e.BusinessKey()), func(k *businessKey) { k.LastForbidden = laterRequest(k.LastForbidden, e) })
 	}
-	if s.Format() < 7 || wasNeverAccepted || e.Refused.Reason == events.ReasonDuplicate {
+	if s.Format() < formatWithReissues || wasNeverAccepted || e.Refused.Reason == events.ReasonDuplicate {
 		return
 	}
 	s.updateKeyRecord(e.keyRecordID(e.BusinessKey()), func(k *businessKey) { k.LastUnadmitted = laterRequest(k.LastUnadmitted, e) })

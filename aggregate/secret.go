@@ -111,7 +111,7 @@ type LastCredential struct {
 // trackCredential updates [Head.Credentials] with e's new permit.
 func (s *State) trackCredential(e *Effect) {
 	op, name := s.contract(&e.Prepared.Binding), string(e.Operation())
-	if s.Format() < 6 || op == nil || e.retriedBy() == events.SystemActor || !s.PacingOf(op.Contract).WaitsForService {
+	if s.Format() < formatWithLastCredentials || op == nil || e.retriedBy() == events.SystemActor || !s.PacingOf(op.Contract).WaitsForService {
 		return
 	}
 	last := LastCredential{op.Contract.Version, e.Permit.CredentialSHA256, e.Permit.QueryCredentialSHA256}
@@ -125,7 +125,7 @@ func (s *State) trackCredential(e *Effect) {
 // no value that comes back. So an effect that can wait is bound to the secrets of the operation's latest
 // permit or, if there never was an account to keep to, to those of its step's first send.
 func (s *State) expectedCredential(given Credential, c *operation.Contract) Credential {
-	if given.Missing == "" || s.Format() < 6 || !s.PacingOf(c).WaitsForService {
+	if given.Missing == "" || s.Format() < formatWithLastCredentials || !s.PacingOf(c).WaitsForService {
 		return given
 	}
 	last := s.head.Credentials[string(c.Name)]

@@ -324,7 +324,7 @@ func (s *State) PacingOf(own *operation.Contract) Pacing {
 // trackRate updates [Head.NextByRate] for the claim of e.
 func (s *State) trackRate(e *Effect) {
 	op := s.contract(&e.Prepared.Binding)
-	if s.Format() < 5 || op == nil {
+	if s.Format() < formatWithRateInState || op == nil {
 		return
 	}
 	if rate := s.PacingOf(op.Contract).Rate; rate.Count > 0 {

@@ -236,7 +236,7 @@ func (s *State) rulesRecord() rulesRecord {
 	l.Pauses, l.Quorums = s.AllPauses(), s.rules.hasQuorums
 	for _, o := range s.Operations() {
 		format := o.Contract.Format
-		if format == 1 {
+		if format < formatWithContractFormats {
 			format = 0 // Version 0.1.0 omits this field, and the stored record must stay identical.
 		}
 		l.Operations = append(l.Operations, operationRecord{Name: o.Contract.Name, Retired: o.Retired, Format: format,
@@ -430,7 +430,7 @@ func (s *State) digestBatches(yield func(encodedRecords) bool) {
 			head := s.head
 			head.Failing, head.FailingShares = nil, nil
 			b = events.CanonicalOf(head)
-		case k.Kind == KindBusinessKey && s.Format() < 5:
+		case k.Kind == KindBusinessKey && s.Format() < formatWithKeyHistory:
 			b = withHoldersOnly(b)
 		}
 		part.values = append(part.values, b...)

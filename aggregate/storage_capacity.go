@@ -75,7 +75,7 @@ func (e *Effect) resultSpace() int64 {
 // Held returns the number of bytes that count against the live-bytes limit: the size of the records
 // plus the space reserved for unfinished effects.
 func (s *State) Held() int64 {
-	if s.Format() < 2 {
+	if s.Format() < formatWithReservedSpace {
 		return s.head.LiveBytes
 	}
 	return s.head.LiveBytes + s.reservedSpace
@@ -86,7 +86,7 @@ func (s *State) Held() int64 {
 // acknowledgements and contradictions, because the number of those events is unpredictable.
 func (s *State) maxHeldBytes(c Command) int64 {
 	limit := s.head.Limits.LiveBytes
-	if limit <= 0 || s.Format() < 2 {
+	if limit <= 0 || s.Format() < formatWithReservedSpace {
 		return math.MaxInt64
 	}
 	switch c.(type) {
@@ -131,7 +131,7 @@ func liveBytesError() *wire.Error {
 
 // admissionSpace returns the number of bytes that admitting an effect will reserve.
 func (s *State) admissionSpace(e *Effect) int64 {
-	if s.Format() < 2 {
+	if s.Format() < formatWithReservedSpace {
 		return 0
 	}
 	expectsResult := s.contract(&e.Prepared.Binding).Contract.HasResult()
@@ -153,11 +153,11 @@ func (s *State) sanitizeResult(e *Effect, r Result) Result {
 	result, sealed := r.Evidence.Result, r.Evidence.ResultSealed
 	// these two fields are checked against their own size limits below
 	r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
-	if s.Format() >= 4 && e.hasUnnamedRule(r) {
+	if s.Format() >= formatWithCustomRuleName && e.hasUnnamedRule(r) {
 		r.Evidence.Rule = customRule
 	}
 	r = r.truncateEvidence()
-	if s.Format() >= 2 {
+	if s.Format() >= formatWithReservedSpace {
 		r = r.trimToSize(maxConclusiveEvidenceBytes)
 	}
 	switch {
@@ -172,7 +172,7 @@ func (s *State) sanitizeResult(e *Effect, r Result) Result {
 
 // trimInconclusive trims an inconclusive result so that it fits in the event that records it.
 func (s *State) trimInconclusive(r Result) Result {
-	if s.Format() < 2 {
+	if s.Format() < formatWithReservedSpace {
 		return r
 	}
 	r.ProviderRef = ""

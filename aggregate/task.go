@@ -93,7 +93,7 @@ type ChildCaps struct {
 // setExpiry applies an expiry that an event has set at the given time.
 func (t *Task) setExpiry(expires, at events.Instant, format int) {
 	t.ExpiresAt = expires
-	if format >= 5 {
+	if format >= formatWithExpirySetAt {
 		t.ExpirySetAt = at
 	}
 }
@@ -168,7 +168,7 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	}
 	opened := events.TaskOpened{Parent: r.Parent, Budgets: maps.Clone(r.Budgets), Exposure: r.Exposure,
 		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, Require: r.Require, Limits: resolveApprovers(r.Limits, nil, nil)}
-	if t.s.Format() >= 2 {
+	if t.s.Format() >= formatWithRelativeTaskExpiry {
 		opened.ExpiresInMS = r.ExpiresInMS
 	}
 	if refusal := t.checkGuaranteesSupported(r.Require); refusal != nil {
@@ -192,7 +192,7 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 		opened.Zone = buildZone(c.Location, t.s.wallNow(t.in.At), opened.ExpiresAt)
 	}
 	if len(opened.Limits) > 0 || opened.Zone != nil {
-		if refusal := t.requireFormat(3, "limits"); refusal != nil {
+		if refusal := t.requireFormat(formatWithTaskLimits, "limits"); refusal != nil {
 			return refusal
 		}
 	}
@@ -374,7 +374,7 @@ func (c AmendTask) decide(t *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	if refusal := t.requireFormat(3, ""); refusal != nil {
+	if refusal := t.requireFormat(formatWithAmendments, ""); refusal != nil {
 		return refusal
 	}
 	chain := t.s.taskWithAncestors(c.Tenant, c.Request.TaskID)

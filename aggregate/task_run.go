@@ -62,7 +62,7 @@ func (c FinishRun) decide(t *draft) *wire.Error {
 		return refusal
 	}
 	about := eventEnvelope{tenant: c.Tenant, actor: c.Actor(), run: c.RunID}
-	if c.Outcome == events.RunOutcomeCancelled && !run.Cancelled && t.s.Format() >= 3 {
+	if c.Outcome == events.RunOutcomeCancelled && !run.Cancelled && t.s.Format() >= formatWithCancellingOutcome {
 		t.emit(about, events.RunCancelled{Outcome: events.RunOutcomeCancelled, Principal: c.Principal})
 	}
 	t.emit(about, events.RunFinished{Principal: c.Principal, Outcome: c.Outcome})
@@ -95,7 +95,7 @@ func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
 	switch {
 	case c.Outcome == events.RunSucceeded && run.open > 0:
 		return against(wire.RunUnresolved, "one of the run's effects has not been settled yet")
-	case t.s.Format() < 2:
+	case t.s.Format() < formatWithCheckedRunOutcomes:
 		return nil
 	case c.Outcome == events.RunSucceeded && run.incomplete > 0:
 		return against(wire.OutcomeMismatch, "the run cannot finish as \"succeeded\", because one of its effects has a "+
@@ -104,7 +104,7 @@ func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
 		return against(wire.OutcomeMismatch, "one of the run's effects has failed, and none has succeeded")
 	case c.Outcome == events.RunRejected && run.held > 0:
 		return against(wire.RunUnresolved, "one of the run's effects may have been executed, or may still be executed")
-	case c.Outcome == events.RunRejected && run.disputed > 0 && t.s.Format() >= 4:
+	case c.Outcome == events.RunRejected && run.disputed > 0 && t.s.Format() >= formatWithComparedValues:
 		return against(wire.OutcomeMismatch, "later evidence shows that one of the run's effects may have been executed")
 	case c.Outcome == events.RunRejected && run.ends[events.OutcomeSucceeded]+run.ends[events.OutcomePartial] > 0:
 		return against(wire.OutcomeMismatch, "one of the run's effects has already been executed")

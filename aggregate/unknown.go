@@ -61,7 +61,7 @@ func (c StartAttempt) decide(t *draft) *wire.Error {
 		return wire.NewError(wire.ReconciliationUnsupported, "the effect's contract is not registered")
 	}
 	end := t.in.At.Add(deadline)
-	if user.ExpiresAt != 0 && t.s.Format() >= 3 {
+	if user.ExpiresAt != 0 && t.s.Format() >= formatWithAttemptEndsWithUser {
 		end = min(end, user.ExpiresAt)
 	}
 	switch method {
@@ -147,7 +147,7 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 	lacksFinalOutcome := settled && !result.isFinal()
 	if result.Outcome == events.OutcomeUnknown || lacksFinalOutcome {
 		e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
-			Unanswered: c.Unanswered && t.s.Format() >= 2})
+			Unanswered: c.Unanswered && t.s.Format() >= formatWithUnansweredQueries})
 		t.d.Repeat = false
 		if t.s.ReportsOtherJob(e, result) {
 			t.recordContradiction(e, actor, result)

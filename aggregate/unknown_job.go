@@ -24,7 +24,9 @@ func (e *Effect) Accepted() bool {
 
 // isCompletable reports whether the final result of an accepted job can still be recorded for the
 // effect. Log format 1 has no completion event.
-func (s *State) isCompletable(e *Effect) bool { return e.Accepted() && s.Format() >= 2 }
+func (s *State) isCompletable(e *Effect) bool {
+	return e.Accepted() && s.Format() >= formatWithCompletions
+}
 
 // isFinal reports whether r contains the final outcome of an accepted job, rather than only
 // confirming that the job was accepted.
@@ -54,7 +56,7 @@ func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptio
 	completed := events.Completed{AttemptID: as.attempt, Cost: additionalCost(e, r), CostInvalid: r.CostInvalid, Evidence: r.Evidence, Outcome: r.Outcome,
 		ProviderRef: r.ProviderRef, Reason: r.Reason, ZeroCost: e.failedAtZeroCost(r)}
 	completed.StatedCost = t.s.statedCost(r)
-	if t.s.Format() >= 4 && !e.keepsCostAfter(r) {
+	if t.s.Format() >= formatWithReleasedJobCosts && !e.keepsCostAfter(r) {
 		completed.Released = releasedCost(e, r.Outcome, completed.StatedCost)
 	}
 	if as.signed != nil {
@@ -145,7 +147,7 @@ func (s *State) endAttempt(e *Effect, d events.ReconcileEnded) {
 	}
 	a := &e.Attempts[i]
 	a.Result, a.Unanswered = d.Result, d.Unanswered
-	if s.Format() >= 2 && d.Result == events.AttemptInconclusive {
+	if s.Format() >= formatWithAttemptEvidence && d.Result == events.AttemptInconclusive {
 		a.Evidence = d.Evidence
 	}
 	idle := func(a Attempt) bool { return a.isPoll() || a.Unanswered && a.AuthorizedBy != events.SystemActor }
@@ -212,7 +214,7 @@ func (p *Polling) After(at events.Instant, total time.Duration) events.Instant {
 // ChangesPollAnswer reports whether a poll of e must be logged, because it is the first that the service
 // has left unanswered, or the first that it has answered again.
 func (s *State) ChangesPollAnswer(e *Effect, isUnanswered bool) bool {
-	return s.Format() >= 7 && e.Accepted() && isUnanswered != (e.UnansweredSince != 0)
+	return s.Format() >= formatWithUnansweredPolls && e.Accepted() && isUnanswered != (e.UnansweredSince != 0)
 }
 
 // trackPollAnswer updates [Effect.UnansweredSince] with the end of the attempt a. Any answered query
@@ -277,7 +279,7 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 // started, before a retry or a resubmission. Such a result must not complete e's job, because a
 // failure would release the business key while that job is still running.
 func (s *State) concernsOtherJob(e *Effect, r Result) bool {
-	return s.Format() >= 4 && e.hasEarlierRequest() && r.ProviderRef != "" && e.ProviderRef() != "" && r.ProviderRef != e.ProviderRef()
+	return s.Format() >= formatWithJobReferences && e.hasEarlierRequest() && r.ProviderRef != "" && e.ProviderRef() != "" && r.ProviderRef != e.ProviderRef()
 }
 
 // MayHaveBeenSent reports whether the effect has been claimed for sending, or might have been

@@ -94,10 +94,10 @@ func (s *State) CheckUnchanged(id events.EffectID, since events.Position) *wire.
 // checkValues checks the cost and the provider reference that the operator states.
 func (c SettleByOperator) checkValues(t *draft, e *Effect) *wire.Error {
 	switch {
-	case len(c.Cost) > 0 && t.s.Format() < 4:
-		return t.requireFormat(4, "cost")
-	case c.ProviderRef != "" && t.s.Format() < 4:
-		return t.requireFormat(4, "provider_ref")
+	case len(c.Cost) > 0 && t.s.Format() < formatWithOperatorValues:
+		return t.requireFormat(formatWithOperatorValues, "cost")
+	case c.ProviderRef != "" && t.s.Format() < formatWithOperatorValues:
+		return t.requireFormat(formatWithOperatorValues, "provider_ref")
 	case c.Outcome == events.OutcomeNoEffect && !isZeroCost(c.Cost):
 		return wire.FieldError(wire.InvalidRequest, "cost", "the outcome \"no_effect\" cannot have a cost; omit the cost, or state another outcome")
 	}
@@ -216,7 +216,7 @@ func (c Acknowledge) decide(t *draft) *wire.Error {
 	}
 	switch {
 	case e.OpenContradictions() > 0 || t.s.openWarning(e.ID) != nil:
-		if refusal := t.requireFormat(4, ""); refusal != nil {
+		if refusal := t.requireFormat(formatWithComparedValues, ""); refusal != nil {
 			return refusal
 		}
 	case e.Acknowledged != nil || len(e.Contradicted) > 0:

@@ -57,7 +57,7 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 	switch latest := attempts.latest().EffectID; {
 	case latest != e.ID:
 		message += ", and the step's latest attempt is effect " + string(latest)
-	case t.s.Format() >= 7 && !e.hasEnded() && !e.IsCall() && !t.s.isGuarded(e) && e.StepEnded == nil:
+	case t.s.Format() >= formatWithReissues && !e.hasEnded() && !e.IsCall() && !t.s.isGuarded(e) && e.StepEnded == nil:
 		message += "; if the attempt comes to nothing, an operator can request it again unless you withdraw it then"
 	case t.s.isRevokedAfterExpiry(e, reason):
 		t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
@@ -66,10 +66,10 @@ func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Rea
 		t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
 		message += ", but no operator can request it again"
 	case !t.s.canHaveNextAttempt(attempts, e, t.in.At):
-		if t.s.Format() < 5 && reason == events.ReasonRevoked && e.hasExpired() {
+		if t.s.Format() < formatWithExpiredRevocation && reason == events.ReasonRevoked && e.hasExpired() {
 			message += ", and revoking a step that has expired requires log format 5, so run effectd ledger upgrade"
 		}
-	case t.s.Format() < 4:
+	case t.s.Format() < formatWithStepEnding:
 		message += ", and the step can still be retried; ending the step requires log format 4, so run effectd ledger upgrade"
 	default:
 		t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
@@ -93,7 +93,7 @@ func (s *State) isOnlyReissuable(e *Effect, attempts step, at events.Instant) bo
 // named by its first attempt, and its producer may not know of the others.
 func (t *draft) standsForItsStep(latest *Effect, attempts step, by events.Actor, reason events.Reason) bool {
 	isForeign := reason == events.ReasonWithdrawn && latest.Actor() != by // producers share the steps of calls
-	if t.s.Format() < 4 || isForeign {
+	if t.s.Format() < formatWithStepEnding || isForeign {
 		return false
 	}
 	return latest.StepEnded != nil || latest.retriedBy() != "" || t.s.keepsTrying(latest) ||
@@ -103,7 +103,7 @@ func (t *draft) standsForItsStep(latest *Effect, attempts step, by events.Actor,
 // isRevokedAfterExpiry reports whether a cancellation for the given reason ends the step of the expired
 // effect e, whether or not it could be retried. That is how an operator gives up a dropped step.
 func (s *State) isRevokedAfterExpiry(e *Effect, reason events.Reason) bool {
-	return s.Format() >= 5 && reason == events.ReasonRevoked && e.hasExpired() && e.StepEnded == nil
+	return s.Format() >= formatWithExpiredRevocation && reason == events.ReasonRevoked && e.hasExpired() && e.StepEnded == nil
 }
 
 // hasExpired reports whether the log records that e expired before it was claimed.
@@ -167,7 +167,7 @@ func (c Revoke) decide(t *draft) *wire.Error {
 	if _, refusal := t.requireUser(c.Caller, events.RoleOperator); refusal != nil {
 		return refusal
 	}
-	if t.s.Format() < 7 {
+	if t.s.Format() < formatWithStepRevocation {
 		return c.revokeAttempt(t)
 	}
 	named := c.findAttempt(t.s)
@@ -287,7 +287,7 @@ func (e *Effect) wasDeniedOutright() bool {
 // survivesPolicyDenial reports whether e's step can have another attempt after the policy has denied it. That
 // attempt passes the policy again, and the business key shows whether another step has done the work.
 func (s *State) survivesPolicyDenial(e *Effect) bool {
-	return s.Format() >= 8 && !s.lacksBusinessKey(e)
+	return s.Format() >= formatWithSurvivingDenials && !s.lacksBusinessKey(e)
 }
 
 // wasDeniedBeforeFormat8 reports whether e was denied outright, and its key has no record of that. If the record
@@ -320,7 +320,7 @@ func (s *State) denialObstacle(e *Effect, st *standing) string {
 		return ""
 	case s.lacksBusinessKey(e):
 		return "it was denied by the policy, and has no business key"
-	case s.Format() < 8:
+	case s.Format() < formatWithSurvivingDenials:
 		return "it was denied by the policy, and a replacement by its producer requires log format 8 (effectd ledger upgrade)"
 	}
 	return "another effect with its business key may have performed its action, or was denied by an approver"
@@ -334,7 +334,7 @@ func (s *State) denialObstacle(e *Effect, st *standing) string {
 // needs no explanation. Log formats before 5 record none.
 func (s *State) explainEnd(e *Effect, reason events.Reason, at events.Instant) string {
 	switch {
-	case s.Format() < 5:
+	case s.Format() < formatWithEndCauses:
 		return ""
 	case reason == events.ReasonPolicyDenied:
 		return s.explainDenial(e, at)

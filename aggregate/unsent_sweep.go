@@ -126,7 +126,7 @@ func (t *draft) expire(e *Effect) {
 func (t *draft) interruptAttempt(e *Effect, why string) {
 	a := e.Running()
 	t.emitEffectEvent(e, events.SystemActor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptInconclusive,
-		Unanswered: t.s.Format() >= 2 && a.Method == events.MethodQuery, Evidence: &events.Evidence{Source: "ledger", At: t.in.At, Detail: why}})
+		Unanswered: t.s.Format() >= formatWithUnansweredQueries && a.Method == events.MethodQuery, Evidence: &events.Evidence{Source: "ledger", At: t.in.At, Detail: why}})
 }
 
 // Orphaned is a command that terminates a claim or reconciliation attempt whose process is known to

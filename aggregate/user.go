@@ -63,7 +63,7 @@ func (s *State) isSameUser(name events.Actor, past func(Tenure) bool) bool {
 // pos. In log format 1 it returns zero, because that format does not distinguish between users who
 // have had the same name.
 func (s *State) identityPosition(pos events.Position) events.Position {
-	if s.Format() < 2 {
+	if s.Format() < formatWithUserIDs {
 		return events.Position{}
 	}
 	return pos
@@ -199,7 +199,7 @@ func (r *rules) withTenures(d events.AccessChanged, until events.Position, at ev
 // requests that were made with the same key. In log format 1, fields that the format cannot store
 // are rejected too.
 func (s *State) checkIdentities(users []events.User) *wire.Error {
-	if s.Format() < 2 {
+	if s.Format() < formatWithUserIDs {
 		if slices.ContainsFunc(users, func(u events.User) bool { return u.Log != nil || u.ID != "" || u.ExpiresAt != 0 || u.FormerKey != "" }) {
 			return wire.FieldError(wire.Unsupported, "users", "the fields \"log\", \"user_id\", \"expires_at\" and "+
 				"\"former_key\" require log format 2; remove them or, once every node is running this version, run "+
@@ -268,7 +268,7 @@ func (c PinAccount) decide(t *draft) *wire.Error {
 // checkEmails returns an error if the user list has an invalid email address, or has one that the
 // log format cannot store.
 func (s *State) checkEmails(users []events.User) *wire.Error {
-	if s.Format() < 4 && slices.ContainsFunc(users, func(u events.User) bool { return u.Email != "" }) {
+	if s.Format() < formatWithEmails && slices.ContainsFunc(users, func(u events.User) bool { return u.Email != "" }) {
 		return wire.FieldError(wire.Unsupported, "users", "email addresses require log format 4; run effectd ledger upgrade")
 	}
 	if err := events.CheckEmails(users); err != nil {
@@ -353,7 +353,7 @@ func (s *State) HolderOf(passkey string) (events.User, bool) {
 
 // decide adds a passkey to a user.
 func (c AddPasskey) decide(t *draft) *wire.Error {
-	if t.s.Format() < 2 {
+	if t.s.Format() < formatWithPasskeys {
 		return wire.NewError(wire.Unsupported, "passkeys require log format 2; once every node is running this version, run "+
 			"effectd ledger upgrade")
 	}
@@ -364,7 +364,7 @@ func (c AddPasskey) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.InvalidRequest, "user", string(c.User)+" is not the user who was invited; create a new invitation")
 	case !CanHavePasskeys(u.Role):
 		return wire.FieldError(wire.InvalidRequest, "user", "only approvers, operators and auditors can have passkeys")
-	case c.Passkey.SignInOnly && t.s.Format() < 4:
+	case c.Passkey.SignInOnly && t.s.Format() < formatWithAuditorPasskeys:
 		return wire.NewError(wire.Unsupported, "an auditor's passkey requires log format 4; run effectd ledger upgrade")
 	}
 	if err := policy.CheckPasskey(c.Passkey); err != nil {
@@ -513,7 +513,7 @@ func TokensUnsupported() *wire.Error {
 }
 
 func (c AddToken) decide(t *draft) *wire.Error {
-	if t.s.Format() < 3 {
+	if t.s.Format() < formatWithTokenUsers {
 		return TokensUnsupported()
 	}
 	u, known := t.s.User(c.Token.User)
@@ -558,10 +558,10 @@ func (c RemoveToken) decide(t *draft) *wire.Error {
 // applyTokenRemoved also remembers the token since log format 7, because an expired one disappears too.
 func (s *State) applyTokenRemoved(d events.TokenRemoved) {
 	n := s.rules.withoutTokens(func(t events.Token) bool { return t.ID == d.ID })
-	if i, isKnown := slices.BinarySearch(n.removedTokens, d.ID); s.Format() >= 7 && !isKnown {
+	if i, isKnown := slices.BinarySearch(n.removedTokens, d.ID); s.Format() >= formatWithRemovedTokens && !isKnown {
 		n.removedTokens = slices.Insert(slices.Clone(n.removedTokens), i, d.ID)
 	}
-	if s.Format() >= 7 {
+	if s.Format() >= formatWithRemovedTokens {
 		s.head.Retractions++
 	}
 	s.setRules(n)
@@ -571,7 +571,7 @@ func (s *State) applyTokenRemoved(d events.TokenRemoved) {
 // before log format 7, every missing token counts.
 func (s *State) isTokenRemoved(e *Effect) bool {
 	id := e.Prepared.Context.Auth.TokenID
-	if _, exists := s.Token(id); id == "" || exists || s.Format() < 7 {
+	if _, exists := s.Token(id); id == "" || exists || s.Format() < formatWithRemovedTokens {
 		return false
 	}
 	return s.HasRemovedToken(id) || e.PreparedIn.Less(s.head.Format7From)

@@ -244,7 +244,7 @@ func addCount(in map[events.Outcome]int64, o events.Outcome, n int64) map[events
 // OperationView returns the API representation of a contract version.
 func (s *State) OperationView(o *Operation) wire.Operation {
 	v := o.View()
-	if s.Format() < 7 {
+	if s.Format() < formatWithSentByNode {
 		delete(v.Supports, string(events.GuaranteeSentByNode))
 	}
 	v.Exposes = append([]string{}, o.Contract.Exposes...)

@@ -175,7 +175,7 @@ func (e *Effect) terminalStatus() Ending {
 // withRetainedFields returns a copy of e with only the fields that are retained after the effect
 // has been garbage-collected. Log format 1 does not retain Accepted or AuditIncomplete.
 func (e Ending) withRetainedFields(format int) Ending {
-	if format < 2 {
+	if format < formatWithRetainedFlags {
 		e.Accepted, e.AuditIncomplete = false, false
 	}
 	return e

@@ -928,7 +928,7 @@ hint suggests a new step:
 dropped step vanishes at collection:
   guarantee: A step that ends without its action
   file: aggregate/collection.go
-  old: if s.Format() < 5 {
+  old: if s.Format() < formatWithNotDoneRecords {
   new: if true {
   test: aggregate.TestWhichStepsAreNotDone
 
@@ -1219,7 +1219,7 @@ denied step cannot be stopped:
 later denied step is overlooked:
   guarantee: A step that the policy has denied
   file: aggregate/retry_reissue.go
-  old: "wasNeverAccepted && s.Format() >= 8"
+  old: "wasNeverAccepted && s.Format() >= formatWithForbiddenRequestsInKeys"
   new: "false"
   test: aggregate.TestDeniedStepIsReissuedOnlyIfItIsStillWanted
 
@@ -1268,7 +1268,7 @@ earlier waiting correction wins:
 pause refuses a direct correction:
   guarantee: A pause holds a correction
   file: aggregate/replacement.go
-  old: "c.Queued != 0 || t.s.Format() >= 7"
+  old: "c.Queued != 0 || t.s.Format() >= formatWithStops"
   new: "c.Queued != 0"
   test: aggregate.TestPauseHoldsACorrection
 
@@ -1359,7 +1359,7 @@ verdict offers a refused retry:
 later policy counts as a decision:
   guarantee: Work that a later policy ends
   file: aggregate/attention_notdone.go
-  old: "return s.Format() >= 7 && hasProducer"
+  old: "return s.Format() >= formatWithUndecidedDenials && hasProducer"
   new: "return false && hasProducer"
   test: aggregate.TestWorkThatALaterPolicyEndsNeedsAttention
 
@@ -1552,7 +1552,7 @@ rival under a former key is overlooked:
 disputed effect does not take the new key:
   guarantee: A rival is found under the key of every version
   file: aggregate/businesskey_versions.go
-  old: "if s.Format() < 6 || old.Settled == nil {"
+  old: "if s.Format() < formatWithRivalsOfAllVersions || old.Settled == nil {"
   new: "if true {"
   test: aggregate/internal/explorer.TestEveryShortHistory
 
@@ -1899,7 +1899,7 @@ full quota denies the work of a whole task:
 paused task stops the queue:
   guarantee: Work is not refused, lost or held
   file: aggregate/pause.go
-  old: "op.Contract.KeepTrying && s.Format() >= 8"
+  old: "op.Contract.KeepTrying && s.Format() >= formatWithQueueDuringPause"
   new: "op.Contract.KeepTrying && false"
   test: aggregate.TestNarrowPauseHoldsAQueuedRequest
 
@@ -2011,15 +2011,15 @@ one approver counts twice:
 new ledger limits permits:
   guarantee: In a new ledger, an admitted effect waits
   file: aggregate/admission.go
-  old: limits.PermitTTLMS == 0 && h.CreatedIn < 5
+  old: limits.PermitTTLMS == 0 && h.CreatedIn < formatWithLastingPermits
   new: limits.PermitTTLMS == 0
   test: cmd/effectd/internal/e2e.TestPaymentsWaitThroughOutageAndRestart
 
 upgrade lifts the permit TTL:
   guarantee: A ledger that was created before log format 5
   file: aggregate/admission.go
-  old: h.CreatedIn < 5
-  new: h.Format < 5
+  old: h.CreatedIn < formatWithLastingPermits
+  new: h.Format < formatWithLastingPermits
   test: aggregate.TestUpgradeKeepsTheDefaultPermitTTL
 
 repeat admits for another subject:
@@ -2092,7 +2092,7 @@ fork replaces an intact log:
 restored ledger derives another key:
   guarantee: A copy of a ledger writes and sends nothing
   file: aggregate/request_binding.go
-  old: if s.Format() < 2 {
+  old: if s.Format() < formatWithKeysFromSteps {
   new: if true {
   test: aggregate.TestIdempotencyKeyIsStableAcrossRestores
 
