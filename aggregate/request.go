@@ -160,7 +160,7 @@ func (c Prepare) create(t *draft, user events.User) *wire.Error {
 	if refusal := pausedError(c.refusingPause(t.s, c.Request.Operation, c.Request.Version, c.Request.TaskID)); refusal != nil && !c.ignoresPause {
 		return refusal
 	}
-	prepared, refusal := c.buildBinding(t, user, chain)
+	prepared, refusal := c.buildPrepared(t, user, chain)
 	if refusal != nil || t.d.Seal {
 		return refusal
 	}
@@ -250,8 +250,62 @@ func (s *State) taskEndReason(chain []*Task, at events.Instant) events.Reason {
 	return ""
 }
 
-// buildBinding builds the binding, or returns an error that identifies the offending request field.
-func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*events.Prepared, *wire.Error) {
+// buildPrepared checks a request against its operation, and builds the event `prepared`. An error identifies the
+// offending field. It returns nil if the payload must be sealed first.
+func (c Prepare) buildPrepared(t *draft, user events.User, chain []*Task) (*events.Prepared, *wire.Error) {
+	contract, refusal := c.chooseContract(t)
+	if refusal != nil {
+		return nil, refusal
+	}
+	// report an oversized payload before any other payload error
+	if t.exceedsRecordLimit(int64(len(c.Request.Payload))) {
+		return nil, t.recordTooLarge("payload", "the payload")
+	}
+	wanted := requiredGuarantees(c.Request.Require, chain)
+	if refusal := t.checkGuaranteesSupported(wanted); refusal != nil {
+		return nil, refusal
+	}
+	if lacks := contract.Withholds(wanted); len(lacks) > 0 {
+		return nil, wire.FieldError(wire.Unsupported, "operation", describeMissingGuarantees(contract, lacks, chain))
+	}
+	t.d.Seal = contract.Payload == operation.PayloadProtected && c.Sealing.PayloadSHA256 == ""
+	if t.d.Seal {
+		return nil, nil
+	}
+	binding, refusal := c.bindTerms(t, contract)
+	if refusal != nil {
+		return nil, refusal
+	}
+	requested := c.requestedExpiry(t.in.At)
+	binding.ExpiresAt = min(limitExpiry(c.contractExpiry(contract, t.in.At), user, chain), cmp.Or(requested, Never), t.s.Recognized(contract))
+	if requested != 0 && requested <= t.in.At {
+		return nil, wire.FieldError(wire.Expired, "expires_at", "must be later than the current ledger time")
+	}
+
+	// These are the first three steps of docs/core-path.md.
+	prepared := c.payloadFields(contract)
+	prepared.Context = t.s.sealContext(user, c.TokenID, c.Request.SealedContext)
+	prepared.Binding = c.buildBinding(t, binding, prepared)
+	prepared.BindingDigest = events.DigestOf(&prepared.Binding)
+
+	prepared.Require, prepared.OnPermit = wanted, events.OnPermitHold
+	if c.Admit && !c.isBegin() { // an approval alone does not start a call
+		prepared.OnPermit = events.OnPermitAdmit
+	}
+	if t.s.Format() >= formatWithTraceparent {
+		prepared.Traceparent = c.Traceparent
+	}
+	if t.s.Format() >= formatWithTracestate {
+		prepared.Tracestate = c.Tracestate
+	}
+	if t.s.Format() >= formatWithRequestedExpiry {
+		prepared.RequestedExpiry = requested
+	}
+	return prepared, nil
+}
+
+// chooseContract returns the version of the operation that the request names, if it can take a new effect.
+func (c Prepare) chooseContract(t *draft) (*operation.Contract, *wire.Error) {
 	r := &c.Request
 	op := t.s.Operation(r.Operation, r.Version)
 	switch {
@@ -276,84 +330,54 @@ func (c Prepare) buildBinding(t *draft, user events.User, chain []*Task) (*event
 			"ledger's history was lost, so it may have taken effect; check with the service, and resubmit the "+
 			"request only if it did not take effect")
 	}
-	// report an oversized payload before any other payload error
-	if t.exceedsRecordLimit(int64(len(r.Payload))) {
-		return nil, t.recordTooLarge("payload", "the payload")
-	}
-	contract := op.Contract
-	wanted := requiredGuarantees(r.Require, chain)
-	if refusal := t.checkGuaranteesSupported(wanted); refusal != nil {
-		return nil, refusal
-	}
-	if lacks := contract.Withholds(wanted); len(lacks) > 0 {
-		return nil, wire.FieldError(wire.Unsupported, "operation", describeMissingGuarantees(contract, lacks, chain))
-	}
-	t.d.Seal = contract.Payload == operation.PayloadProtected && c.Sealing.PayloadSHA256 == ""
-	if t.d.Seal {
-		return nil, nil
-	}
+	return op.Contract, nil
+}
+
+// bindTerms validates the payload, and returns a binding with only the members that follow from it and the contract.
+func (c Prepare) bindTerms(t *draft, contract *operation.Contract) (events.Binding, *wire.Error) {
+	r := &c.Request
 	if refusal := c.validate(contract); refusal != nil {
-		return nil, refusal
+		return events.Binding{}, refusal
 	}
 	if err := contract.CheckPrecondition(r.Precondition); errors.Is(err, operation.ErrNoPrecondition) {
-		return nil, wire.FieldError(wire.PreconditionRequired, "precondition", err.Error())
+		return events.Binding{}, wire.FieldError(wire.PreconditionRequired, "precondition", err.Error())
 	} else if err != nil {
-		return nil, wire.FieldError(wire.PreconditionUnsupported, "precondition", err.Error())
+		return events.Binding{}, wire.FieldError(wire.PreconditionUnsupported, "precondition", err.Error())
 	}
 	references, refusal := t.resolveReferences(c, contract)
 	if refusal != nil {
-		return nil, refusal
+		return events.Binding{}, refusal
 	}
 	terms := c.computeTerms(contract, t.s.keyContract(contract), references)
 	if terms.refusal != nil {
-		return nil, terms.refusal
+		return events.Binding{}, terms.refusal
 	}
-	resource, bound := terms.resource, terms.bound
 	if r.MaxCost != nil {
-		for _, u := range sortedUnits(bound) {
-			if bound[u] > r.MaxCost[u] {
-				return nil, wire.FieldError(wire.BudgetExceeded, "max_cost."+string(u), "the amount is lower than the operation's "+
+		for _, u := range sortedUnits(terms.bound) {
+			if terms.bound[u] > r.MaxCost[u] {
+				return events.Binding{}, wire.FieldError(wire.BudgetExceeded, "max_cost."+string(u), "the amount is lower than the operation's "+
 					"maximum cost for this payload")
 			}
 		}
 	}
-	requested := c.requestedExpiry(t.in.At)
-	expires := min(limitExpiry(c.contractExpiry(contract, t.in.At), user, chain), cmp.Or(requested, Never), t.s.Recognized(contract))
-	if requested != 0 && requested <= t.in.At {
-		return nil, wire.FieldError(wire.Expired, "expires_at", "must be later than the current ledger time")
-	}
-	ctx := t.s.sealContext(user, c.TokenID, r.SealedContext)
-	id := events.EffectID(t.nextID())
-	prepared := c.payloadFields(contract)
-	payloadSHA256 := prepared.Binding.PayloadSHA256
-	prepared.Binding = events.Binding{
-		V: events.Format, EffectID: id,
-		Operation: contract.Name, OperationVersion: contract.Version, OperationDigest: contract.Digest, Adapter: contract.Adapter(),
-		PayloadSHA256: payloadSHA256, Resource: resource, BusinessKey: terms.key, Precondition: r.Precondition, References: references,
-		ContextSHA256: events.DigestOf(&ctx), TaskID: r.TaskID, MaxCost: bound, ExpiresAt: expires,
-		PolicyRevision: t.s.rules.revision, IdempotencyKey: t.s.idempotencyKey(id, payloadSHA256, &ctx),
-	}
-	if p := c.previous; p != nil {
-		prepared.Binding.Retry, prepared.Binding.IdempotencyKey = p.nextRetry(), p.Prepared.Binding.IdempotencyKey
+	return events.Binding{Operation: contract.Name, OperationVersion: contract.Version, OperationDigest: contract.Digest, Adapter: contract.Adapter(),
+		Resource: terms.resource, BusinessKey: terms.key, MaxCost: terms.bound, Precondition: r.Precondition, References: references}, nil
+}
+
+// buildBinding completes the result of [Prepare.bindTerms]. It gives the effect its ID and its idempotency key, and
+// ties it to the frozen payload and the sealed context in p.
+func (c Prepare) buildBinding(t *draft, b events.Binding, p *events.Prepared) events.Binding {
+	b.V, b.EffectID = events.Format, events.EffectID(t.nextID())
+	b.PayloadSHA256, b.ContextSHA256 = p.Binding.PayloadSHA256, events.DigestOf(&p.Context)
+	b.TaskID, b.PolicyRevision = c.Request.TaskID, t.s.rules.revision
+	b.IdempotencyKey = t.s.idempotencyKey(b.EffectID, b.PayloadSHA256, &p.Context)
+	if c.previous != nil {
+		b.Retry, b.IdempotencyKey = c.previous.nextRetry(), c.previous.Prepared.Binding.IdempotencyKey
 	}
 	if c.replaced != nil {
-		t.s.linkReplacement(&prepared.Binding, c.replaced, t.in.At)
+		t.s.linkReplacement(&b, c.replaced, t.in.At)
 	}
-	prepared.BindingDigest, prepared.Context, prepared.OnPermit = events.DigestOf(&prepared.Binding), ctx, events.OnPermitHold
-	if c.Admit && !c.isBegin() { // an approval alone does not start a call
-		prepared.OnPermit = events.OnPermitAdmit
-	}
-	prepared.Require = wanted
-	if t.s.Format() >= formatWithTraceparent {
-		prepared.Traceparent = c.Traceparent
-	}
-	if t.s.Format() >= formatWithTracestate {
-		prepared.Tracestate = c.Tracestate
-	}
-	if t.s.Format() >= formatWithRequestedExpiry {
-		prepared.RequestedExpiry = requested
-	}
-	return prepared, nil
+	return b
 }
 
 // evaluateAndEmit evaluates the policy for a binding and emits the resulting events.
