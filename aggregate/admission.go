@@ -131,7 +131,7 @@ func (c Admit) decide(t *draft) *wire.Error {
 		t.terminateEffect(e, events.SystemActor, events.ReasonContextMismatch)
 		return contextMismatchError(fields, hasOtherSource)
 	}
-	t.d.Repeat = true
+	t.mayRepeat = true
 	if e.State == wire.StateRefused {
 		return RefusalError(e.Refused.Reason)
 	}
@@ -202,7 +202,7 @@ func (t *draft) consumePermit(e *Effect, actor events.Actor) *wire.Error {
 		return t.refuseAdmission(e, refusal)
 	}
 	t.emitEffectEvent(e, actor, admitted)
-	t.d.Repeat = false
+	t.hasAdvanced = true
 	return nil
 }
 
@@ -271,7 +271,7 @@ func (t *draft) refuseAdmission(e *Effect, why *wire.Error) *wire.Error {
 		refused.Shortfall = why.Shortfall
 	}
 	t.emitEffectEvent(e, events.SystemActor, refused)
-	t.d.Repeat = false
+	t.hasAdvanced = true
 	return why
 }
 
@@ -356,6 +356,6 @@ func (c RefuseForRoom) decide(t *draft) *wire.Error {
 	if e == nil || e.State != wire.StatePermitted {
 		return c.Why
 	}
-	t.d.EffectID, t.d.Repeat = e.ID, true
+	t.d.EffectID, t.mayRepeat = e.ID, true
 	return t.refuseAdmission(e, c.Why)
 }

@@ -45,7 +45,7 @@ func (c FinishCall) decide(t *draft) *wire.Error {
 	if refusal := c.checkCost(e); refusal != nil {
 		return refusal
 	}
-	t.d.EffectID, t.d.Repeat = e.ID, true
+	t.d.EffectID, t.mayRepeat = e.ID, true
 	switch r := t.s.sanitizeResult(e, c.resultFor(e, t.in.At)); {
 	case c.SearchedAt != 0:
 		return c.recordNotFound(t, e)
@@ -251,7 +251,7 @@ func (c FinishCall) recordEnd(t *draft, e *Effect, r Result) {
 	default:
 		return
 	}
-	t.d.Repeat = false
+	t.hasAdvanced = true
 }
 
 func (e *Effect) foldCallEnded(d events.CallEnded, at events.Instant) {

@@ -125,6 +125,9 @@ func (s *State) decide(c Command, in Input) Decision {
 	t := &draft{s: s, in: in}
 	t.d.ID = in.ID
 	t.d.Refusal = c.decide(t)
+	if t.mayRepeat && !t.hasAdvanced {
+		t.d.Repeat = true
+	}
 	return t.d
 }
 
@@ -133,6 +136,11 @@ type draft struct {
 	s  *State
 	in Input
 	d  Decision
+
+	// A command that can tell at once that it is a repeat sets [Decision.Repeat]. Any other sets mayRepeat once it has
+	// found its effect, and is a repeat unless it then admits the effect, or records a refused admission, a result
+	// or a stop. Each of those sets hasAdvanced. None of the three is ever unset.
+	mayRepeat, hasAdvanced bool
 
 	verdict *verdict // the policy verdict for the effect being prepared, if any
 	// displaced is the open attempt that a replacement or a reissue has ended, as it was before that.

@@ -199,7 +199,7 @@ func (t *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
 		d.Differs = nil
 	}
 	t.emitEffectEvent(e, actor, d)
-	t.d.Repeat = false
+	t.hasAdvanced = true
 	t.stopStepIfInDoubt(e.causalRecord())
 }
 
@@ -262,7 +262,7 @@ func (t *draft) corroborate(e *Effect, actor events.Actor, r Result) {
 	r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
 	next := t.emitEffectEvent(e, actor, events.Corroborated{Evidence: r.Evidence, Means: r.Means, ProviderRef: r.ProviderRef})
 	if wasRunning, isRunning := e.corroboratedJob() == jobRunning, next.corroboratedJob() == jobRunning; wasRunning != isRunning {
-		t.d.Repeat = false
+		t.hasAdvanced = true
 	}
 	t.stopStepIfInDoubt(e.causalRecord())
 }

@@ -316,7 +316,7 @@ func (c Supersede) decide(t *draft) *wire.Error {
 	}
 	request := c.withLedgerTimes(t)
 	known := t.s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
-	t.d.Repeat = true
+	t.mayRepeat = true
 	isFromFormerUser := c.Queued != 0 && !t.s.IsRequester(c.Actor(), request.Queued)
 	if known == nil || known.Retry != nil || isFromFormerUser {
 		return nil
@@ -331,7 +331,7 @@ func (c Supersede) decide(t *draft) *wire.Error {
 	}
 	if request.corrects(t.s, e) {
 		t.stopRequest(request, e)
-		t.d.Repeat = len(t.d.Events) == 0
+		t.hasAdvanced = len(t.d.Events) > 0
 	}
 	return nil
 }

@@ -169,7 +169,7 @@ func (c Prepare) create(t *draft, user events.User) *wire.Error {
 
 // replyToRepeat replies to a repeated request with the latest attempt of its step.
 func (c Prepare) replyToRepeat(t *draft, latest *Causal) *wire.Error {
-	t.d.EffectID, t.d.Repeat = latest.EffectID, true
+	t.d.EffectID, t.mayRepeat = latest.EffectID, true
 	if latest.Collected {
 		t.d.Collected = latest
 		return nil

@@ -45,7 +45,7 @@ func (c Report) decide(t *draft) *wire.Error {
 	if DigestNonce(c.Nonce) != e.Claim.NonceSHA256 {
 		return wire.NewError(wire.Forbidden, "the result was reported by a dispatcher other than the one that claimed the effect")
 	}
-	t.d.EffectID, t.d.Repeat = e.ID, true
+	t.d.EffectID, t.mayRepeat = e.ID, true
 	over := c.Result.isQuiescent()
 	if t.s.Format() < formatWithCleanup {
 		c.Result.Evidence.Cleanup = nil
@@ -61,7 +61,7 @@ func (c Report) decide(t *draft) *wire.Error {
 	case e.State == wire.StateDispatched:
 		t.markUnknown(e, events.Unknown{Reason: c.Result.Reason, Evidence: &passing, SendEnded: over,
 			AuditIncomplete: c.AuditIncomplete})
-		t.d.Repeat = false
+		t.hasAdvanced = true
 	}
 	if !c.AuditIncomplete {
 		return nil
@@ -107,7 +107,7 @@ func (t *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as s
 		settled.WebAuthn = as.signed.WebAuthn
 	}
 	t.keepTrying(t.emitEffectEvent(e, actor, settled))
-	t.d.Repeat = false
+	t.hasAdvanced = true
 }
 
 // decide settles an effect that was found to be unsendable before it was claimed.
@@ -116,13 +116,13 @@ func (c Abandon) decide(t *draft) *wire.Error {
 	if e == nil || e.Admission == nil || e.IntentSHA256() != c.IntentSHA256 {
 		return wire.NoSuchEffect()
 	}
-	t.d.EffectID, t.d.Repeat = e.ID, true
+	t.d.EffectID = e.ID
 	if e.State != wire.StateAdmitted {
+		t.d.Repeat = true
 		return nil
 	}
 	t.emitEffectEvent(e, events.SystemActor, events.Settled{Outcome: events.OutcomeNoEffect, Reason: events.ReasonUnsendable,
 		Evidence: events.Evidence{Source: "ledger", At: t.in.At, Detail: c.Detail}, Cost: events.Amounts{}})
-	t.d.Repeat = false
 	return nil
 }
 
@@ -150,7 +150,7 @@ func (t *draft) markSpooled(e *Effect, o events.Outcome, evidence events.Evidenc
 		return
 	}
 	t.emitEffectEvent(e, events.SystemActor, events.Spooled{Outcome: o, Evidence: evidence})
-	t.d.Repeat = false
+	t.hasAdvanced = true
 }
 
 // hasEvidence reports whether the log already contains the evidence, in which case a spooled result

@@ -126,7 +126,7 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 	if e == nil {
 		return wire.NoSuchEffect()
 	}
-	t.d.EffectID, t.d.AttemptID, t.d.Repeat = e.ID, c.AttemptID, true
+	t.d.EffectID, t.d.AttemptID, t.mayRepeat = e.ID, c.AttemptID, true
 	c.Result = t.enforceRequiredEvidence(e, t.s.sanitizeResult(e, c.Result))
 	c.Result = t.s.withoutEarlierResult(e, c)
 	if e.cannotEndCall(c.Result) {
@@ -148,7 +148,7 @@ func (c EndAttempt) decide(t *draft) *wire.Error {
 	if result.Outcome == events.OutcomeUnknown || lacksFinalOutcome {
 		e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
 			Unanswered: c.Unanswered && t.s.Format() >= formatWithUnansweredQueries})
-		t.d.Repeat = false
+		t.hasAdvanced = true
 		if t.s.ReportsOtherJob(e, result) {
 			t.recordContradiction(e, actor, result)
 		}

@@ -64,7 +64,7 @@ func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptio
 		completed.WebAuthn = as.signed.WebAuthn
 	}
 	t.emitEffectEvent(e, actor, completed)
-	t.d.Repeat = false
+	t.hasAdvanced = true
 }
 
 // additionalCost returns how much more a completed job costs than has already been charged for it.
@@ -253,7 +253,7 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 	if op := t.s.contract(&e.Prepared.Binding); op == nil || !op.Contract.Webhook.Proves(c.Result.Outcome) {
 		return wire.NewError(wire.InvalidRequest, "the effect's contract does not define a webhook rule for this outcome")
 	}
-	t.d.EffectID, t.d.Repeat = e.ID, true
+	t.d.EffectID, t.mayRepeat = e.ID, true
 	c.Result.Reason, c.Result.Evidence.Source, c.Result.Retry = events.ReasonReconciled, SourceWebhook, false
 	r := t.enforceRequiredEvidence(e, t.s.sanitizeResult(e, c.Result))
 	isAmbiguous := t.s.mayBeEarlierFailure(e, r) || e.cannotEndCall(r)

@@ -69,7 +69,7 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 		return nil
 	}
 	// The command is a repeat if it resubmits known evidence against an existing completion.
-	t.d.Repeat = true
+	t.mayRepeat = true
 	t.settleWithEvidence(e, c.Actor(), result, as)
 	return nil
 }

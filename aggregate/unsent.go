@@ -227,10 +227,11 @@ func (c Revoke) closeCollected(t *draft, attempts step) *wire.Error {
 	didNothing := t.s.hasCollectedComeToNothing(attempts)
 	isOpen := n != nil && !n.Revoked
 	isClosable := didNothing || t.s.stoppedCollected(latest) != nil
-	t.d.Collected, t.d.Repeat = latest, true
+	t.d.Collected = latest
 	if isOpen && isClosable {
 		t.emit(eventEnvelope{actor: c.Actor(), collected: latest, operation: n.Operation}, c.event())
-		t.d.Repeat = false
+	} else {
+		t.d.Repeat = true
 	}
 	if !didNothing {
 		return tooLateToRevoke()

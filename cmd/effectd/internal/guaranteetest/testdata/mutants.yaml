@@ -795,8 +795,8 @@ audit lets the ledger retry anything:
 retry gets a new key:
   guarantee: Every retry sends the same request
   file: aggregate/request.go
-  old: p.nextRetry(), p.Prepared.Binding.IdempotencyKey
-  new: p.nextRetry(), prepared.Binding.IdempotencyKey
+  old: c.previous.nextRetry(), c.previous.Prepared.Binding.IdempotencyKey
+  new: c.previous.nextRetry(), b.IdempotencyKey
   test: aggregate.TestRetrySendsTheSameRequest
 
 redelivered retry retries again:
@@ -1773,8 +1773,8 @@ approval fits another binding:
 child task drops required guarantees:
   guarantee: A task's required guarantees apply
   file: aggregate/request.go
-  old: requiredGuarantees(r.Require, chain)
-  new: requiredGuarantees(r.Require, chain[:1])
+  old: requiredGuarantees(c.Request.Require, chain)
+  new: requiredGuarantees(c.Request.Require, chain[:1])
   test: aggregate.TestRequiredGuarantees
 
 users share the account of the streams:
