@@ -51,23 +51,23 @@ func (h Head) WithDefaultPermitTTL(limits events.Limits) events.Limits {
 
 // issuePolicyPermit returns a permit for a new effect if the policy allows the effect to be
 // committed. Otherwise it returns nil.
-func (t *draft) issuePolicyPermit(e *Effect, chain []*Task, secrets Credential) *events.Permit {
-	decision := t.verdict.commit
+func (tx *draft) issuePolicyPermit(e *Effect, chain []*Task, secrets Credential) *events.Permit {
+	decision := tx.verdict.commit
 	if !decision.Allow {
 		return nil
 	}
-	return t.buildPermit(e, chain, secrets, events.Authorization{
-		V: events.Format, Kind: events.AuthorizationPolicy, PolicyRevision: t.s.rules.revision, PolicySHA256: t.s.rules.digest,
-		CedarRequest: t.verdict.request, Determining: decision.Determining, Decision: "allow", Errors: t.s.loggableErrors(decision.Failed),
+	return tx.buildPermit(e, chain, secrets, events.Authorization{
+		V: events.Format, Kind: events.AuthorizationPolicy, PolicyRevision: tx.s.rules.revision, PolicySHA256: tx.s.rules.digest,
+		CedarRequest: tx.verdict.request, Determining: decision.Determining, Decision: "allow", Errors: tx.s.loggableErrors(decision.Failed),
 	})
 }
 
 // buildPermit builds a single-use permit that is valid only for the given effect and its binding.
-func (t *draft) buildPermit(e *Effect, chain []*Task, secrets Credential, a events.Authorization) *events.Permit {
-	bound := t.boundCredential(secrets, t.s.contract(&e.Prepared.Binding).Contract)
-	return &events.Permit{V: events.Format, ID: events.PermitID(t.nextID()), EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest,
+func (tx *draft) buildPermit(e *Effect, chain []*Task, secrets Credential, a events.Authorization) *events.Permit {
+	bound := tx.boundCredential(secrets, tx.s.contract(&e.Prepared.Binding).Contract)
+	return &events.Permit{V: events.Format, ID: events.PermitID(tx.nextID()), EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest,
 		CredentialSHA256: bound.SHA256, QueryCredentialSHA256: bound.QuerySHA256, Authorization: a, MaxCost: e.Prepared.Binding.MaxCost,
-		ExpiresAt: t.s.permitExpiry(e, chain, a.Approver, t.in.At)}
+		ExpiresAt: tx.s.permitExpiry(e, chain, a.Approver, tx.in.At)}
 }
 
 // PermitExpiry returns the time at which e expires if the approver completes its approval at the
@@ -112,26 +112,26 @@ func (s *State) policyContext(e *Effect, contract *operation.Contract) policy.Co
 const maxUncheckedLines = 6
 
 // decide consumes the permit of a prepared effect (specification section 7).
-func (c Admit) decide(t *draft) *wire.Error {
-	if _, refusal := t.requireUser(c.Caller, events.RoleProducer); refusal != nil {
+func (c Admit) decide(tx *draft) *wire.Error {
+	if _, refusal := tx.requireUser(c.Caller, events.RoleProducer); refusal != nil {
 		return refusal
 	}
-	e, refusal := t.findOwnEffect(c.Caller, c.Request.EffectID)
+	e, refusal := tx.findOwnEffect(c.Caller, c.Request.EffectID)
 	if refusal != nil {
 		return refusal
 	}
 	waiting := e.isBeforeAdmission()
 	fields := differingContextFields(&e.Prepared.Context, c.Request.SealedContext)
-	hasOtherSource := t.s.hasOtherAuthSource(e, c.TokenID)
+	hasOtherSource := tx.s.hasOtherAuthSource(e, c.TokenID)
 	isMismatch := len(fields) > 0 || hasOtherSource
 	if waiting && !hasOtherSource && c.Request.SealedContext == (wire.SealedContext{}) {
 		return missingContextError(fields)
 	}
 	if waiting && isMismatch {
-		t.terminateEffect(e, events.SystemActor, events.ReasonContextMismatch)
+		tx.terminateEffect(e, events.SystemActor, events.ReasonContextMismatch)
 		return contextMismatchError(fields, hasOtherSource)
 	}
-	t.mayRepeat = true
+	tx.mayRepeat = true
 	if e.State == wire.StateRefused {
 		return RefusalError(e.Refused.Reason)
 	}
@@ -143,11 +143,11 @@ func (c Admit) decide(t *draft) *wire.Error {
 	}
 	switch {
 	case e.State == wire.StatePermitted:
-		return t.admit(e)
+		return tx.admit(e)
 	case !waiting:
 		return nil
 	}
-	e = t.recordLapse(e)
+	e = tx.recordLapse(e)
 	if e.State == wire.StateRefused {
 		return RefusalError(e.Refused.Reason)
 	}
@@ -157,12 +157,12 @@ func (c Admit) decide(t *draft) *wire.Error {
 // recordLapse ends an effect if it has expired or if its task, operation or run has been closed.
 // Queries already report such an effect as ended, so the log must record the same reason rather
 // than let a command end the effect for a different one.
-func (t *draft) recordLapse(e *Effect) *Effect {
+func (tx *draft) recordLapse(e *Effect) *Effect {
 	if !e.isBeforeAdmission() {
 		return e
 	}
-	if reason := t.s.lapseReason(e, t.in.At); reason != "" {
-		return t.terminateEffect(e, events.SystemActor, reason)
+	if reason := tx.s.lapseReason(e, tx.in.At); reason != "" {
+		return tx.terminateEffect(e, events.SystemActor, reason)
 	}
 	return e
 }
@@ -170,21 +170,21 @@ func (t *draft) recordLapse(e *Effect) *Effect {
 // admit checks a permitted effect at ledger time and emits the event that consumes the permit. If
 // there is not enough budget or capacity, the effect stays permitted. An effect that is no longer
 // authorized is refused.
-func (t *draft) admit(e *Effect) *wire.Error { return t.admitAs(e, e.Actor()) }
+func (tx *draft) admit(e *Effect) *wire.Error { return tx.admitAs(e, e.Actor()) }
 
-func (t *draft) admitAs(e *Effect, actor events.Actor) *wire.Error {
-	return t.admitUnlessPaused(e, actor, t.s.PauseOf(e))
+func (tx *draft) admitAs(e *Effect, actor events.Actor) *wire.Error {
+	return tx.admitUnlessPaused(e, actor, tx.s.PauseOf(e))
 }
 
-func (t *draft) admitUnlessPaused(e *Effect, actor events.Actor, pause *wire.Pause) *wire.Error {
-	if reason := t.s.endReason(e, t.in.At); reason != "" {
-		t.terminateEffect(e, events.SystemActor, reason)
+func (tx *draft) admitUnlessPaused(e *Effect, actor events.Actor, pause *wire.Pause) *wire.Error {
+	if reason := tx.s.endReason(e, tx.in.At); reason != "" {
+		tx.terminateEffect(e, events.SystemActor, reason)
 		return RefusalError(reason)
 	}
 	if refusal := pausedError(pause); refusal != nil {
 		return refusal
 	}
-	return t.consumePermit(e, actor)
+	return tx.consumePermit(e, actor)
 }
 
 // consumePermit admits an authorized effect, provided that its run, budgets and limits allow it.
@@ -192,17 +192,17 @@ func (t *draft) admitUnlessPaused(e *Effect, actor events.Actor, pause *wire.Pau
 //
 // If the effect is a duplicate that has not been approved, consumePermit ends it. An effect gets
 // only one permit, and this effect's permit does not cover a duplicate.
-func (t *draft) consumePermit(e *Effect, actor events.Actor) *wire.Error {
-	if t.s.isUnapprovedDuplicate(e, t.in.At) {
-		t.terminateEffect(e, events.SystemActor, events.ReasonDuplicate)
+func (tx *draft) consumePermit(e *Effect, actor events.Actor) *wire.Error {
+	if tx.s.isUnapprovedDuplicate(e, tx.in.At) {
+		tx.terminateEffect(e, events.SystemActor, events.ReasonDuplicate)
 		return RefusalError(events.ReasonDuplicate)
 	}
-	admitted, refusal := t.buildAdmittedEvent(e)
+	admitted, refusal := tx.buildAdmittedEvent(e)
 	if refusal != nil {
-		return t.refuseAdmission(e, refusal)
+		return tx.refuseAdmission(e, refusal)
 	}
-	t.emitEffectEvent(e, actor, admitted)
-	t.hasAdvanced = true
+	tx.emitEffectEvent(e, actor, admitted)
+	tx.hasAdvanced = true
 	return nil
 }
 
@@ -211,19 +211,19 @@ func (t *draft) consumePermit(e *Effect, actor events.Actor) *wire.Error {
 // Do not reword the errors that this method and [draft.reserve] return for log format 1. When a
 // format 1 log is replayed, these errors are recomputed and stored in [Effect.AdmitError], so their
 // text is part of the state digest.
-func (t *draft) buildAdmittedEvent(e *Effect) (admitted events.Admitted, refusal *wire.Error) {
-	if run := t.s.Run(e.Tenant, e.Prepared.Context.RunID); run != nil && run.Outcome != "" {
-		return admitted, wire.FieldError(wire.RunFinished, "run_id", t.refusalText("the run has its outcome", "the run has already finished"))
+func (tx *draft) buildAdmittedEvent(e *Effect) (admitted events.Admitted, refusal *wire.Error) {
+	if run := tx.s.Run(e.Tenant, e.Prepared.Context.RunID); run != nil && run.Outcome != "" {
+		return admitted, wire.FieldError(wire.RunFinished, "run_id", tx.refusalText("the run has its outcome", "the run has already finished"))
 	}
-	chain := t.s.taskWithAncestors(e.Tenant, e.TaskID())
-	lines, refusal := t.reserve(e, chain)
+	chain := tx.s.taskWithAncestors(e.Tenant, e.TaskID())
+	lines, refusal := tx.reserve(e, chain)
 	if refusal != nil {
 		return admitted, refusal
 	}
-	if refusal := t.checkLimits(e, chain); refusal != nil {
+	if refusal := tx.checkLimits(e, chain); refusal != nil {
 		return admitted, refusal
 	}
-	reservation := events.Reservation{ReservationID: events.ReservationID(t.nextID()), Lines: lines}
+	reservation := events.Reservation{ReservationID: events.ReservationID(tx.nextID()), Lines: lines}
 	admitted = events.Admitted{
 		PermitID: e.Permit.ID,
 		Intent: events.Intent{V: events.Format, BindingDigest: e.Prepared.BindingDigest, PermitSHA256: e.PermitSHA256,
@@ -231,17 +231,17 @@ func (t *draft) buildAdmittedEvent(e *Effect) (admitted events.Admitted, refusal
 			IdempotencyKey: e.Prepared.Binding.IdempotencyKey, Reservation: reservation},
 		ReservationID: reservation.ReservationID, Reservation: lines,
 	}
-	if len(lines) > maxUncheckedLines && t.exceedsRecordLimit(t.maxEventSize(eventEnvelope{actor: e.Actor(), effect: e}, admitted)) {
-		return admitted, wire.NewError(wire.RecordTooLarge, t.refusalText(
+	if len(lines) > maxUncheckedLines && tx.exceedsRecordLimit(tx.maxEventSize(eventEnvelope{actor: e.Actor(), effect: e}, admitted)) {
+		return admitted, wire.NewError(wire.RecordTooLarge, tx.refusalText(
 			"the reservation in task and ancestors exceeds the record limit of the ledger",
-			t.recordTooLarge("", "the record that reserves budget in the task and its ancestors").Message))
+			tx.recordTooLarge("", "the record that reserves budget in the task and its ancestors").Message))
 	}
 	return admitted, nil
 }
 
 // refusalText selects the text of an admission refusal according to the log format.
-func (t *draft) refusalText(format1, current string) string {
-	if t.s.Format() < formatWithAdmissionRefusals {
+func (tx *draft) refusalText(format1, current string) string {
+	if tx.s.Format() < formatWithAdmissionRefusals {
 		return format1
 	}
 	return current
@@ -261,17 +261,17 @@ const MaxAdmissionRefusals = 8
 
 // refuseAdmission records why a permitted effect was not admitted, so that the reason is still
 // visible after the effect expires. It returns the refusal.
-func (t *draft) refuseAdmission(e *Effect, why *wire.Error) *wire.Error {
+func (tx *draft) refuseAdmission(e *Effect, why *wire.Error) *wire.Error {
 	last := e.NotAdmitted
-	if t.s.Format() < formatWithAdmissionRefusals || last != nil && (last.Times >= MaxAdmissionRefusals || last.Code == string(why.Code) && last.Field == why.Field) {
+	if tx.s.Format() < formatWithAdmissionRefusals || last != nil && (last.Times >= MaxAdmissionRefusals || last.Code == string(why.Code) && last.Field == why.Field) {
 		return why
 	}
 	refused := events.AdmissionRefused{Code: string(why.Code), Field: why.Field, Message: why.Message}
-	if t.s.Format() >= formatWithShortfalls {
+	if tx.s.Format() >= formatWithShortfalls {
 		refused.Shortfall = why.Shortfall
 	}
-	t.emitEffectEvent(e, events.SystemActor, refused)
-	t.hasAdvanced = true
+	tx.emitEffectEvent(e, events.SystemActor, refused)
+	tx.hasAdvanced = true
 	return why
 }
 
@@ -335,20 +335,20 @@ type RefuseForRoom struct {
 	Why *wire.Error
 }
 
-func (c RefuseForRoom) decide(t *draft) *wire.Error {
+func (c RefuseForRoom) decide(tx *draft) *wire.Error {
 	var e *Effect
 	switch of := c.Of.(type) {
 	case Admit:
-		e = t.s.Effect(of.Request.EffectID)
+		e = tx.s.Effect(of.Request.EffectID)
 		if e == nil || e.Actor() != of.Actor() {
 			return c.Why
 		}
 	case Prepare:
-		c.Why = t.s.ExplainUndecided(of, c.Why, t.in.At)
-		known := t.s.Causal(of.Tenant, *of.Request.RunID, *of.Request.CausalID)
+		c.Why = tx.s.ExplainUndecided(of, c.Why, tx.in.At)
+		known := tx.s.Causal(of.Tenant, *of.Request.RunID, *of.Request.CausalID)
 		if known != nil && known.Principal == of.Principal && known.Retry == nil {
-			if attempts := t.s.step(known); of.matches(t.s, attempts) {
-				e = t.s.Effect(attempts.latest().EffectID)
+			if attempts := tx.s.step(known); of.matches(tx.s, attempts) {
+				e = tx.s.Effect(attempts.latest().EffectID)
 			}
 		}
 	default: // no other command admits an effect
@@ -356,6 +356,6 @@ func (c RefuseForRoom) decide(t *draft) *wire.Error {
 	if e == nil || e.State != wire.StatePermitted {
 		return c.Why
 	}
-	t.d.EffectID, t.mayRepeat = e.ID, true
-	return t.refuseAdmission(e, c.Why)
+	tx.d.EffectID, tx.mayRepeat = e.ID, true
+	return tx.refuseAdmission(e, c.Why)
 }

@@ -12,50 +12,50 @@ import (
 
 // decide records an approval of a waiting effect, and issues the permit once all required approvals
 // are present. The signature must cover exactly the effect's binding.
-func (c Approve) decide(t *draft) *wire.Error {
-	e, user, refusal := t.findApprovableEffect(c.Caller, c.EffectID)
+func (c Approve) decide(tx *draft) *wire.Error {
+	e, user, refusal := tx.findApprovableEffect(c.Caller, c.EffectID)
 	if refusal != nil {
 		return refusal
 	}
-	c.Signed = c.Signed.By(t.signingKeys(user, c.Signed))
-	statement, refusal := t.verifyStatement(c.Caller, user, e, c.Signed, policy.DecisionApprove)
+	c.Signed = c.Signed.By(tx.signingKeys(user, c.Signed))
+	statement, refusal := tx.verifyStatement(c.Caller, user, e, c.Signed, policy.DecisionApprove)
 	if refusal != nil {
 		return refusal
 	}
-	e = t.recordLapse(e)
+	e = tx.recordLapse(e)
 	switch {
 	case e.State == wire.StateRefused:
 		return RefusalError(e.Refused.Reason)
 	case e.Permit != nil && e.Permit.Authorization.Kind == events.AuthorizationApproval:
 		// The effect has already been approved, and a permit is issued only once.
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	case e.State != wire.StatePrepared:
 		return notWaitingError()
 	}
-	if reason := t.s.endReason(e, t.in.At); reason != "" {
-		t.terminateEffect(e, events.SystemActor, reason)
+	if reason := tx.s.endReason(e, tx.in.At); reason != "" {
+		tx.terminateEffect(e, events.SystemActor, reason)
 		return RefusalError(reason)
 	}
-	if refusal := t.checkLifts(e, statement); refusal != nil {
+	if refusal := tx.checkLifts(e, statement); refusal != nil {
 		return refusal
 	}
-	votes := t.s.ballotWithLifts(e, t.in.At, statement.Lifts.OrZero())
+	votes := tx.s.ballotWithLifts(e, tx.in.At, statement.Lifts.OrZero())
 	if refusal := votes.checkEligible(user); refusal != nil {
 		return refusal
 	}
 	if !votes.isCompleteWith(user) {
-		t.recordApproval(e, c, user, votes)
+		tx.recordApproval(e, c, user, votes)
 		return nil
 	}
-	if t.requestCredential(c.Credential, t.s.contract(&e.Prepared.Binding).Contract) {
+	if tx.requestCredential(c.Credential, tx.s.contract(&e.Prepared.Binding).Contract) {
 		return nil
 	}
-	permit := t.buildApprovalPermit(e, c, statement)
+	permit := tx.buildApprovalPermit(e, c, statement)
 	permit.Authorization.Approvals = votes.otherStatementDigests(user)
-	e = t.emitEffectEvent(e, c.Actor(), events.Permitted{Permit: *permit})
+	e = tx.emitEffectEvent(e, c.Actor(), events.Permitted{Permit: *permit})
 	if e.Prepared.OnPermit == events.OnPermitAdmit {
-		_ = t.consumePermit(e, e.Actor()) // if admission is refused, consumePermit records the refusal
+		_ = tx.consumePermit(e, e.Actor()) // if admission is refused, consumePermit records the refusal
 	}
 	return nil
 }
@@ -75,17 +75,17 @@ func (s *State) computeAdmitError(e *Effect) *wire.AdmitError {
 }
 
 // buildApprovalPermit builds the permit for a verified approval.
-func (t *draft) buildApprovalPermit(e *Effect, c Approve, statement policy.Statement) *events.Permit {
-	producer, _ := t.s.User(e.Actor())
-	contract := t.s.contract(&e.Prepared.Binding).Contract
-	seen := t.s.policyContext(e, contract)
-	decision, request := t.s.authorize(policy.ActionRequestApproval, producer, contract, seen)
+func (tx *draft) buildApprovalPermit(e *Effect, c Approve, statement policy.Statement) *events.Permit {
+	producer, _ := tx.s.User(e.Actor())
+	contract := tx.s.contract(&e.Prepared.Binding).Contract
+	seen := tx.s.policyContext(e, contract)
+	decision, request := tx.s.authorize(policy.ActionRequestApproval, producer, contract, seen)
 	if !decision.Allow { // the policy has changed and allows the commit without approval
-		decision, request = t.s.authorize(policy.ActionCommit, producer, contract, seen)
+		decision, request = tx.s.authorize(policy.ActionCommit, producer, contract, seen)
 	}
-	permit := t.buildPermit(e, t.s.taskWithAncestors(e.Tenant, e.TaskID()), c.Credential, events.Authorization{
-		V: events.Format, Kind: events.AuthorizationApproval, PolicyRevision: t.s.rules.revision, PolicySHA256: t.s.rules.digest,
-		CedarRequest: request.JSON(), Determining: decision.Determining, Decision: "allow", Errors: t.s.policyErrors(e),
+	permit := tx.buildPermit(e, tx.s.taskWithAncestors(e.Tenant, e.TaskID()), c.Credential, events.Authorization{
+		V: events.Format, Kind: events.AuthorizationApproval, PolicyRevision: tx.s.rules.revision, PolicySHA256: tx.s.rules.digest,
+		CedarRequest: request.JSON(), Determining: decision.Determining, Decision: "allow", Errors: tx.s.policyErrors(e),
 		Approver: c.Actor(), StatementSHA256: statement.SHA256(), Lifts: statement.Lifts.OrZero().OrNil(),
 	})
 	permit.Statement, permit.Signature, permit.PublicKey = c.Signed.Statement, c.Signed.Signature, c.Signed.PublicKey
@@ -94,32 +94,32 @@ func (t *draft) buildApprovalPermit(e *Effect, c Approve, statement policy.State
 }
 
 // decide handles an approver's denial by refusing the effect, which must be waiting for approval.
-func (c Deny) decide(t *draft) *wire.Error {
-	e, user, refusal := t.findApprovableEffect(c.Caller, c.EffectID)
+func (c Deny) decide(tx *draft) *wire.Error {
+	e, user, refusal := tx.findApprovableEffect(c.Caller, c.EffectID)
 	if refusal != nil {
 		return refusal
 	}
-	c.Signed = c.Signed.By(t.signingKeys(user, c.Signed))
-	if _, err := t.verifyStatement(c.Caller, user, e, c.Signed, policy.DecisionDeny); err != nil {
+	c.Signed = c.Signed.By(tx.signingKeys(user, c.Signed))
+	if _, err := tx.verifyStatement(c.Caller, user, e, c.Signed, policy.DecisionDeny); err != nil {
 		return err
 	}
-	e = t.recordLapse(e)
+	e = tx.recordLapse(e)
 	switch {
 	case e.State == wire.StateRefused && e.Refused.Reason == events.ReasonApprovalDenied:
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	case e.State == wire.StateRefused:
 		return RefusalError(e.Refused.Reason)
 	case e.State != wire.StatePrepared:
 		return notWaitingError()
 	}
-	if refusal := t.s.ballot(e, t.in.At).checkEligible(user); refusal != nil {
+	if refusal := tx.s.ballot(e, tx.in.At).checkEligible(user); refusal != nil {
 		return refusal
 	}
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	t.emitEffectEvent(e, c.Actor(), events.Refused{Reason: events.ReasonApprovalDenied, Detail: c.Reason, By: c.Actor(),
+	tx.emitEffectEvent(e, c.Actor(), events.Refused{Reason: events.ReasonApprovalDenied, Detail: c.Reason, By: c.Actor(),
 		Statement: c.Signed.Statement, Signature: c.Signed.Signature, PublicKey: c.Signed.PublicKey,
 		WebAuthn: c.Signed.WebAuthn, Batch: c.Signed.Batch})
 	return nil
@@ -163,12 +163,12 @@ func notWaitingError() *wire.Error {
 	return wire.NewError(wire.IllegalTransition, "the effect is not waiting for approval")
 }
 
-func (t *draft) findApprovableEffect(c Caller, id events.EffectID) (*Effect, events.User, *wire.Error) {
-	user, refusal := t.requireUser(c, events.RoleApprover)
+func (tx *draft) findApprovableEffect(c Caller, id events.EffectID) (*Effect, events.User, *wire.Error) {
+	user, refusal := tx.requireUser(c, events.RoleApprover)
 	if refusal != nil {
 		return nil, user, refusal
 	}
-	e, refusal := t.findTenantEffect(c, id)
+	e, refusal := tx.findTenantEffect(c, id)
 	if refusal == nil && e.wasRequestedBy(user) {
 		refusal = wire.NewError(wire.SelfApproval, "you cannot approve or deny your own effect")
 	}
@@ -177,12 +177,12 @@ func (t *draft) findApprovableEffect(c Caller, id events.EffectID) (*Effect, eve
 
 // verifyStatement checks a signed decision against the effect, field by field. The statement must
 // not predate the effect.
-func (t *draft) verifyStatement(c Caller, user events.User, e *Effect, signed policy.Signed, decision string) (policy.Statement, *wire.Error) {
-	got, err := policy.Verify(signed, t.signingKeys(user, signed), t.s.buildApprovalStatement(e, decision, c.Actor(), t.in.At), e.CreatedAt)
+func (tx *draft) verifyStatement(c Caller, user events.User, e *Effect, signed policy.Signed, decision string) (policy.Statement, *wire.Error) {
+	got, err := policy.Verify(signed, tx.signingKeys(user, signed), tx.s.buildApprovalStatement(e, decision, c.Actor(), tx.in.At), e.CreatedAt)
 	if err != nil {
 		return got, wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
 	}
-	if !t.s.isLiftable(e, got) {
+	if !tx.s.isLiftable(e, got) {
 		return got, wire.FieldError(wire.ApprovalInvalid, "statement", "the statement's \"lifts\" field contains a limit or "+
 			"duplicate check that cannot be overridden by this decision")
 	}
@@ -359,10 +359,10 @@ func (s *State) lacksQuorum(e *Effect, approver events.User, at events.Instant) 
 
 // recordApproval records a verified approval for an effect that will still need more approvals
 // afterwards.
-func (t *draft) recordApproval(e *Effect, c Approve, u events.User, b ballot) {
-	t.d.Repeat = b.hasSigned(u)
-	if !t.d.Repeat {
-		t.emitEffectEvent(e, c.Actor(), events.Approved{UserID: u.Identity(), Statement: c.Signed.Statement, Signature: c.Signed.Signature,
+func (tx *draft) recordApproval(e *Effect, c Approve, u events.User, b ballot) {
+	tx.d.Repeat = b.hasSigned(u)
+	if !tx.d.Repeat {
+		tx.emitEffectEvent(e, c.Actor(), events.Approved{UserID: u.Identity(), Statement: c.Signed.Statement, Signature: c.Signed.Signature,
 			PublicKey: c.Signed.PublicKey, WebAuthn: c.Signed.WebAuthn, Batch: c.Signed.Batch})
 	}
 }

@@ -30,19 +30,19 @@ type controlsResult struct {
 
 // applyControls applies the owner's controls, such as soft limits and business keys, to a new
 // effect.
-func (t *draft) applyControls(e *Effect, producer events.User) controlsResult {
-	if t.s.isAlreadySentAt(e, t.in.At) {
+func (tx *draft) applyControls(e *Effect, producer events.User) controlsResult {
+	if tx.s.isAlreadySentAt(e, tx.in.At) {
 		return controlsResult{refusal: events.ReasonDuplicate}
 	}
-	if t.s.hasRival(e, forRequest, t.in.At) {
+	if tx.s.hasRival(e, forRequest, tx.in.At) {
 		return controlsResult{refusal: events.ReasonDuplicate}
 	}
-	if !t.s.hasRival(e, forAdmission, t.in.At) {
-		return controlsResult{waits: len(t.s.findLiftableLimits(e, t.in.At)) > 0}
+	if !tx.s.hasRival(e, forAdmission, tx.in.At) {
+		return controlsResult{waits: len(tx.s.findLiftableLimits(e, tx.in.At)) > 0}
 	}
 	// If the contract allows duplicates, the duplicate waits for approval, unless a policy
 	// explicitly forbids requesting approval for it.
-	if asked, _ := t.s.evaluateApprovalRequest(e, producer); !t.s.allowsDuplicates(e) || !asked.Allow && len(asked.Determining) > 0 {
+	if asked, _ := tx.s.evaluateApprovalRequest(e, producer); !tx.s.allowsDuplicates(e) || !asked.Allow && len(asked.Determining) > 0 {
 		return controlsResult{refusal: events.ReasonDuplicate}
 	}
 	return controlsResult{waits: true}
@@ -102,17 +102,17 @@ func (s *State) isLiftable(e *Effect, signed policy.Statement) bool {
 // is a duplicate and its contract does not allow duplicates, e is refused. If the signed statement
 // does not override every control that blocks e, checkLifts returns an error and e keeps waiting
 // for approval.
-func (t *draft) checkLifts(e *Effect, signed policy.Statement) *wire.Error {
-	if !t.s.allowsDuplicates(e) && t.s.isUnapprovedDuplicate(e, t.in.At) {
-		t.terminateEffect(e, events.SystemActor, events.ReasonDuplicate)
+func (tx *draft) checkLifts(e *Effect, signed policy.Statement) *wire.Error {
+	if !tx.s.allowsDuplicates(e) && tx.s.isUnapprovedDuplicate(e, tx.in.At) {
+		tx.terminateEffect(e, events.SystemActor, events.ReasonDuplicate)
 		return RefusalError(events.ReasonDuplicate)
 	}
-	if len(signed.Lifts.OrZero().Limits) > 0 && !t.s.canRequestApproval(e) {
+	if len(signed.Lifts.OrZero().Limits) > 0 && !tx.s.canRequestApproval(e) {
 		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement overrides a soft limit, but the policy does "+
 			"not allow the \"request_approval\" action for this effect; review the pending effect again and sign its "+
 			"current statement")
 	}
-	lifted, needed := signed.Lifts.OrZero(), t.s.requiredLifts(e, t.in.At)
+	lifted, needed := signed.Lifts.OrZero(), tx.s.requiredLifts(e, tx.in.At)
 	if i := slices.IndexFunc(needed.Holders, func(h events.EffectID) bool { return !lifted.Names(h) }); i >= 0 {
 		return wire.FieldError(wire.ApprovalInvalid, "statement", "the statement does not name effect "+string(needed.Holders[i])+
 			", which holds the same business key, so this approval would repeat the action once more; review the pending effect "+

@@ -214,8 +214,8 @@ func (s *State) isGuarded(e *Effect) bool {
 
 // checkUnreviewedCall refuses to let the policy permit a guarded call while the same call is open under
 // another step. The guard then asks a person. Only the writer can decide this for two guards at once.
-func (t *draft) checkUnreviewedCall(e *Effect) *wire.Error {
-	earlier := t.s.openSameCalls(e, t.in.At)
+func (tx *draft) checkUnreviewedCall(e *Effect) *wire.Error {
+	earlier := tx.s.openSameCalls(e, tx.in.At)
 	if len(earlier) == 0 {
 		return nil
 	}

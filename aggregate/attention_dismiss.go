@@ -27,46 +27,46 @@ type DismissDenials struct {
 	Reason    string
 }
 
-func (c Dismiss) decide(t *draft) *wire.Error {
-	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
-	refusal = cmp.Or(refusal, t.requireFormat(formatWithAttention, ""), checkReason(c.Reason))
+func (c Dismiss) decide(tx *draft) *wire.Error {
+	user, refusal := tx.requireUser(c.Caller, events.RoleOperator)
+	refusal = cmp.Or(refusal, tx.requireFormat(formatWithAttention, ""), checkReason(c.Reason))
 	if refusal != nil {
 		return refusal
 	}
-	about, refusal := c.find(t, user)
-	if refusal != nil || t.d.Repeat {
+	about, refusal := c.find(tx, user)
+	if refusal != nil || tx.d.Repeat {
 		return refusal
 	}
-	if why := t.s.dismissalObstacle(c.EffectID, t.in.At); why != "" {
+	if why := tx.s.dismissalObstacle(c.EffectID, tx.in.At); why != "" {
 		return wire.NewError(wire.IllegalTransition, "the effect cannot be dismissed, because "+why)
 	}
-	if refusal := t.s.CheckUnchanged(c.EffectID, c.UnchangedSince); refusal != nil {
+	if refusal := tx.s.CheckUnchanged(c.EffectID, c.UnchangedSince); refusal != nil {
 		return refusal
 	}
-	concern := t.s.ConcernAt(c.EffectID, Wait{}, t.in.At)
+	concern := tx.s.ConcernAt(c.EffectID, Wait{}, tx.in.At)
 	if concern == nil {
 		return wire.NewError(wire.IllegalTransition, "the effect does not need attention")
 	}
-	about.effect = t.recordLapse(about.effect)
-	t.emit(about, events.Dismissed{Cause: string(concern.Cause), Reason: c.Reason})
+	about.effect = tx.recordLapse(about.effect)
+	tx.emit(about, events.Dismissed{Cause: string(concern.Cause), Reason: c.Reason})
 	return nil
 }
 
 // find returns the envelope for the live or collected effect, if the operator may dismiss it.
-func (c Dismiss) find(t *draft, user events.User) (eventEnvelope, *wire.Error) {
+func (c Dismiss) find(tx *draft, user events.User) (eventEnvelope, *wire.Error) {
 	about := eventEnvelope{actor: c.Actor()}
-	n := findRecord(t.s, t.s.notDone, KindNotDone, string(c.EffectID))
+	n := findRecord(tx.s, tx.s.notDone, KindNotDone, string(c.EffectID))
 	if n == nil {
-		e, refusal := t.findOverseenEffect(user, c.EffectID, policy.ActionDismiss)
-		about.effect, t.d.Repeat = e, refusal == nil && e.Dismissed != nil && !t.s.hasAlarm(e)
+		e, refusal := tx.findOverseenEffect(user, c.EffectID, policy.ActionDismiss)
+		about.effect, tx.d.Repeat = e, refusal == nil && e.Dismissed != nil && !tx.s.hasAlarm(e)
 		return about, refusal
 	}
-	about.collected, about.operation = t.s.Causal(n.Tenant, n.RunID, n.CausalID), n.Operation
-	if about.collected == nil || t.s.NotDoneCoverage(c.Caller, n) != policy.CoversAll {
+	about.collected, about.operation = tx.s.Causal(n.Tenant, n.RunID, n.CausalID), n.Operation
+	if about.collected == nil || tx.s.NotDoneCoverage(c.Caller, n) != policy.CoversAll {
 		return about, wire.NoSuchEffect()
 	}
-	t.d.EffectID, t.d.Collected, t.d.Repeat = n.EffectID, about.collected, n.Dismissed && t.s.openWarning(n.EffectID) == nil
-	return about, t.s.checkMayDismissAny(user, t.s.Operation(n.Operation, n.Version).Contract)
+	tx.d.EffectID, tx.d.Collected, tx.d.Repeat = n.EffectID, about.collected, n.Dismissed && tx.s.openWarning(n.EffectID) == nil
+	return about, tx.s.checkMayDismissAny(user, tx.s.Operation(n.Operation, n.Version).Contract)
 }
 
 // dismissalObstacle explains why an effect that needs attention cannot be dismissed, or returns "".
@@ -98,30 +98,30 @@ func endsDismissal(old *Effect, data events.Data) bool {
 	}
 }
 
-func (c DismissDenials) decide(t *draft) *wire.Error {
-	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
-	refusal = cmp.Or(refusal, t.requireFormat(formatWithAttention, ""), checkReason(c.Reason))
+func (c DismissDenials) decide(tx *draft) *wire.Error {
+	user, refusal := tx.requireUser(c.Caller, events.RoleOperator)
+	refusal = cmp.Or(refusal, tx.requireFormat(formatWithAttention, ""), checkReason(c.Reason))
 	if refusal != nil {
 		return refusal
 	}
 	contract := &operation.Contract{} // only a policy for every operation applies
-	if versions := t.s.rules.versions[c.Operation]; len(versions) > 0 {
+	if versions := tx.s.rules.versions[c.Operation]; len(versions) > 0 {
 		contract = versions[len(versions)-1].Contract
 	} else if c.Operation != "" {
 		return wire.FieldError(wire.UnknownOperation, "operation", "no such operation is registered")
 	}
-	if t.s.Observable(user, contract.Name, contract.Version, "") == policy.CoversNone {
+	if tx.s.Observable(user, contract.Name, contract.Version, "") == policy.CoversNone {
 		return wire.NewError(wire.PolicyDenied, "the owner's policy does not allow you to observe this operation")
 	}
-	if refusal := t.s.checkMayDismissAny(user, contract); refusal != nil {
+	if refusal := tx.s.checkMayDismissAny(user, contract); refusal != nil {
 		return refusal
 	}
-	if c.Through > t.in.At {
+	if c.Through > tx.in.At {
 		return wire.FieldError(wire.InvalidRequest, "through", "must not be later than the current ledger time")
 	}
-	t.d.Repeat = c.Through <= t.s.DenialsDismissedThrough(c.Tenant, c.Operation)
-	if !t.d.Repeat {
-		t.emit(eventEnvelope{tenant: c.Tenant, actor: c.Actor(), operation: c.Operation}, events.DenialsDismissed{Reason: c.Reason, Through: c.Through})
+	tx.d.Repeat = c.Through <= tx.s.DenialsDismissedThrough(c.Tenant, c.Operation)
+	if !tx.d.Repeat {
+		tx.emit(eventEnvelope{tenant: c.Tenant, actor: c.Actor(), operation: c.Operation}, events.DenialsDismissed{Reason: c.Reason, Through: c.Through})
 	}
 	return nil
 }

@@ -87,19 +87,19 @@ func formatExceededLimits(p *wire.Pending) string {
 // checkLimits refuses an effect that would exceed a limit, unless the effect's permit overrides
 // that limit (invariant A12). If several limits would be exceeded, it reports the one that requires
 // the longest wait, so that a retry after the reported delay can succeed.
-func (t *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
-	all := slices.DeleteFunc(t.s.findLimitViolations(e, chain, t.in.At), func(x limitViolation) bool { return e.liftedControls().HasLimit(x.TaskID, x.TaskLimit) })
+func (tx *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
+	all := slices.DeleteFunc(tx.s.findLimitViolations(e, chain, tx.in.At), func(x limitViolation) bool { return e.liftedControls().HasLimit(x.TaskID, x.TaskLimit) })
 	if len(all) == 0 {
 		return nil
 	}
 	worst := longestViolation(all)
-	refusal := worst.toError(t.in.At, t.s.head.Clock)
+	refusal := worst.toError(tx.in.At, tx.s.head.Clock)
 	switch {
 	case !worst.IsSoft():
-	case t.s.canRequestApproval(e):
+	case tx.s.canRequestApproval(e):
 		refusal.Message += "; the effect already has its only permit, so it cannot wait for approval"
-		if t.s.Format() >= formatWithStartOverHints {
-			refusal.Message += "; to ask for one, " + t.s.howToStartOver(e, t.in.At)
+		if tx.s.Format() >= formatWithStartOverHints {
+			refusal.Message += "; to ask for one, " + tx.s.howToStartOver(e, tx.in.At)
 		}
 	default:
 		refusal.Message += "; the policy does not permit request_approval for this effect, so it cannot wait for approval"
@@ -256,9 +256,9 @@ func resolveApprovers(requested, current, removed []events.TaskLimit) []events.T
 }
 
 // checkLimitsSupported refuses limits that the log's format cannot store.
-func (t *draft) checkLimitsSupported(limits []events.TaskLimit) *wire.Error {
+func (tx *draft) checkLimitsSupported(limits []events.TaskLimit) *wire.Error {
 	if slices.ContainsFunc(limits, namesApprovers) {
-		return t.requireFormat(formatWithLimitApprovers, "limits")
+		return tx.requireFormat(formatWithLimitApprovers, "limits")
 	}
 	return nil
 }

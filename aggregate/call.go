@@ -20,20 +20,20 @@ func (e *Effect) IsCall() bool { return e.Prepared.Binding.Adapter.Kind == opera
 func (c Prepare) isBegin() bool { return c.NonceSHA256 != "" }
 
 // checkRunKind keeps calls and other effects in separate runs, so that neither repeats the other's steps.
-func (c Prepare) checkRunKind(t *draft) *wire.Error {
+func (c Prepare) checkRunKind(tx *draft) *wire.Error {
 	id := *c.Request.RunID
 	name, isCallerName := strings.CutPrefix(string(id), string(wire.CallerRun("")))
 	if !isCallerName {
 		return nil
 	}
-	run := t.s.Run(c.Tenant, id)
+	run := tx.s.Run(c.Tenant, id)
 	switch isOrdinary := run != nil && !run.IsShared; {
 	case c.isBegin() && isOrdinary:
 		return wire.FieldError(wire.Unsupported, "operation", `the run "`+string(id)+`" already has submitted effects, so it cannot hold the `+
 			"operation's keys; give the operation another name")
 	case c.isBegin():
-		return t.requireFormat(formatWithCalls, "")
-	case !isOrdinary && slices.ContainsFunc(t.s.rules.versions[events.OperationName(name)], (*Operation).isByCaller):
+		return tx.requireFormat(formatWithCalls, "")
+	case !isOrdinary && slices.ContainsFunc(tx.s.rules.versions[events.OperationName(name)], (*Operation).isByCaller):
 		return wire.FieldError(wire.Unsupported, "run_id", "this run holds the keys of an operation that its producers perform, and only "+
 			"effect.begin can use it")
 	}
@@ -56,19 +56,19 @@ func (c Prepare) checkPerformer(o *Operation) *wire.Error {
 }
 
 // continueCall decides a request for a key that has an attempt.
-func (c Prepare) continueCall(t *draft, user events.User, attempts step) *wire.Error {
-	latest := t.s.Effect(attempts.latest().EffectID)
-	isOwn := t.s.MaySee(c.Caller, latest)
-	if !isOwn && !t.s.isProducerOf(user, c.Request.Operation) {
+func (c Prepare) continueCall(tx *draft, user events.User, attempts step) *wire.Error {
+	latest := tx.s.Effect(attempts.latest().EffectID)
+	isOwn := tx.s.MaySee(c.Caller, latest)
+	if !isOwn && !tx.s.isProducerOf(user, c.Request.Operation) {
 		return wire.FieldError(wire.PolicyDenied, "operation", "the owner's policy does not allow this user to request the operation")
 	}
-	isOpen := latest.isBeforeClaim() && !t.s.HasLapsed(latest, t.in.At)
+	isOpen := latest.isBeforeClaim() && !tx.s.HasLapsed(latest, tx.in.At)
 	c.NoRevert = isOpen // a delayed call must not withdraw its own correction
-	c.Decided = t.s.hasWon(c.NonceSHA256, attempts)
+	c.Decided = tx.s.hasWon(c.NonceSHA256, attempts)
 	if !isOwn { // only its producer can admit or withdraw an open attempt
 		c.Decided = c.Decided || isOpen
 	}
-	return c.continueStep(t, user, attempts)
+	return c.continueStep(tx, user, attempts)
 }
 
 // isProducerOf reports whether the policy can allow some request of a user for an operation.

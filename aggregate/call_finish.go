@@ -30,31 +30,31 @@ type FinishCall struct {
 	SearchedAt events.Instant
 }
 
-func (c FinishCall) decide(t *draft) *wire.Error {
-	if refusal := t.requireFormat(formatWithCalls, ""); refusal != nil {
+func (c FinishCall) decide(tx *draft) *wire.Error {
+	if refusal := tx.requireFormat(formatWithCalls, ""); refusal != nil {
 		return refusal
 	}
-	user, refusal := t.requireUser(c.Caller, events.RoleProducer)
+	user, refusal := tx.requireUser(c.Caller, events.RoleProducer)
 	if refusal != nil {
 		return refusal
 	}
-	e := t.s.Effect(c.EffectID)
-	if refusal := c.authorize(t.s, user, e); refusal != nil {
+	e := tx.s.Effect(c.EffectID)
+	if refusal := c.authorize(tx.s, user, e); refusal != nil {
 		return refusal
 	}
 	if refusal := c.checkCost(e); refusal != nil {
 		return refusal
 	}
-	t.d.EffectID, t.mayRepeat = e.ID, true
-	switch r := t.s.sanitizeResult(e, c.resultFor(e, t.in.At)); {
+	tx.d.EffectID, tx.mayRepeat = e.ID, true
+	switch r := tx.s.sanitizeResult(e, c.resultFor(e, tx.in.At)); {
 	case c.SearchedAt != 0:
-		return c.recordNotFound(t, e)
+		return c.recordNotFound(tx, e)
 	case c.Nonce == "":
-		return c.recordFound(t, e, r)
+		return c.recordFound(tx, e, r)
 	case r.Outcome != events.OutcomeUnknown:
-		t.settleWithEvidence(e, c.Actor(), r, settleOptions{late: e.State == wire.StateUnknown})
+		tx.settleWithEvidence(e, c.Actor(), r, settleOptions{late: e.State == wire.StateUnknown})
 	default:
-		c.recordEnd(t, e, r)
+		c.recordEnd(tx, e, r)
 	}
 	return nil
 }
@@ -125,20 +125,20 @@ func (c FinishCall) resultFor(e *Effect, at events.Instant) Result {
 }
 
 // recordFound settles an unknown call whose action a producer has found.
-func (c FinishCall) recordFound(t *draft, e *Effect, r Result) *wire.Error {
+func (c FinishCall) recordFound(tx *draft, e *Effect, r Result) *wire.Error {
 	switch {
 	case r.Outcome != events.OutcomeSucceeded:
 	case e.State == wire.StateUnknown:
-		t.settleWithEvidence(e, c.Actor(), r, settleOptions{})
+		tx.settleWithEvidence(e, c.Actor(), r, settleOptions{})
 		return nil
 	case e.finalOutcome() == events.OutcomeSucceeded:
 		return nil
 	case e.Unknown == nil:
-	case t.s.hasLaterClaim(e):
-		return t.answerStaleFinding(e)
+	case tx.s.hasLaterClaim(e):
+		return tx.answerStaleFinding(e)
 	default:
 		// The key was freed while the producer looked, and its next call would repeat the action.
-		t.recordContradiction(e, c.Actor(), r)
+		tx.recordContradiction(e, c.Actor(), r)
 		return wire.FieldError(wire.IllegalTransition, "found", "the effect has been settled with another outcome, so the step is now in doubt; "+
 			"an operator must review it")
 	}
@@ -151,11 +151,11 @@ func (e *Effect) isDeclinedCall() bool {
 }
 
 // answerStaleFinding answers a producer who may have found the action of an attempt after e.
-func (t *draft) answerStaleFinding(e *Effect) *wire.Error {
-	attempts := t.s.step(e.causalRecord())
-	latest := t.s.Effect(attempts.latest().EffectID)
+func (tx *draft) answerStaleFinding(e *Effect) *wire.Error {
+	attempts := tx.s.step(e.causalRecord())
+	latest := tx.s.Effect(attempts.latest().EffectID)
 	isSameRequest := latest != nil && latest.Prepared.Binding.PayloadSHA256 == e.Prepared.Binding.PayloadSHA256
-	if isSameRequest && t.s.stepAdvice(attempts, t.in.At) == wire.AdviceDone {
+	if isSameRequest && tx.s.stepAdvice(attempts, tx.in.At) == wire.AdviceDone {
 		return nil
 	}
 	refusal := wire.FieldError(wire.IllegalTransition, "found", "the key has had another attempt since the search began; nothing was recorded")
@@ -180,8 +180,8 @@ func (s *State) hasLaterClaim(e *Effect) (found bool) {
 }
 
 // markUnreported makes a call unknown whose deadline has passed.
-func (t *draft) markUnreported(e *Effect) {
-	t.markUnknown(e, events.Unknown{Reason: events.ReasonTimeout, Evidence: &events.Evidence{Source: "ledger", At: t.in.At,
+func (tx *draft) markUnreported(e *Effect) {
+	tx.markUnknown(e, events.Unknown{Reason: events.ReasonTimeout, Evidence: &events.Evidence{Source: "ledger", At: tx.in.At,
 		Detail: "the producer did not report a result before the deadline, and may still be running"}})
 }
 
@@ -239,19 +239,19 @@ func (s *State) CheckSignOfLife(c Caller, id events.EffectID, secret string) *wi
 
 // recordEnd records the report of an unknown outcome. Before log format 7, only a report before the deadline
 // is recorded, and without its ending.
-func (c FinishCall) recordEnd(t *draft, e *Effect, r Result) {
-	if t.s.Format() < formatWithCallEndings {
+func (c FinishCall) recordEnd(tx *draft, e *Effect, r Result) {
+	if tx.s.Format() < formatWithCallEndings {
 		c.Ending = ""
 	}
 	switch {
 	case e.State == wire.StateDispatched:
-		t.markUnknown(e, events.Unknown{Reason: r.Reason, Evidence: &r.Evidence, Ending: c.Ending, SendEnded: c.Ending != events.EndingAbandoned})
-	case e.State == wire.StateUnknown && e.AwaitsReport() && t.s.Format() >= formatWithCallEndings:
-		t.emitEffectEvent(e, c.Actor(), events.CallEnded{Ending: c.Ending})
+		tx.markUnknown(e, events.Unknown{Reason: r.Reason, Evidence: &r.Evidence, Ending: c.Ending, SendEnded: c.Ending != events.EndingAbandoned})
+	case e.State == wire.StateUnknown && e.AwaitsReport() && tx.s.Format() >= formatWithCallEndings:
+		tx.emitEffectEvent(e, c.Actor(), events.CallEnded{Ending: c.Ending})
 	default:
 		return
 	}
-	t.hasAdvanced = true
+	tx.hasAdvanced = true
 }
 
 func (e *Effect) foldCallEnded(d events.CallEnded, at events.Instant) {
@@ -308,8 +308,8 @@ func (s *State) notFoundObstacle(c Caller, e *Effect) string {
 
 // recordNotFound settles an unknown call whose action its producer has not found at the service. If the call
 // is no longer unknown, the search is out of date, and nothing is recorded.
-func (c FinishCall) recordNotFound(t *draft, e *Effect) *wire.Error {
-	if refusal := t.requireFormat(formatWithCallEndings, "not_found_at"); refusal != nil {
+func (c FinishCall) recordNotFound(tx *draft, e *Effect) *wire.Error {
+	if refusal := tx.requireFormat(formatWithCallEndings, "not_found_at"); refusal != nil {
 		return refusal
 	}
 	switch {
@@ -317,13 +317,13 @@ func (c FinishCall) recordNotFound(t *draft, e *Effect) *wire.Error {
 		return nil
 	case e.State != wire.StateUnknown:
 		return wire.FieldError(wire.IllegalTransition, "not_found_at", "only an unknown effect can be settled by a search; nothing was recorded")
-	case c.SearchedAt > t.in.At:
+	case c.SearchedAt > tx.in.At:
 		return wire.FieldError(wire.IllegalTransition, "not_found_at", "the search cannot have begun at that time; repeat effect.begin, and search again")
 	}
-	if why := t.s.CallCheck(c.Caller, e, c.SearchedAt).Obstacle; why != "" {
+	if why := tx.s.CallCheck(c.Caller, e, c.SearchedAt).Obstacle; why != "" {
 		return wire.FieldError(wire.IllegalTransition, "not_found_at", "finding nothing proves nothing, because "+why)
 	}
 	evidence := events.Evidence{Source: sourceCaller, Who: c.Actor(), At: c.SearchedAt, Detail: "the producer's check did not find the action"}
-	t.settleWithEvidence(e, c.Actor(), Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonReconciled, Evidence: evidence}, settleOptions{})
+	tx.settleWithEvidence(e, c.Actor(), Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonReconciled, Evidence: evidence}, settleOptions{})
 	return nil
 }

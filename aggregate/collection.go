@@ -17,34 +17,34 @@ const MaxCollected = 256
 // decide removes terminal records whose retention period has ended (see [State.retentionHorizon]),
 // starting with the oldest. Open and unknown effects, and effects with an open contradiction, are
 // never removed.
-func (c Collect) decide(t *draft) *wire.Error {
+func (c Collect) decide(tx *draft) *wire.Error {
 	about := systemSubject
 	if c.Caller != (Caller{}) {
-		if _, refusal := t.requireUser(c.Caller, events.RoleOperator); refusal != nil {
+		if _, refusal := tx.requireUser(c.Caller, events.RoleOperator); refusal != nil {
 			return refusal
 		}
 		about.actor = c.Actor()
 	}
 	var gone, retained []events.EffectID
-	end := dueKey(t.in.At, "")
-	for k, id := range t.s.effectsByHorizon() {
+	end := dueKey(tx.in.At, "")
+	for k, id := range tx.s.effectsByHorizon() {
 		if k >= end || len(gone) == min(c.Limit, MaxCollected) || len(retained) == maxRetained {
 			break
 		}
-		switch e := t.s.Effect(id); {
-		case t.s.isKeptForDoubt(e):
-		case t.s.jobRetention(e) < t.in.At:
+		switch e := tx.s.Effect(id); {
+		case tx.s.isKeptForDoubt(e):
+		case tx.s.jobRetention(e) < tx.in.At:
 			gone = append(gone, id)
-		case t.s.Format() >= formatWithRetainedDisputes:
+		case tx.s.Format() >= formatWithRetainedDisputes:
 			retained = append(retained, id)
 		}
 	}
 	for _, id := range retained {
-		e := t.s.Effect(id)
-		t.emitEffectEvent(e, events.SystemActor, events.Retained{Until: t.s.jobRetention(e)})
+		e := tx.s.Effect(id)
+		tx.emitEffectEvent(e, events.SystemActor, events.Retained{Until: tx.s.jobRetention(e)})
 	}
 	if len(gone) > 0 {
-		t.emit(about, events.Collected{Effects: gone, Horizon: t.in.At})
+		tx.emit(about, events.Collected{Effects: gone, Horizon: tx.in.At})
 	}
 	return nil
 }
@@ -363,24 +363,24 @@ func (s *State) NotDoneCoverage(c Caller, n *NotDone) policy.Coverage {
 }
 
 // revokeCollected ends an interrupted step whose latest attempt has been collected.
-func (c Revoke) revokeCollected(t *draft) *wire.Error {
-	n := findRecord(t.s, t.s.notDone, KindNotDone, string(c.EffectID))
+func (c Revoke) revokeCollected(tx *draft) *wire.Error {
+	n := findRecord(tx.s, tx.s.notDone, KindNotDone, string(c.EffectID))
 	if n == nil || n.Unlisted || n.Tenant != c.Tenant {
 		return wire.NoSuchEffect()
 	}
 	if !n.Interrupted {
 		return wire.NewError(wire.TooLate, "it is too late to stop the effect, because it has ended; nothing was undone")
 	}
-	known := t.s.Causal(n.Tenant, n.RunID, n.CausalID)
+	known := tx.s.Causal(n.Tenant, n.RunID, n.CausalID)
 	if known == nil {
 		return wire.NoSuchEffect()
 	}
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	t.d.EffectID, t.d.Collected, t.d.Repeat = n.EffectID, known, n.Revoked
+	tx.d.EffectID, tx.d.Collected, tx.d.Repeat = n.EffectID, known, n.Revoked
 	if !n.Revoked {
-		t.emit(eventEnvelope{actor: c.Actor(), collected: known, operation: n.Operation},
+		tx.emit(eventEnvelope{actor: c.Actor(), collected: known, operation: n.Operation},
 			events.StepEnded{By: c.Actor(), Detail: c.Reason, Reason: events.ReasonRevoked})
 	}
 	return nil
@@ -406,22 +406,22 @@ func ArchiveUnsupported() *wire.Error {
 		"effectd ledger upgrade")
 }
 
-func (c RecordArchived) decide(t *draft) *wire.Error {
-	s, newest := c.Segment, t.s.head.Archived
+func (c RecordArchived) decide(tx *draft) *wire.Error {
+	s, newest := c.Segment, tx.s.head.Archived
 	switch {
-	case t.s.Format() < formatWithArchives:
+	case tx.s.Format() < formatWithArchives:
 		return ArchiveUnsupported()
 	case !events.ValidDigest(string(s.LastSHA256)) || !events.ValidDigest(string(s.ManifestSHA256)):
 		return wire.NewError(wire.InvalidRequest, "the archive segment has an invalid digest")
 	case s.ManifestSHA256 == newest.ManifestSHA256:
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
-	case s.First != newest.Last+1 || s.Last < s.First || s.Last > t.s.head.Seq:
+	case s.First != newest.Last+1 || s.Last < s.First || s.Last > tx.s.head.Seq:
 		return wire.NewError(wire.IllegalTransition, fmt.Sprintf(
 			"cannot record entries %d to %d as archived: the archive ends at entry %d, and the log ends at "+
 				"entry %d",
-			s.First, s.Last, newest.Last, t.s.head.Seq))
+			s.First, s.Last, newest.Last, tx.s.head.Seq))
 	}
-	t.emit(systemSubject, s)
+	tx.emit(systemSubject, s)
 	return nil
 }

@@ -241,21 +241,21 @@ type ApplyConfig struct {
 	Users, Policy, Limits int64
 }
 
-func (c ApplyConfig) decide(t *draft) *wire.Error {
+func (c ApplyConfig) decide(tx *draft) *wire.Error {
 	switch {
-	case t.s.Format() < formatWithConfigRevisions:
+	case tx.s.Format() < formatWithConfigRevisions:
 		return wire.NewError(wire.Unsupported, "applying a revision of the configuration requires log format 4; run effectd ledger upgrade")
 	case c.Revision <= 0 || c.Revision > events.MaxAmount:
 		return wire.FieldError(wire.InvalidRequest, "revision", "must be an integer from 1 to 2^53−1")
-	case c.Revision == t.s.head.ConfigRevision:
-		t.d.Repeat = true
+	case c.Revision == tx.s.head.ConfigRevision:
+		tx.d.Repeat = true
 		return nil
 	}
-	if refusal := cmp.Or(t.s.checkConfigRevision(c.Revision), checkRevision(t.s.rules.access.Revision, c.Users, "users"),
-		checkRevision(t.s.rules.revision, c.Policy, "policy"), checkRevision(t.s.head.LimitsRevision, c.Limits, "limits")); refusal != nil {
+	if refusal := cmp.Or(tx.s.checkConfigRevision(c.Revision), checkRevision(tx.s.rules.access.Revision, c.Users, "users"),
+		checkRevision(tx.s.rules.revision, c.Policy, "policy"), checkRevision(tx.s.head.LimitsRevision, c.Limits, "limits")); refusal != nil {
 		return refusal
 	}
-	t.emit(systemSubject, events.ConfigApplied{Revision: c.Revision})
+	tx.emit(systemSubject, events.ConfigApplied{Revision: c.Revision})
 	return nil
 }
 

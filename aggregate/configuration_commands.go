@@ -18,8 +18,8 @@ import (
 var systemSubject = eventEnvelope{tenant: events.SystemTenant, actor: events.SystemActor}
 
 // decide creates the ledger, or records that a new writer has taken over.
-func (c OpenLedger) decide(t *draft) *wire.Error {
-	h := t.s.head
+func (c OpenLedger) decide(tx *draft) *wire.Error {
+	h := tx.s.head
 	switch {
 	case h.LedgerID != "" && h.LedgerID != c.LedgerID:
 		return wire.NewError(wire.LedgerUntrusted, "the log belongs to a different ledger")
@@ -32,110 +32,110 @@ func (c OpenLedger) decide(t *draft) *wire.Error {
 	}
 	opened := events.LedgerOpened{Format: format, LedgerID: c.LedgerID, Writer: c.Writer, Node: c.Node, Program: c.Program,
 		Limits: c.Limits, StoreFingerprint: c.Fingerprint}
-	if h.LedgerID != "" && t.s.Format() >= formatWithLimitChanges {
+	if h.LedgerID != "" && tx.s.Format() >= formatWithLimitChanges {
 		opened.Limits = h.Limits
 	}
 	if format >= formatWithStoreKind {
 		opened.Store = c.Store
 	}
 	opened.Handover = h.Format >= formatWithHandovers && c.HandedOverBy != "" && c.HandedOverBy == h.Writer().Incarnation
-	t.emit(systemSubject, opened)
+	tx.emit(systemSubject, opened)
 	return nil
 }
 
 // decide replaces the ledger's limits. Lowering a limit never removes existing records.
-func (c ChangeLimits) decide(t *draft) *wire.Error {
-	h := t.s.head
+func (c ChangeLimits) decide(tx *draft) *wire.Error {
+	h := tx.s.head
 	switch {
 	case c.Limits == h.Limits:
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
-	case t.s.Format() < formatWithLimitChanges:
+	case tx.s.Format() < formatWithLimitChanges:
 		return wire.NewError(wire.Unsupported, "changing the ledger's limits requires log format 2; run effectd ledger upgrade")
 	}
-	if refusal := cmp.Or(t.s.checkConfigRevision(c.ConfigRevision), checkRevision(h.LimitsRevision, c.Replaces, "limits")); refusal != nil {
+	if refusal := cmp.Or(tx.s.checkConfigRevision(c.ConfigRevision), checkRevision(h.LimitsRevision, c.Replaces, "limits")); refusal != nil {
 		return refusal
 	}
-	t.emit(systemSubject, events.LimitsChanged{Attribution: t.loggable(c.Attribution), Limits: c.Limits, Revision: h.LimitsRevision + 1})
+	tx.emit(systemSubject, events.LimitsChanged{Attribution: tx.loggable(c.Attribution), Limits: c.Limits, Revision: h.LimitsRevision + 1})
 	return nil
 }
 
 // decide records a rotation of one of the ledger's keys, unless it is already recorded.
-func (c ChangeKey) decide(t *draft) *wire.Error {
-	h := t.s.head
-	if t.s.Format() < formatWithKeyRotation {
+func (c ChangeKey) decide(tx *draft) *wire.Error {
+	h := tx.s.head
+	if tx.s.Format() < formatWithKeyRotation {
 		return wire.NewError(wire.Unsupported, "rotating a key requires log format 2; run effectd ledger upgrade")
 	}
-	t.d.Repeat = slices.Contains(h.Keys, c.KeyChanged)
-	if !t.d.Repeat {
-		t.emit(systemSubject, c.KeyChanged)
+	tx.d.Repeat = slices.Contains(h.Keys, c.KeyChanged)
+	if !tx.d.Repeat {
+		tx.emit(systemSubject, c.KeyChanged)
 	}
 	return nil
 }
 
 // decide records a standby's incarnation, so that the standby may claim effects. It rejects a
 // standby that has the leader's node name, because two processes would then be running as one node.
-func (c EnterStandby) decide(t *draft) *wire.Error {
-	h := t.s.head
+func (c EnterStandby) decide(tx *draft) *wire.Error {
+	h := tx.s.head
 	switch known := h.Nodes[c.Node]; {
-	case t.s.Format() < formatWithStandbys:
+	case tx.s.Format() < formatWithStandbys:
 		return wire.NewError(wire.Unsupported, "running a standby node requires log format 2; run effectd ledger upgrade")
 	case known.Incarnation == c.Incarnation:
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	case known.Incarnation != "" && known == h.Writer():
 		return wire.NewError(wire.NotDispatching, "another process is already running as the leader under this node's name")
 	}
-	t.emit(systemSubject, events.LedgerOpened{Format: h.Format, LedgerID: h.LedgerID, Writer: c.Incarnation, Node: c.Node, Program: c.Program,
+	tx.emit(systemSubject, events.LedgerOpened{Format: h.Format, LedgerID: h.LedgerID, Writer: c.Incarnation, Node: c.Node, Program: c.Program,
 		Limits: h.Limits, Standby: true, StoreFingerprint: h.Fingerprint})
 	return nil
 }
 
 // decide registers a contract version. A registered version is immutable.
-func (c RegisterOperation) decide(t *draft) *wire.Error {
+func (c RegisterOperation) decide(tx *draft) *wire.Error {
 	name, version := c.Contract.Name, c.Contract.Version
-	if known := t.s.Operation(name, version); known != nil {
+	if known := tx.s.Operation(name, version); known != nil {
 		if known.Contract.Digest != c.Contract.Digest {
 			return wire.FieldError(wire.InvalidRequest, "version", "this version of operation "+string(name)+" is already registered with a different contract; give the changed contract a new version")
 		}
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	}
-	if _, err := operation.CompileIn(t.s.Format(), c.Contract.File, []byte(c.Contract.Text)); err != nil {
+	if _, err := operation.CompileIn(tx.s.Format(), c.Contract.File, []byte(c.Contract.Text)); err != nil {
 		return wire.FieldError(wire.Unsupported, "operation", fmt.Sprintf("%s requires log format %d, but the log is in "+
 			"format %d; run effectd ledger upgrade, or remove the unsupported setting: %v",
-			name, c.Contract.MinFormat(), t.s.Format(), err))
+			name, c.Contract.MinFormat(), tx.s.Format(), err))
 	}
 	about := systemSubject
 	about.operation = name
-	return t.emitRuleChange(about, "operation", events.OperationRegistered{Attribution: t.loggable(c.Attribution), Version: version, Digest: c.Contract.Digest, Contract: c.Contract.Text})
+	return tx.emitRuleChange(about, "operation", events.OperationRegistered{Attribution: tx.loggable(c.Attribution), Version: version, Digest: c.Contract.Digest, Contract: c.Contract.Text})
 }
 
 // decide retires a version of an operation. It emits a single event, regardless of how many effects
 // use that version.
-func (c RetireOperation) decide(t *draft) *wire.Error {
-	known := t.s.Operation(c.Name, c.Version)
+func (c RetireOperation) decide(tx *draft) *wire.Error {
+	known := tx.s.Operation(c.Name, c.Version)
 	if known == nil || c.Version == 0 {
 		return wire.FieldError(wire.UnknownOperation, "operation", "no such operation or version is registered")
 	}
 	if known.Retired {
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	}
 	about := systemSubject
 	about.operation = c.Name
-	t.emit(about, events.OperationRetired{Attribution: t.loggable(c.Attribution), Version: c.Version})
+	tx.emit(about, events.OperationRetired{Attribution: tx.loggable(c.Attribution), Version: c.Version})
 	return nil
 }
 
 // decide replaces the owner's policy.
-func (c ChangePolicy) decide(t *draft) *wire.Error {
+func (c ChangePolicy) decide(tx *draft) *wire.Error {
 	digest := events.DigestBytes([]byte(c.Text))
-	if t.s.rules.revision > 0 && digest == t.s.rules.digest && !t.s.CanEnforceQuorums() {
-		t.d.Repeat = true
+	if tx.s.rules.revision > 0 && digest == tx.s.rules.digest && !tx.s.CanEnforceQuorums() {
+		tx.d.Repeat = true
 		return nil
 	}
-	if len(c.Text) > policy.MaxTextBeforeFormat3 && t.s.Format() < formatWithLargePolicies {
+	if len(c.Text) > policy.MaxTextBeforeFormat3 && tx.s.Format() < formatWithLargePolicies {
 		return wire.FieldError(wire.Unsupported, "policy", "a policy file larger than 48 KiB requires log format 3; run "+
 			"effectd ledger upgrade")
 	}
@@ -143,21 +143,21 @@ func (c ChangePolicy) decide(t *draft) *wire.Error {
 	if err != nil {
 		return wire.FieldError(wire.InvalidRequest, "policy", err.Error())
 	}
-	if parsed.ReadsGuarantees() && t.s.Format() < formatWithRequiredGuarantees {
+	if parsed.ReadsGuarantees() && tx.s.Format() < formatWithRequiredGuarantees {
 		return wire.FieldError(wire.Unsupported, "policy", "a policy that uses \"context.supports\" requires log format 2; "+
 			"run effectd ledger upgrade")
 	}
-	if t.s.Format() < formatWithSentByNode && parsed.TestsGuarantee(events.GuaranteeSentByNode) {
+	if tx.s.Format() < formatWithSentByNode && parsed.TestsGuarantee(events.GuaranteeSentByNode) {
 		return wire.FieldError(wire.Unsupported, "policy", "a policy that uses the guarantee \"sent_by_node\" requires log format 7; "+
 			"run effectd ledger upgrade")
 	}
-	if refusal := t.s.checkQuorums(parsed); refusal != nil {
+	if refusal := tx.s.checkQuorums(parsed); refusal != nil {
 		return refusal
 	}
-	if refusal := cmp.Or(t.s.checkConfigRevision(c.ConfigRevision), checkRevision(t.s.rules.revision, c.Replaces, "policy")); refusal != nil {
+	if refusal := cmp.Or(tx.s.checkConfigRevision(c.ConfigRevision), checkRevision(tx.s.rules.revision, c.Replaces, "policy")); refusal != nil {
 		return refusal
 	}
-	return t.emitRuleChange(systemSubject, "policy", events.PolicyChanged{Attribution: t.loggable(c.Attribution), Revision: t.s.rules.revision + 1, PolicySHA256: digest, Policy: c.Text})
+	return tx.emitRuleChange(systemSubject, "policy", events.PolicyChanged{Attribution: tx.loggable(c.Attribution), Revision: tx.s.rules.revision + 1, PolicySHA256: digest, Policy: c.Text})
 }
 
 // checkRevision refuses a change that is based on a superseded revision.
@@ -175,40 +175,40 @@ const MaxRules = 2<<20 - 4<<10
 
 // emitRuleChange emits a rule change event, or returns an error if the event is larger than
 // [MaxRules].
-func (t *draft) emitRuleChange(about eventEnvelope, field string, d events.Data) *wire.Error {
-	c := t.encodeEvent(about, d)
+func (tx *draft) emitRuleChange(about eventEnvelope, field string, d events.Data) *wire.Error {
+	c := tx.encodeEvent(about, d)
 	if size := len(c.encoded); size > MaxRules {
 		return wire.FieldError(wire.RecordTooLarge, field, fmt.Sprintf(
 			"the encoded record is %d bytes long, but a log entry is limited to %d bytes",
 			size, MaxRules))
 	}
-	t.push(c)
+	tx.push(c)
 	return nil
 }
 
 // decide replaces the user list.
-func (c ChangeAccess) decide(t *draft) *wire.Error {
+func (c ChangeAccess) decide(tx *draft) *wire.Error {
 	users := slices.Clone(c.Users)
 	slices.SortFunc(users, func(a, b events.User) int {
 		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Principal, b.Principal))
 	})
-	if t.s.rules.access.Revision > 0 && events.DigestOf(users) == events.DigestOf(t.s.rules.access.Users) {
-		t.d.Repeat = true
+	if tx.s.rules.access.Revision > 0 && events.DigestOf(users) == events.DigestOf(tx.s.rules.access.Users) {
+		tx.d.Repeat = true
 		return nil
 	}
 	if refusal := checkUsers(users); refusal != nil {
 		return refusal
 	}
-	if refusal := cmp.Or(t.s.checkGroups(users), t.s.checkEmails(users)); refusal != nil {
+	if refusal := cmp.Or(tx.s.checkGroups(users), tx.s.checkEmails(users)); refusal != nil {
 		return refusal
 	}
-	if refusal := t.s.checkIdentities(users); refusal != nil {
+	if refusal := tx.s.checkIdentities(users); refusal != nil {
 		return refusal
 	}
-	if refusal := cmp.Or(t.s.checkConfigRevision(c.ConfigRevision), checkRevision(t.s.rules.access.Revision, c.Replaces, "users")); refusal != nil {
+	if refusal := cmp.Or(tx.s.checkConfigRevision(c.ConfigRevision), checkRevision(tx.s.rules.access.Revision, c.Replaces, "users")); refusal != nil {
 		return refusal
 	}
-	return t.emitRuleChange(systemSubject, "users", events.AccessChanged{Attribution: t.loggable(c.Attribution), Revision: t.s.rules.access.Revision + 1, Users: users})
+	return tx.emitRuleChange(systemSubject, "users", events.AccessChanged{Attribution: tx.loggable(c.Attribution), Revision: tx.s.rules.access.Revision + 1, Users: users})
 }
 
 // checkUsers returns an error if the user list contains an invalid name, an unknown role or a
@@ -241,29 +241,29 @@ type RecordShred struct {
 	Effects []events.EffectID
 }
 
-func (c RecordStop) decide(t *draft) *wire.Error {
-	isCurrent := c.Incarnation != "" && t.s.head.Nodes[c.Node].Incarnation == c.Incarnation
-	if isCurrent && t.s.Format() >= formatWithTrail {
-		t.emit(systemSubject, events.NodeStopped{Node: c.Node, Writer: c.Incarnation})
+func (c RecordStop) decide(tx *draft) *wire.Error {
+	isCurrent := c.Incarnation != "" && tx.s.head.Nodes[c.Node].Incarnation == c.Incarnation
+	if isCurrent && tx.s.Format() >= formatWithTrail {
+		tx.emit(systemSubject, events.NodeStopped{Node: c.Node, Writer: c.Incarnation})
 	}
 	return nil
 }
 
-func (c RecordShred) decide(t *draft) *wire.Error {
-	if _, refusal := t.requireUser(c.Caller, events.RoleOperator); refusal != nil || t.s.Format() < formatWithTrail {
+func (c RecordShred) decide(tx *draft) *wire.Error {
+	if _, refusal := tx.requireUser(c.Caller, events.RoleOperator); refusal != nil || tx.s.Format() < formatWithTrail {
 		return refusal
 	}
 	for _, id := range c.Effects {
-		if e := t.s.Effect(id); e != nil && e.Tenant == c.Tenant {
-			t.emitEffectEvent(e, c.Actor(), events.PayloadShredded{By: c.Actor(), ResponsesOnly: e.Prepared.PayloadRef == ""})
+		if e := tx.s.Effect(id); e != nil && e.Tenant == c.Tenant {
+			tx.emitEffectEvent(e, c.Actor(), events.PayloadShredded{By: c.Actor(), ResponsesOnly: e.Prepared.PayloadRef == ""})
 		}
 	}
 	return nil
 }
 
 // loggable returns a, or nothing if the log cannot store it. An attribution never blocks its change.
-func (t *draft) loggable(a events.Attribution) events.Attribution {
-	if t.s.Format() < formatWithTrail || !a.IsValid() {
+func (tx *draft) loggable(a events.Attribution) events.Attribution {
+	if tx.s.Format() < formatWithTrail || !a.IsValid() {
 		return events.Attribution{}
 	}
 	return a

@@ -122,16 +122,16 @@ func (s *State) Decide(c Command, in Input) Decision {
 }
 
 func (s *State) decide(c Command, in Input) Decision {
-	t := &draft{s: s, in: in}
-	t.d.ID = in.ID
-	t.d.Refusal = c.decide(t)
-	if t.mayRepeat && !t.hasAdvanced {
-		t.d.Repeat = true
+	tx := &draft{s: s, in: in}
+	tx.d.ID = in.ID
+	tx.d.Refusal = c.decide(tx)
+	if tx.mayRepeat && !tx.hasAdvanced {
+		tx.d.Repeat = true
 	}
-	return t.d
+	return tx.d
 }
 
-// A draft is a decision in progress.
+// A draft is a decision in progress. Like a transaction, it is named tx, sees its own changes, and can be rolled back.
 type draft struct {
 	s  *State
 	in Input
@@ -148,14 +148,14 @@ type draft struct {
 }
 
 // nextID returns the next unused ID.
-func (t *draft) nextID() string {
-	for i := len(t.d.ID) - 1; i >= 6; i-- { // the 80 bits after the timestamp
-		t.d.ID[i]++
-		if t.d.ID[i] != 0 {
+func (tx *draft) nextID() string {
+	for i := len(tx.d.ID) - 1; i >= 6; i-- { // the 80 bits after the timestamp
+		tx.d.ID[i]++
+		if tx.d.ID[i] != 0 {
 			break
 		}
 	}
-	return t.d.ID.String()
+	return tx.d.ID.String()
 }
 
 // An eventEnvelope contains the envelope fields that all events share, such as the tenant and the
@@ -171,8 +171,8 @@ type eventEnvelope struct {
 }
 
 // emit appends an event to the decision and applies it to the state.
-func (t *draft) emit(about eventEnvelope, data events.Data) {
-	t.push(t.encodeEvent(about, data))
+func (tx *draft) emit(about eventEnvelope, data events.Data) {
+	tx.push(tx.encodeEvent(about, data))
 }
 
 // An encodedEvent is an event and its canonical encoding. It has not been added to the decision
@@ -183,20 +183,20 @@ type encodedEvent struct {
 }
 
 // encodeEvent encodes an event, so that its size can be checked before it is emitted.
-func (t *draft) encodeEvent(about eventEnvelope, data events.Data) encodedEvent {
-	ev := t.newEvent(about, data)
-	ev.ID = events.EventID(t.nextID())
-	if t.in.Buffer == nil {
+func (tx *draft) encodeEvent(about eventEnvelope, data events.Data) encodedEvent {
+	ev := tx.newEvent(about, data)
+	ev.ID = events.EventID(tx.nextID())
+	if tx.in.Buffer == nil {
 		return encodedEvent{ev, events.CanonicalOf(&ev)}
 	}
-	begin := len(*t.in.Buffer)
-	*t.in.Buffer = events.AppendCanonical(*t.in.Buffer, &ev)
-	return encodedEvent{ev, slices.Clip((*t.in.Buffer)[begin:])}
+	begin := len(*tx.in.Buffer)
+	*tx.in.Buffer = events.AppendCanonical(*tx.in.Buffer, &ev)
+	return encodedEvent{ev, slices.Clip((*tx.in.Buffer)[begin:])}
 }
 
 // newEvent builds an event without assigning it an ID.
-func (t *draft) newEvent(about eventEnvelope, data events.Data) events.Event {
-	ev := events.Event{V: events.Format, Type: data.Type(), Time: t.in.At, Tenant: about.tenant, Actor: about.actor, Operation: about.operation, TaskID: about.task, RunID: about.run, Data: data}
+func (tx *draft) newEvent(about eventEnvelope, data events.Data) events.Event {
+	ev := events.Event{V: events.Format, Type: data.Type(), Time: tx.in.At, Tenant: about.tenant, Actor: about.actor, Operation: about.operation, TaskID: about.task, RunID: about.run, Data: data}
 	if e := about.effect; e != nil {
 		ev.Tenant, ev.EffectID, ev.Operation, ev.TaskID = e.Tenant, e.ID, e.Operation(), e.TaskID()
 		ev.RunID, ev.CausalID, ev.IntentSHA256 = e.Prepared.Context.RunID, e.Prepared.Context.CausalID, e.IntentSHA256()
@@ -211,53 +211,53 @@ func (t *draft) newEvent(about eventEnvelope, data events.Data) events.Event {
 }
 
 // maxEventSize returns an upper bound on the encoded size of an event, including its envelope.
-func (t *draft) maxEventSize(about eventEnvelope, data events.Data) int64 {
-	ev := t.newEvent(about, data)
+func (tx *draft) maxEventSize(about eventEnvelope, data events.Data) int64 {
+	ev := tx.newEvent(about, data)
 	ev.ID, ev.Time = "00000000000000000000000000", 1<<62+1
 	return int64(encodedSize(&ev))
 }
 
 // exceedsRecordLimit reports whether size is above the ledger's record limit.
-func (t *draft) exceedsRecordLimit(size int64) bool {
-	limit := t.s.head.Limits.RecordBytes
+func (tx *draft) exceedsRecordLimit(size int64) bool {
+	limit := tx.s.head.Limits.RecordBytes
 	return limit > 0 && size > limit
 }
 
 // recordTooLarge returns the refusal for something that exceeds the ledger's record limit.
-func (t *draft) recordTooLarge(field, what string) *wire.Error {
+func (tx *draft) recordTooLarge(field, what string) *wire.Error {
 	return wire.FieldError(wire.RecordTooLarge, field, what+" exceeds the ledger's record size limit of "+
-		strconv.FormatInt(t.s.head.Limits.RecordBytes, 10)+" bytes")
+		strconv.FormatInt(tx.s.head.Limits.RecordBytes, 10)+" bytes")
 }
 
 // push appends an encoded event to the decision and applies it to the state.
-func (t *draft) push(c encodedEvent) {
-	pos := events.Position{Seq: t.in.Seq, Index: t.in.Index + len(t.d.Events)}
-	t.d.Events = append(t.d.Events, c.event)
-	t.d.Encoded = append(t.d.Encoded, c.encoded)
-	t.s.evolve(&c.event, pos, t.in.At, len(c.encoded))
+func (tx *draft) push(c encodedEvent) {
+	pos := events.Position{Seq: tx.in.Seq, Index: tx.in.Index + len(tx.d.Events)}
+	tx.d.Events = append(tx.d.Events, c.event)
+	tx.d.Encoded = append(tx.d.Encoded, c.encoded)
+	tx.s.evolve(&c.event, pos, tx.in.At, len(c.encoded))
 }
 
 // savepoint returns a function that takes back every event that is emitted from now on.
-func (t *draft) savepoint() (rollBack func()) {
-	state, emitted, encoded := t.s.fork(), t.d.Events, t.d.Encoded
-	return func() { *t.s, t.d.Events, t.d.Encoded = state, emitted, encoded }
+func (tx *draft) savepoint() (rollBack func()) {
+	state, emitted, encoded := tx.s.fork(), tx.d.Events, tx.d.Encoded
+	return func() { *tx.s, tx.d.Events, tx.d.Encoded = state, emitted, encoded }
 }
 
 // emitEffectEvent emits an event for an effect and returns the effect's new record.
-func (t *draft) emitEffectEvent(e *Effect, actor events.Actor, data events.Data) *Effect {
-	t.emit(eventEnvelope{actor: actor, effect: e}, data)
-	return cmp.Or(t.s.Effect(e.ID), e) // if it cannot be read, the decision is discarded
+func (tx *draft) emitEffectEvent(e *Effect, actor events.Actor, data events.Data) *Effect {
+	tx.emit(eventEnvelope{actor: actor, effect: e}, data)
+	return cmp.Or(tx.s.Effect(e.ID), e) // if it cannot be read, the decision is discarded
 }
 
 // requireUser returns the caller's entry in the user list. It returns an error if the caller is
 // unknown, has expired or has none of the given roles.
-func (t *draft) requireUser(c Caller, roles ...events.Role) (events.User, *wire.Error) {
-	u, ok := t.s.User(c.Actor())
+func (tx *draft) requireUser(c Caller, roles ...events.Role) (events.User, *wire.Error) {
+	u, ok := tx.s.User(c.Actor())
 	if !ok {
 		return u, wire.NotInTable()
 	}
-	if u.Expired(t.in.At) {
-		return u, wire.UserExpired(t.s.head.Clock.WallTime(u.ExpiresAt))
+	if u.Expired(tx.in.At) {
+		return u, wire.UserExpired(tx.s.head.Clock.WallTime(u.ExpiresAt))
 	}
 	for _, r := range roles {
 		if u.Role == r {
@@ -269,22 +269,22 @@ func (t *draft) requireUser(c Caller, roles ...events.Role) (events.User, *wire.
 
 // findOwnEffect returns the effect with the given ID if it belongs to the caller. An effect that
 // belongs to anyone else is reported as nonexistent.
-func (t *draft) findOwnEffect(c Caller, id events.EffectID) (*Effect, *wire.Error) {
-	e := t.s.Effect(id)
-	if e == nil || e.Tenant != c.Tenant || e.Principal != c.Principal || !t.s.Owned(e) {
+func (tx *draft) findOwnEffect(c Caller, id events.EffectID) (*Effect, *wire.Error) {
+	e := tx.s.Effect(id)
+	if e == nil || e.Tenant != c.Tenant || e.Principal != c.Principal || !tx.s.Owned(e) {
 		return nil, wire.NoSuchEffect()
 	}
-	t.d.EffectID = e.ID
+	tx.d.EffectID = e.ID
 	return e, nil
 }
 
 // findTenantEffect returns the effect with the given ID if it belongs to the caller's tenant.
-func (t *draft) findTenantEffect(c Caller, id events.EffectID) (*Effect, *wire.Error) {
-	e := t.s.Effect(id)
+func (tx *draft) findTenantEffect(c Caller, id events.EffectID) (*Effect, *wire.Error) {
+	e := tx.s.Effect(id)
 	if e == nil || e.Tenant != c.Tenant {
 		return nil, wire.NoSuchEffect()
 	}
-	t.d.EffectID = e.ID
+	tx.d.EffectID = e.ID
 	return e, nil
 }
 
@@ -308,8 +308,8 @@ func DigestNonce(nonce string) events.Digest {
 
 // requireFormat returns an error for the named request field if the log's format is older than the
 // given one.
-func (t *draft) requireFormat(format int, field string) *wire.Error {
-	if t.s.Format() >= format {
+func (tx *draft) requireFormat(format int, field string) *wire.Error {
+	if tx.s.Format() >= format {
 		return nil
 	}
 	return wire.FieldError(wire.Unsupported, field, "this feature requires log format "+strconv.Itoa(format)+"; run effectd ledger upgrade")

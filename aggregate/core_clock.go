@@ -116,14 +116,14 @@ func (s *State) wallNow(at events.Instant) events.Instant { return at.Add(-s.hea
 // The writer issues this command itself, before any decision that uses the confirmed clock.
 type ConfirmClock struct{ Offset time.Duration }
 
-func (c ConfirmClock) decide(t *draft) *wire.Error {
+func (c ConfirmClock) decide(tx *draft) *wire.Error {
 	if c.Offset < 0 {
 		return wire.FieldError(wire.InvalidRequest, "offset", "ledger time cannot be behind the wall clock")
 	}
-	if refusal := t.requireFormat(formatWithClockOffsets, "offset"); refusal != nil {
+	if refusal := tx.requireFormat(formatWithClockOffsets, "offset"); refusal != nil {
 		return refusal
 	}
-	t.emit(systemSubject, events.ClockConfirmed{OffsetMS: c.Offset.Milliseconds()})
+	tx.emit(systemSubject, events.ClockConfirmed{OffsetMS: c.Offset.Milliseconds()})
 	return nil
 }
 

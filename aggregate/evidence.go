@@ -173,17 +173,17 @@ func (e *Effect) hasEarlierRequest() bool {
 
 // recordContradiction compares new evidence with the evidence for a settled effect, and records it
 // if it differs. Any additional cost that the evidence proves is charged as overrun.
-func (t *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
+func (tx *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
 	// A read changes nothing, so a late response to a read is never a contradiction.
-	if t.s.isReadOnly(e) {
+	if tx.s.isReadOnly(e) {
 		return
 	}
-	d := events.Contradicted{Outcome: r.Outcome, Evidence: r.Evidence, Differs: t.s.differences(e, r)}
+	d := events.Contradicted{Outcome: r.Outcome, Evidence: r.Evidence, Differs: tx.s.differences(e, r)}
 	if len(d.Differs) == 0 {
-		t.corroborate(e, actor, r)
+		tx.corroborate(e, actor, r)
 		return
 	}
-	cost := t.s.provenCost(e, r, d.Differs)
+	cost := tx.s.provenCost(e, r, d.Differs)
 	if e.isUndone() && r.isFreeFailure(cost) {
 		return // the service agrees with the correction
 	}
@@ -191,16 +191,16 @@ func (t *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
 	case slices.Contains(d.Differs, events.DiffersInOutcome):
 		d.Cost, _ = costChange(e.totalSpent(), spentAmounts(r.Outcome, cost))
 	case d.PutsInDoubt():
-		d.Cost, _ = costChange(e.totalSpent(), t.s.statedCost(r))
+		d.Cost, _ = costChange(e.totalSpent(), tx.s.statedCost(r))
 	}
-	if t.s.Format() >= formatWithComparedValues {
-		d.Means, d.ProviderRef, d.StatedCost = r.Means, r.ProviderRef, t.s.statedCost(r)
+	if tx.s.Format() >= formatWithComparedValues {
+		d.Means, d.ProviderRef, d.StatedCost = r.Means, r.ProviderRef, tx.s.statedCost(r)
 	} else {
 		d.Differs = nil
 	}
-	t.emitEffectEvent(e, actor, d)
-	t.hasAdvanced = true
-	t.stopStepIfInDoubt(e.causalRecord())
+	tx.emitEffectEvent(e, actor, d)
+	tx.hasAdvanced = true
+	tx.stopStepIfInDoubt(e.causalRecord())
 }
 
 // provenCost returns the total cost up to which the contradicting evidence r charges e.
@@ -255,16 +255,16 @@ func (s *State) EachContradicted(f func(*Effect) bool) {
 }
 
 // corroborate records evidence that agrees with a settled effect, if it adds something.
-func (t *draft) corroborate(e *Effect, actor events.Actor, r Result) {
-	if t.s.Format() < formatWithComparedValues || !e.isConsistentWith(r) || !t.s.isNews(e, r) {
+func (tx *draft) corroborate(e *Effect, actor events.Actor, r Result) {
+	if tx.s.Format() < formatWithComparedValues || !e.isConsistentWith(r) || !tx.s.isNews(e, r) {
 		return
 	}
 	r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
-	next := t.emitEffectEvent(e, actor, events.Corroborated{Evidence: r.Evidence, Means: r.Means, ProviderRef: r.ProviderRef})
+	next := tx.emitEffectEvent(e, actor, events.Corroborated{Evidence: r.Evidence, Means: r.Means, ProviderRef: r.ProviderRef})
 	if wasRunning, isRunning := e.corroboratedJob() == jobRunning, next.corroboratedJob() == jobRunning; wasRunning != isRunning {
-		t.hasAdvanced = true
+		tx.hasAdvanced = true
 	}
-	t.stopStepIfInDoubt(e.causalRecord())
+	tx.stopStepIfInDoubt(e.causalRecord())
 }
 
 // isNews reports whether agreeing evidence adds something to the settled effect e.

@@ -32,58 +32,58 @@ type Correction struct {
 	At events.Instant `json:"at"`
 }
 
-func (c Correct) decide(t *draft) *wire.Error {
-	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
+func (c Correct) decide(tx *draft) *wire.Error {
+	user, refusal := tx.requireUser(c.Caller, events.RoleOperator)
 	if refusal != nil {
 		return refusal
 	}
-	if refusal := t.requireFormat(formatWithCorrections, ""); refusal != nil {
+	if refusal := tx.requireFormat(formatWithCorrections, ""); refusal != nil {
 		return refusal
 	}
-	e, refusal := t.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionCorrect)
+	e, refusal := tx.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionCorrect)
 	if refusal != nil {
 		return refusal
 	}
 	if e.State != wire.StateSettled {
 		return wire.NewError(wire.IllegalTransition, "only a settled effect can be corrected; if the outcome is unknown, settle the effect instead")
 	}
-	evidence, refusal := t.operatorEvidence(c.Caller, c.Evidence)
+	evidence, refusal := tx.operatorEvidence(c.Caller, c.Evidence)
 	if refusal != nil {
 		return refusal
 	}
 	if c.Signed == nil {
 		return wire.FieldError(wire.ApprovalInvalid, "statement", "a correction requires the operator's signature")
 	}
-	signed := c.Signed.By(t.signingKeys(user, *c.Signed))
-	statement, err := policy.VerifyCorrection(signed, t.signingKeys(user, signed), policy.Correction{V: events.Format, LedgerID: t.s.head.LedgerID,
+	signed := c.Signed.By(tx.signingKeys(user, *c.Signed))
+	statement, err := policy.VerifyCorrection(signed, tx.signingKeys(user, signed), policy.Correction{V: events.Format, LedgerID: tx.s.head.LedgerID,
 		EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, Cost: c.Cost, EvidenceSHA256: evidence.SHA256, ReleaseKey: c.ReleaseKey,
-		JobFinished: c.JobFinished, Operator: c.Actor(), IssuedAt: t.in.At})
+		JobFinished: c.JobFinished, Operator: c.Actor(), IssuedAt: tx.in.At})
 	if err != nil {
 		return wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
 	}
 	n := len(e.Corrections)
-	t.d.Repeat = n > 0 && e.Corrections[n-1].Statement == signed.Statement
-	if t.d.Repeat {
+	tx.d.Repeat = n > 0 && e.Corrections[n-1].Statement == signed.Statement
+	if tx.d.Repeat {
 		return nil
 	}
 	if statement.Number != n+1 {
 		return wire.FieldError(wire.RevisionMismatch, "statement", fmt.Sprintf("the statement is for correction %d, but the effect's next "+
 			"correction is number %d; read the effect again, and sign a new statement if you still need the correction", statement.Number, n+1))
 	}
-	if refusal := cmp.Or(t.s.CheckUnchanged(e.ID, c.UnchangedSince), t.checkReviewedAfterGap(c.UnchangedSince, statement.IssuedAt)); refusal != nil {
+	if refusal := cmp.Or(tx.s.CheckUnchanged(e.ID, c.UnchangedSince), tx.checkReviewedAfterGap(c.UnchangedSince, statement.IssuedAt)); refusal != nil {
 		return refusal
 	}
-	if refusal := cmp.Or(c.checkCost(e), c.checkAttempt(t.s, e)); refusal != nil {
+	if refusal := cmp.Or(c.checkCost(e), c.checkAttempt(tx.s, e)); refusal != nil {
 		return refusal
 	}
-	if refusal := t.s.checkNoResubmissionUnderway(e, t.in.At); refusal != nil && c.ReleaseKey {
+	if refusal := tx.s.checkNoResubmissionUnderway(e, tx.in.At); refusal != nil && c.ReleaseKey {
 		return refusal
 	}
 	d := events.Corrected{Number: n + 1, Cost: statement.Cost, ReleaseKey: c.ReleaseKey, JobFinished: c.JobFinished, Evidence: evidence,
 		Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey, WebAuthn: signed.WebAuthn}
 	d.Charged, d.Released = costChange(e.totalSpent(), c.Cost)
-	t.emitEffectEvent(e, c.Actor(), d)
-	t.stopStepIfInDoubt(e.causalRecord())
+	tx.emitEffectEvent(e, c.Actor(), d)
+	tx.stopStepIfInDoubt(e.causalRecord())
 	return nil
 }
 

@@ -128,46 +128,46 @@ type ReportUnapplied struct {
 	Fingerprint events.Digest // see [events.EvidenceUnapplied]
 }
 
-func (c ReportUnapplied) decide(t *draft) *wire.Error {
-	if refusal := t.requireFormat(formatWithUnappliedEvidence, ""); refusal != nil {
+func (c ReportUnapplied) decide(tx *draft) *wire.Error {
+	if refusal := tx.requireFormat(formatWithUnappliedEvidence, ""); refusal != nil {
 		return refusal
 	}
-	known := t.s.Causal(c.Tenant, c.RunID, c.CausalID)
-	if known == nil || len(t.s.rules.versions[c.Operation]) == 0 || !events.ValidDigest(string(c.Fingerprint)) {
+	known := tx.s.Causal(c.Tenant, c.RunID, c.CausalID)
+	if known == nil || len(tx.s.rules.versions[c.Operation]) == 0 || !events.ValidDigest(string(c.Fingerprint)) {
 		return wire.NoSuchEffect()
 	}
 	cause, about := events.UnappliedCollected, eventEnvelope{actor: events.SystemActor, collected: known, operation: c.Operation}
-	if e := t.s.Effect(known.EffectID); e != nil && e.MayHaveBeenSent() && e.Operation() == c.Operation {
+	if e := tx.s.Effect(known.EffectID); e != nil && e.MayHaveBeenSent() && e.Operation() == c.Operation {
 		cause, about = events.UnappliedShredded, eventEnvelope{actor: events.SystemActor, effect: e}
 	} else if !known.Collected || known.Operation != "" && known.Operation != c.Operation {
 		return wire.NoSuchEffect()
 	}
-	if u, ok := t.s.unapplied.Get(string(known.EffectID)); ok && slices.Contains(u.Seen, c.Fingerprint) {
-		t.d.Repeat = true
+	if u, ok := tx.s.unapplied.Get(string(known.EffectID)); ok && slices.Contains(u.Seen, c.Fingerprint) {
+		tx.d.Repeat = true
 		return nil
 	}
-	t.emit(about, events.EvidenceUnapplied{Cause: cause, Fingerprint: c.Fingerprint})
-	t.stopStepIfInDoubt(known)
+	tx.emit(about, events.EvidenceUnapplied{Cause: cause, Fingerprint: c.Fingerprint})
+	tx.stopStepIfInDoubt(known)
 	return nil
 }
 
 // acknowledgeCollected closes the warning about an effect that has been collected. The policy can
 // no longer see the effect, so it must allow the operator to acknowledge some effect of the
 // operation.
-func (c Acknowledge) acknowledgeCollected(t *draft, user events.User, u *Unapplied) *wire.Error {
-	if !slices.ContainsFunc(t.s.rules.versions[u.Operation], func(o *Operation) bool { return t.s.isPossible(user, policy.ActionAcknowledge, o.Contract) }) {
+func (c Acknowledge) acknowledgeCollected(tx *draft, user events.User, u *Unapplied) *wire.Error {
+	if !slices.ContainsFunc(tx.s.rules.versions[u.Operation], func(o *Operation) bool { return tx.s.isPossible(user, policy.ActionAcknowledge, o.Contract) }) {
 		return wire.NewError(wire.PolicyDenied, "the owner's policy does not allow "+policy.ActionAcknowledge)
 	}
-	known := t.s.Causal(u.Tenant, u.RunID, u.CausalID)
+	known := tx.s.Causal(u.Tenant, u.RunID, u.CausalID)
 	if known == nil {
 		return wire.NoSuchEffect()
 	}
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	t.d.EffectID, t.d.Collected, t.d.Repeat = u.EffectID, known, !u.Open
+	tx.d.EffectID, tx.d.Collected, tx.d.Repeat = u.EffectID, known, !u.Open
 	if u.Open {
-		t.emit(eventEnvelope{actor: c.Actor(), collected: known, operation: u.Operation}, events.Acknowledged{By: c.Actor(), Reason: c.Reason})
+		tx.emit(eventEnvelope{actor: c.Actor(), collected: known, operation: u.Operation}, events.Acknowledged{By: c.Actor(), Reason: c.Reason})
 	}
 	return nil
 }

@@ -37,53 +37,53 @@ type pauseKey struct {
 }
 
 // decide records a pause. A scope that is already paused keeps its original reason.
-func (c Pause) decide(t *draft) *wire.Error {
-	key, refusal := t.validatePauseRequest(c.Caller, c.Scope, c.Reason)
+func (c Pause) decide(tx *draft) *wire.Error {
+	key, refusal := tx.validatePauseRequest(c.Caller, c.Scope, c.Reason)
 	if refusal != nil {
 		return refusal
 	}
 	if strings.TrimSpace(c.Reason) == "" {
 		return wire.FieldError(wire.InvalidRequest, "reason", "is required")
 	}
-	t.d.Repeat = t.s.rules.pauses[key] != nil
-	if t.d.Repeat {
+	tx.d.Repeat = tx.s.rules.pauses[key] != nil
+	if tx.d.Repeat {
 		return nil
 	}
-	if refusal := t.s.checkScopeExists(key); refusal != nil {
+	if refusal := tx.s.checkScopeExists(key); refusal != nil {
 		return refusal
 	}
-	if (key.scope.TaskID != "" || key.scope.Principal != "") && len(t.s.Pauses(c.Tenant)) >= MaxPauses {
+	if (key.scope.TaskID != "" || key.scope.Principal != "") && len(tx.s.Pauses(c.Tenant)) >= MaxPauses {
 		return wire.NewError(wire.QuotaExceeded, fmt.Sprintf(
 			"the tenant already has %d active pauses; lift some of them, or pause an operation or the whole "+
 				"tenant instead",
 			MaxPauses))
 	}
-	t.emit(key.subject(c.Actor()), events.Paused{Principal: key.scope.Principal, Reason: c.Reason})
+	tx.emit(key.subject(c.Actor()), events.Paused{Principal: key.scope.Principal, Reason: c.Reason})
 	return nil
 }
 
 // decide lifts a pause. It is a no-op if the scope exists but is neither paused nor held.
-func (c Resume) decide(t *draft) *wire.Error {
-	key, refusal := t.validatePauseRequest(c.Caller, c.Scope, c.Reason)
+func (c Resume) decide(tx *draft) *wire.Error {
+	key, refusal := tx.validatePauseRequest(c.Caller, c.Scope, c.Reason)
 	if refusal != nil {
 		return refusal
 	}
 	o := key.scope.Operation
-	t.d.Repeat = t.s.rules.pauses[key] == nil && !t.s.canResumeHold(o, t.in.At) && !t.s.hasDelayedAttempt(c.Tenant, o, t.in.At)
-	if t.d.Repeat {
-		return t.s.checkScopeExists(key)
+	tx.d.Repeat = tx.s.rules.pauses[key] == nil && !tx.s.canResumeHold(o, tx.in.At) && !tx.s.hasDelayedAttempt(c.Tenant, o, tx.in.At)
+	if tx.d.Repeat {
+		return tx.s.checkScopeExists(key)
 	}
-	t.emit(key.subject(c.Actor()), events.Resumed{Principal: key.scope.Principal, Reason: c.Reason})
+	tx.emit(key.subject(c.Actor()), events.Resumed{Principal: key.scope.Principal, Reason: c.Reason})
 	return nil
 }
 
 // validatePauseRequest validates a pause or resume request and returns the key of the requested
 // scope.
-func (t *draft) validatePauseRequest(c Caller, scope wire.PauseScope, reason string) (pauseKey, *wire.Error) {
-	if _, refusal := t.requireUser(c, events.RoleOperator); refusal != nil {
+func (tx *draft) validatePauseRequest(c Caller, scope wire.PauseScope, reason string) (pauseKey, *wire.Error) {
+	if _, refusal := tx.requireUser(c, events.RoleOperator); refusal != nil {
 		return pauseKey{}, refusal
 	}
-	if t.s.Format() < formatWithPauses {
+	if tx.s.Format() < formatWithPauses {
 		return pauseKey{}, wire.NewError(wire.Unsupported, "pausing requires log format 3; run effectd ledger upgrade")
 	}
 	scope.Principal = events.Principal(strings.TrimPrefix(string(scope.Principal), string(c.Tenant)+"/"))
@@ -331,15 +331,15 @@ func (h *Head) resetUnknownCount(t events.Tenant, o events.OperationName) {
 
 // pauseAfterUnknown pauses the operation of an effect that has just become unknown, if the number of
 // consecutive unknown outcomes has reached the contract's threshold.
-func (t *draft) pauseAfterUnknown(e *Effect) {
-	threshold, count := t.s.pauseThreshold(e), t.s.head.Unknowns[tenantOperationKey(e.Tenant, e.Operation())]
+func (tx *draft) pauseAfterUnknown(e *Effect) {
+	threshold, count := tx.s.pauseThreshold(e), tx.s.head.Unknowns[tenantOperationKey(e.Tenant, e.Operation())]
 	key := pauseKey{e.Tenant, wire.PauseScope{Operation: e.Operation()}}
-	if threshold == 0 || count < threshold || t.s.rules.pauses[key] != nil {
+	if threshold == 0 || count < threshold || tx.s.rules.pauses[key] != nil {
 		return
 	}
 	reason := fmt.Sprintf("%d consecutive sends had an unknown outcome (pause_after_unknown)", count)
 	if count == 1 {
 		reason = "a send had an unknown outcome (pause_after_unknown)"
 	}
-	t.emit(key.subject(events.SystemActor), events.Paused{AfterUnknown: count, Reason: reason})
+	tx.emit(key.subject(events.SystemActor), events.Paused{AfterUnknown: count, Reason: reason})
 }

@@ -189,31 +189,31 @@ func (c Prepare) revivesStoppedRequest(s *State, attempts step, at events.Instan
 }
 
 // replace prepares the attempt that replaces `previous`.
-func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Error {
+func (c Prepare) replace(tx *draft, user events.User, previous *Effect) *wire.Error {
 	name := AttemptName(previous.FirstCausalID(), previous.nextRetry().Number)
-	stopsAnyway := t.s.attemptToStop(c, t.s.step(previous.causalRecord())) != nil
-	c.Request.CausalID, c.replaced = &name, t.recordLapse(previous)
+	stopsAnyway := tx.s.attemptToStop(c, tx.s.step(previous.causalRecord())) != nil
+	c.Request.CausalID, c.replaced = &name, tx.recordLapse(previous)
 	// An open attempt's reservation and business key must be free for the new one, so its withdrawal comes
 	// first. A refusal rolls everything back, because a refused attempt would end the step for a typo.
-	rollBack, isOpen := t.savepoint(), c.replaced.isBeforeClaim()
+	rollBack, isOpen := tx.savepoint(), c.replaced.isBeforeClaim()
 	if isOpen {
-		t.displaced = previous
-		c.replaced = t.terminateEffectWithDetail(previous, c.Actor(), events.ReasonWithdrawn, "replaced by the next attempt")
+		tx.displaced = previous
+		c.replaced = tx.terminateEffectWithDetail(previous, c.Actor(), events.ReasonWithdrawn, "replaced by the next attempt")
 		// If a pause refused the request, the open attempt would be sent when the pause ends.
-		c.ignoresPause = c.Queued != 0 || t.s.Format() >= formatWithStops
+		c.ignoresPause = c.Queued != 0 || tx.s.Format() >= formatWithStops
 	} else if c.Queued == 0 {
-		c.ignoresPause = t.s.isReplaceableInPause(previous)
+		c.ignoresPause = tx.s.isReplaceableInPause(previous)
 	}
-	refusal := c.create(t, user)
-	switch next := t.s.Effect(t.d.EffectID); {
+	refusal := c.create(tx, user)
+	switch next := tx.s.Effect(tx.d.EffectID); {
 	case next == nil:
 	case next.State == wire.StateRefused:
-		refusal = t.s.View(next, t.in.At).RefusalError()
+		refusal = tx.s.View(next, tx.in.At).RefusalError()
 	case refusal == nil, !isOpen:
 		return refusal
 	}
 	rollBack()
-	t.d.EffectID = ""
+	tx.d.EffectID = ""
 	if refusal == nil { // the decision asks for more input
 		return nil
 	}
@@ -225,10 +225,10 @@ func (c Prepare) replace(t *draft, user events.User, previous *Effect) *wire.Err
 	case isOpen:
 		explained.NotReplaced = previous.ID
 		explained.Message += ", and can still be sent unless you withdraw it"
-	case t.s.Effect(previous.ID) == nil: // a collected call, of which only a stand-in remains
-	case t.s.canReissue(c.replaced, t.in.At):
+	case tx.s.Effect(previous.ID) == nil: // a collected call, of which only a stand-in remains
+	case tx.s.canReissue(c.replaced, tx.in.At):
 		explained.Message += ", and an operator can still request it again unless you withdraw it"
-	case !previous.IsCall() && t.s.canHaveNextAttempt(t.s.step(previous.causalRecord()), c.replaced, t.in.At):
+	case !previous.IsCall() && tx.s.canHaveNextAttempt(tx.s.step(previous.causalRecord()), c.replaced, tx.in.At):
 		explained.Message += ", and a retry can still send it unless you withdraw it"
 	}
 	return &explained
@@ -310,28 +310,28 @@ type stop struct {
 	TakenBack events.Digest `json:"taken_back,omitzero"`
 }
 
-func (c Supersede) decide(t *draft) *wire.Error {
-	if _, refusal := t.requireUser(c.Caller, events.RoleProducer); refusal != nil {
+func (c Supersede) decide(tx *draft) *wire.Error {
+	if _, refusal := tx.requireUser(c.Caller, events.RoleProducer); refusal != nil {
 		return refusal
 	}
-	request := c.withLedgerTimes(t)
-	known := t.s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
-	t.mayRepeat = true
-	isFromFormerUser := c.Queued != 0 && !t.s.IsRequester(c.Actor(), request.Queued)
+	request := c.withLedgerTimes(tx)
+	known := tx.s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
+	tx.mayRepeat = true
+	isFromFormerUser := c.Queued != 0 && !tx.s.IsRequester(c.Actor(), request.Queued)
 	if known == nil || known.Retry != nil || isFromFormerUser {
 		return nil
 	}
-	e := t.s.stoppableAttempt(request, t.s.step(known))
+	e := tx.s.stoppableAttempt(request, tx.s.step(known))
 	if e == nil {
 		return nil
 	}
-	if request.lacksDigests(t.s, e) {
-		t.d.Seal = c.Sealing.PayloadSHA256 == ""
+	if request.lacksDigests(tx.s, e) {
+		tx.d.Seal = c.Sealing.PayloadSHA256 == ""
 		return nil
 	}
-	if request.corrects(t.s, e) {
-		t.stopRequest(request, e)
-		t.hasAdvanced = len(t.d.Events) > 0
+	if request.corrects(tx.s, e) {
+		tx.stopRequest(request, e)
+		tx.hasAdvanced = len(tx.d.Events) > 0
 	}
 	return nil
 }
@@ -479,23 +479,23 @@ func (s *State) attemptToStop(c Prepare, attempts step) *Effect {
 
 // stopAfterRefusal stops the old request if c is a correction, and returns the
 // refusal with that news.
-func (c Prepare) stopAfterRefusal(t *draft, first *Causal, refusal *wire.Error) *wire.Error {
-	attempts := t.s.step(first)
-	e := t.s.attemptToStop(c, attempts)
+func (c Prepare) stopAfterRefusal(tx *draft, first *Causal, refusal *wire.Error) *wire.Error {
+	attempts := tx.s.step(first)
+	e := tx.s.attemptToStop(c, attempts)
 	if e == nil {
 		return refusal
 	}
-	t.stopRequest(c, e)
-	if e.State == wire.StateDispatched && c.namesLatestAttempt(t.s, attempts) && !c.isWithdrawn(e) {
-		t.d.AwaitsResult = e.ID
+	tx.stopRequest(c, e)
+	if e.State == wire.StateDispatched && c.namesLatestAttempt(tx.s, attempts) && !c.isWithdrawn(e) {
+		tx.d.AwaitsResult = e.ID
 		return wire.NewError(wire.WaitTimeout, "the correction has not been decided, because effect "+string(e.ID)+" is being sent; "+
 			"that request will not be sent again; repeat the correction to keep waiting for its result")
 	}
 	explained := *refusal
 	if refusal.Mismatch != nil {
-		explained = *c.mismatchError(t.s, attempts, t.in.At)
+		explained = *c.mismatchError(tx.s, attempts, tx.in.At)
 	}
-	if t.s.isDone(e) {
+	if tx.s.isDone(e) {
 		explained.Message += "; the correction is recorded, but came too late"
 	} else {
 		explained.Message += "; " + correctionIsRecorded
@@ -539,22 +539,22 @@ func (s *State) ExplainUndecided(c Prepare, refusal *wire.Error, at events.Insta
 }
 
 // stopRequest records that c has stopped the step's latest attempt e, unless it has already done so.
-func (t *draft) stopRequest(c Prepare, e *Effect) {
+func (tx *draft) stopRequest(c Prepare, e *Effect) {
 	if c.hasStopped(e) {
 		return
 	}
-	if e.isBeforeClaim() && t.s.mayHaveBeenSentByCopy(e) {
-		e = t.loseTrack(e)
+	if e.isBeforeClaim() && tx.s.mayHaveBeenSentByCopy(e) {
+		e = tx.loseTrack(e)
 	}
-	e = t.recordLapse(e)
+	e = tx.recordLapse(e)
 	if e.isBeforeClaim() {
-		e = t.terminateEffectWithDetail(e, c.Actor(), events.ReasonSuperseded, "stopped by a correction")
+		e = tx.terminateEffectWithDetail(e, c.Actor(), events.ReasonSuperseded, "stopped by a correction")
 	}
-	ended := events.StepEnded{By: c.Actor(), Reason: events.ReasonSuperseded, PayloadSHA256: c.stopDigest(t.s, e), RequestedAt: c.requestedAt}
-	if cost := c.maxCostIfValid(t, e); len(cost) > 0 {
+	ended := events.StepEnded{By: c.Actor(), Reason: events.ReasonSuperseded, PayloadSHA256: c.stopDigest(tx.s, e), RequestedAt: c.requestedAt}
+	if cost := c.maxCostIfValid(tx, e); len(cost) > 0 {
 		ended.MaxCost = &cost
 	}
-	t.emitEffectEvent(e, c.Actor(), ended)
+	tx.emitEffectEvent(e, c.Actor(), ended)
 }
 
 // stopDigest returns the digest that identifies c in the stop of e. No request matches [events.ZeroDigest].
@@ -571,25 +571,25 @@ func (c Prepare) stopDigest(s *State, e *Effect) events.Digest {
 }
 
 // maxCostIfValid returns the maximum cost of the correction c of e, or nil if that cannot be computed.
-func (c Prepare) maxCostIfValid(t *draft, e *Effect) events.Amounts {
-	op := t.s.Operation(c.Request.Operation, c.Request.Version)
-	if op == nil || c.Request.Operation != e.Operation() || t.exceedsRecordLimit(int64(len(c.Request.Payload))) || c.validate(op.Contract) != nil {
+func (c Prepare) maxCostIfValid(tx *draft, e *Effect) events.Amounts {
+	op := tx.s.Operation(c.Request.Operation, c.Request.Version)
+	if op == nil || c.Request.Operation != e.Operation() || tx.exceedsRecordLimit(int64(len(c.Request.Payload))) || c.validate(op.Contract) != nil {
 		return nil
 	}
-	references, refusal := t.resolveReferences(c, op.Contract)
+	references, refusal := tx.resolveReferences(c, op.Contract)
 	if refusal != nil {
 		return nil
 	}
-	return c.computeTerms(op.Contract, t.s.keyContract(op.Contract), references).bound
+	return c.computeTerms(op.Contract, tx.s.keyContract(op.Contract), references).bound
 }
 
 // withdrawCorrections withdraws the stopped attempt e, so that no correction that is waiting is applied.
-func (t *draft) withdrawCorrections(e *Effect, attempts step, by events.Actor, why string) *wire.Error {
-	t.d.Repeat = e.Stop.IsWithdrawn
-	if !t.d.Repeat {
-		t.emitEffectEvent(e, by, events.StepEnded{By: by, Detail: why, Reason: events.ReasonWithdrawn})
+func (tx *draft) withdrawCorrections(e *Effect, attempts step, by events.Actor, why string) *wire.Error {
+	tx.d.Repeat = e.Stop.IsWithdrawn
+	if !tx.d.Repeat {
+		tx.emitEffectEvent(e, by, events.StepEnded{By: by, Detail: why, Reason: events.ReasonWithdrawn})
 	}
-	if t.s.hasComeToNothing(e, attempts) {
+	if tx.s.hasComeToNothing(e, attempts) {
 		return nil
 	}
 	return wire.NewError(wire.TooLate, "it is too late to stop this attempt, because it may have been sent; nothing was undone, "+

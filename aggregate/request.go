@@ -39,105 +39,105 @@ import (
 
 // decide creates the effect's binding and evaluates the policy to issue a permit. If Admit is set,
 // it also admits the effect.
-func (c Prepare) decide(t *draft) *wire.Error {
-	user, refusal := t.requireUser(c.Caller, events.RoleProducer)
+func (c Prepare) decide(tx *draft) *wire.Error {
+	user, refusal := tx.requireUser(c.Caller, events.RoleProducer)
 	if refusal != nil {
 		return refusal
 	}
-	c = c.withLedgerTimes(t)
-	if c.Queued != 0 && !t.s.IsRequester(c.Actor(), c.Queued) {
+	c = c.withLedgerTimes(tx)
+	if c.Queued != 0 && !tx.s.IsRequester(c.Actor(), c.Queued) {
 		return wire.NewError(wire.Forbidden, "the request was queued by a different user who previously had this name")
 	}
-	if c.Retry && t.s.Format() < formatWithRetries {
+	if c.Retry && tx.s.Format() < formatWithRetries {
 		return wire.FieldError(wire.Unsupported, "retry", "retries require log format 3; run effectd ledger upgrade")
 	}
-	if c.RetryOf != "" && t.s.Format() < formatWithRetries {
+	if c.RetryOf != "" && tx.s.Format() < formatWithRetries {
 		return wire.FieldError(wire.Unsupported, "retry_of", "retries require log format 3; run effectd ledger upgrade")
 	}
-	if c.Replaces != "" && t.s.Format() < formatWithReplacements {
-		return t.requireFormat(formatWithReplacements, "replaces")
+	if c.Replaces != "" && tx.s.Format() < formatWithReplacements {
+		return tx.requireFormat(formatWithReplacements, "replaces")
 	}
-	if refusal := c.checkRunKind(t); refusal != nil {
+	if refusal := c.checkRunKind(tx); refusal != nil {
 		return refusal
 	}
-	known := t.s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
+	known := tx.s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)
 	switch {
 	case known == nil:
-		return c.beginStep(t, user)
+		return c.beginStep(tx, user)
 	case c.isBegin():
-		return c.continueCall(t, user, t.s.step(known))
+		return c.continueCall(tx, user, tx.s.step(known))
 	case known.Principal != c.Principal:
 		return foreignRunError()
 	case known.Retry != nil:
 		return wire.FieldError(wire.BindingMismatch, "causal_id", "this ID is reserved for a retry attempt; submit the "+
 			"request with the step's original \"causal_id\"")
 	}
-	if refusal := c.continueStep(t, user, t.s.step(known)); refusal != nil {
-		return c.stopAfterRefusal(t, known, refusal)
+	if refusal := c.continueStep(tx, user, tx.s.step(known)); refusal != nil {
+		return c.stopAfterRefusal(tx, known, refusal)
 	}
 	return nil
 }
 
 // withLedgerTimes converts the times in c to ledger time. It keeps the wall-clock time of the request, by
 // which corrections are ordered.
-func (c Prepare) withLedgerTimes(t *draft) Prepare {
-	clock := t.s.head.Clock
-	c.requestedAt = cmp.Or(c.Queued, clock.WallTime(cmp.Or(c.ReceivedAt, t.in.At)))
-	c.Queued, c.ExpiresAt = clock.PastLedgerTime(c.Queued, t.in.At), clock.LedgerTime(c.ExpiresAt)
+func (c Prepare) withLedgerTimes(tx *draft) Prepare {
+	clock := tx.s.head.Clock
+	c.requestedAt = cmp.Or(c.Queued, clock.WallTime(cmp.Or(c.ReceivedAt, tx.in.At)))
+	c.Queued, c.ExpiresAt = clock.PastLedgerTime(c.Queued, tx.in.At), clock.LedgerTime(c.ExpiresAt)
 	return c
 }
 
 // beginStep decides a request whose step has no attempt.
-func (c Prepare) beginStep(t *draft, user events.User) (refusal *wire.Error) {
+func (c Prepare) beginStep(tx *draft, user events.User) (refusal *wire.Error) {
 	switch {
-	case c.retriesOtherStep(t.s):
+	case c.retriesOtherStep(tx.s):
 		return wire.FieldError(wire.BindingMismatch, "retry_of", "the effect belongs to another run or step; to retry it, use its own "+
 			"\"run_id\" and \"causal_id\"")
 	case c.Replaces != "":
-		refusal = c.foreignAttemptError(t.s)
+		refusal = c.foreignAttemptError(tx.s)
 	default:
-		refusal = c.create(t, user)
+		refusal = c.create(tx, user)
 	}
-	if refusal != nil && t.d.EffectID == "" {
-		c.revealWithoutEffect(t)
+	if refusal != nil && tx.d.EffectID == "" {
+		c.revealWithoutEffect(tx)
 	}
 	return refusal
 }
 
 // continueStep decides a request for an existing step: a replacement, a retry or a repeat.
-func (c Prepare) continueStep(t *draft, user events.User, attempts step) *wire.Error {
+func (c Prepare) continueStep(tx *draft, user events.User, attempts step) *wire.Error {
 	if c.Replaces != "" && !attempts.has(c.Replaces) {
-		return c.foreignAttemptError(t.s)
+		return c.foreignAttemptError(tx.s)
 	}
-	isMatch := c.matches(t.s, attempts)
-	if !isMatch && c.Sealing.PayloadSHA256 == "" && t.s.Protects(c.Request.Operation) {
-		t.d.Seal = true
+	isMatch := c.matches(tx.s, attempts)
+	if !isMatch && c.Sealing.PayloadSHA256 == "" && tx.s.Protects(c.Request.Operation) {
+		tx.d.Seal = true
 		return nil
 	}
-	if !isMatch && c.Sealing.lacksKey(t.s.head.Keys) {
+	if !isMatch && c.Sealing.lacksKey(tx.s.head.Keys) {
 		refusal := wire.FieldError(wire.Unsupported, "causal_id", "this step already has an effect, but the node cannot tell whether this "+
 			"request repeats it, because keys/payload.xk lacks one of the ledger's keys; look up the step's outcome, and do not use a new step")
-		return t.s.ExplainUndecided(c, refusal, t.in.At)
+		return tx.s.ExplainUndecided(c, refusal, tx.in.At)
 	}
-	if refusal := c.checkNotWithdrawnSince(t.s, attempts); refusal != nil {
+	if refusal := c.checkNotWithdrawnSince(tx.s, attempts); refusal != nil {
 		return refusal
 	}
-	if previous := t.s.attemptToReplace(c, attempts, t.in.At); previous != nil {
-		return c.replace(t, user, previous)
+	if previous := tx.s.attemptToReplace(c, attempts, tx.in.At); previous != nil {
+		return c.replace(tx, user, previous)
 	}
-	if !isMatch || c.revivesStoppedRequest(t.s, attempts, t.in.At) {
-		return c.mismatchError(t.s, attempts, t.in.At)
+	if !isMatch || c.revivesStoppedRequest(tx.s, attempts, tx.in.At) {
+		return c.mismatchError(tx.s, attempts, tx.in.At)
 	}
-	if e := t.s.attemptToStop(c, attempts); e != nil { // c returns to a stopped payload that cannot be replaced
-		t.stopRequest(c, e)
+	if e := tx.s.attemptToStop(c, attempts); e != nil { // c returns to a stopped payload that cannot be replaced
+		tx.stopRequest(c, e)
 		if e.State == wire.StateDispatched {
-			return c.mismatchError(t.s, attempts, t.in.At)
+			return c.mismatchError(tx.s, attempts, tx.in.At)
 		}
 	}
-	if previous := t.s.attemptToRetry(c, attempts, t.in.At); previous != nil {
-		return c.retry(t, user, previous, len(attempts))
+	if previous := tx.s.attemptToRetry(c, attempts, tx.in.At); previous != nil {
+		return c.retry(tx, user, previous, len(attempts))
 	}
-	return c.replyToRepeat(t, attempts.latest())
+	return c.replyToRepeat(tx, attempts.latest())
 }
 
 func foreignRunError() *wire.Error {
@@ -146,64 +146,64 @@ func foreignRunError() *wire.Error {
 }
 
 // create prepares a new effect, which is a step's first attempt, a retry or a replacement.
-func (c Prepare) create(t *draft, user events.User) *wire.Error {
-	if refusal := t.checkToken(c.Caller, c.TokenID); refusal != nil {
+func (c Prepare) create(tx *draft, user events.User) *wire.Error {
+	if refusal := tx.checkToken(c.Caller, c.TokenID); refusal != nil {
 		return refusal
 	}
-	if refusal := t.checkRunOpen(c.Caller, *c.Request.RunID); refusal != nil {
+	if refusal := tx.checkRunOpen(c.Caller, *c.Request.RunID); refusal != nil {
 		return refusal
 	}
-	chain, refusal := t.lookupUsableTask(c.Caller, c.Request.TaskID)
+	chain, refusal := tx.lookupUsableTask(c.Caller, c.Request.TaskID)
 	if refusal != nil {
 		return refusal
 	}
-	if refusal := pausedError(c.refusingPause(t.s, c.Request.Operation, c.Request.Version, c.Request.TaskID)); refusal != nil && !c.ignoresPause {
+	if refusal := pausedError(c.refusingPause(tx.s, c.Request.Operation, c.Request.Version, c.Request.TaskID)); refusal != nil && !c.ignoresPause {
 		return refusal
 	}
-	prepared, refusal := c.buildPrepared(t, user, chain)
-	if refusal != nil || t.d.Seal {
+	prepared, refusal := c.buildPrepared(tx, user, chain)
+	if refusal != nil || tx.d.Seal {
 		return refusal
 	}
-	return c.evaluateAndEmit(t, user, chain, prepared)
+	return c.evaluateAndEmit(tx, user, chain, prepared)
 }
 
 // replyToRepeat replies to a repeated request with the latest attempt of its step.
-func (c Prepare) replyToRepeat(t *draft, latest *Causal) *wire.Error {
-	t.d.EffectID, t.mayRepeat = latest.EffectID, true
+func (c Prepare) replyToRepeat(tx *draft, latest *Causal) *wire.Error {
+	tx.d.EffectID, tx.mayRepeat = latest.EffectID, true
 	if latest.Collected {
-		t.d.Collected = latest
+		tx.d.Collected = latest
 		return nil
 	}
-	e := t.s.Effect(latest.EffectID)
+	e := tx.s.Effect(latest.EffectID)
 	if e == nil || !c.Admit {
 		return nil
 	}
-	if c.isBegin() && !t.s.MaySee(c.Caller, e) {
-		t.d.Frozen = true
+	if c.isBegin() && !tx.s.MaySee(c.Caller, e) {
+		tx.d.Frozen = true
 		return nil
 	}
 	c.Request.CausalID = &latest.CausalID
-	if mismatch := c.repeatMismatch(t.s, e); mismatch != "" {
-		t.d.Frozen, t.d.AdmitError = true, t.s.explainFrozenRepeat(e, mismatch, t.in.At)
+	if mismatch := c.repeatMismatch(tx.s, e); mismatch != "" {
+		tx.d.Frozen, tx.d.AdmitError = true, tx.s.explainFrozenRepeat(e, mismatch, tx.in.At)
 		return nil
 	}
-	e = t.recordLapse(e)
+	e = tx.recordLapse(e)
 	switch e.State {
 	case wire.StateRefused:
 		return RefusalError(e.Refused.Reason)
 	case wire.StatePermitted:
-		return t.admitUnlessPaused(e, e.Actor(), c.refusingPause(t.s, e.Operation(), e.Prepared.Binding.OperationVersion, e.TaskID()))
+		return tx.admitUnlessPaused(e, e.Actor(), c.refusingPause(tx.s, e.Operation(), e.Prepared.Binding.OperationVersion, e.TaskID()))
 	}
 	return nil
 }
 
 // checkRunOpen checks that the caller may add an effect to a run.
-func (t *draft) checkRunOpen(c Caller, id events.RunID) *wire.Error {
-	run := t.s.Run(c.Tenant, id)
+func (tx *draft) checkRunOpen(c Caller, id events.RunID) *wire.Error {
+	run := tx.s.Run(c.Tenant, id)
 	switch {
 	case run == nil, run.IsShared:
 		return nil
-	case !t.s.Began(run, c):
+	case !tx.s.Began(run, c):
 		return foreignRunError()
 	case run.Cancelled:
 		return wire.FieldError(wire.RunCancelled, "run_id", "the run was cancelled")
@@ -215,17 +215,17 @@ func (t *draft) checkRunOpen(c Caller, id events.RunID) *wire.Error {
 
 // lookupUsableTask returns a task and its ancestors, provided that the caller may currently use the
 // task.
-func (t *draft) lookupUsableTask(c Caller, id events.TaskID) ([]*Task, *wire.Error) {
-	chain := t.s.taskWithAncestors(c.Tenant, id)
-	if len(chain) == 0 || !t.s.Holds(chain[0], c.Actor()) {
+func (tx *draft) lookupUsableTask(c Caller, id events.TaskID) ([]*Task, *wire.Error) {
+	chain := tx.s.taskWithAncestors(c.Tenant, id)
+	if len(chain) == 0 || !tx.s.Holds(chain[0], c.Actor()) {
 		return nil, wire.NoSuchTask("task_id")
 	}
-	return chain, t.checkTaskOpen(chain, "task_id")
+	return chain, tx.checkTaskOpen(chain, "task_id")
 }
 
 // checkTaskOpen returns an error if the task or any of its ancestors is closed or expired.
-func (t *draft) checkTaskOpen(chain []*Task, field string) *wire.Error {
-	switch t.s.taskEndReason(chain, t.in.At) {
+func (tx *draft) checkTaskOpen(chain []*Task, field string) *wire.Error {
+	switch tx.s.taskEndReason(chain, tx.in.At) {
 	case events.ReasonTaskClosed:
 		return wire.FieldError(wire.TaskClosed, field, "the task or one of its ancestors is closed")
 	case events.ReasonExpired:
@@ -252,64 +252,64 @@ func (s *State) taskEndReason(chain []*Task, at events.Instant) events.Reason {
 
 // buildPrepared checks a request against its operation, and builds the event `prepared`. An error identifies the
 // offending field. It returns nil if the payload must be sealed first.
-func (c Prepare) buildPrepared(t *draft, user events.User, chain []*Task) (*events.Prepared, *wire.Error) {
-	contract, refusal := c.chooseContract(t)
+func (c Prepare) buildPrepared(tx *draft, user events.User, chain []*Task) (*events.Prepared, *wire.Error) {
+	contract, refusal := c.chooseContract(tx)
 	if refusal != nil {
 		return nil, refusal
 	}
 	// report an oversized payload before any other payload error
-	if t.exceedsRecordLimit(int64(len(c.Request.Payload))) {
-		return nil, t.recordTooLarge("payload", "the payload")
+	if tx.exceedsRecordLimit(int64(len(c.Request.Payload))) {
+		return nil, tx.recordTooLarge("payload", "the payload")
 	}
 	wanted := requiredGuarantees(c.Request.Require, chain)
-	if refusal := t.checkGuaranteesSupported(wanted); refusal != nil {
+	if refusal := tx.checkGuaranteesSupported(wanted); refusal != nil {
 		return nil, refusal
 	}
 	if lacks := contract.Withholds(wanted); len(lacks) > 0 {
 		return nil, wire.FieldError(wire.Unsupported, "operation", describeMissingGuarantees(contract, lacks, chain))
 	}
-	t.d.Seal = contract.Payload == operation.PayloadProtected && c.Sealing.PayloadSHA256 == ""
-	if t.d.Seal {
+	tx.d.Seal = contract.Payload == operation.PayloadProtected && c.Sealing.PayloadSHA256 == ""
+	if tx.d.Seal {
 		return nil, nil
 	}
-	binding, refusal := c.bindTerms(t, contract)
+	binding, refusal := c.bindTerms(tx, contract)
 	if refusal != nil {
 		return nil, refusal
 	}
-	requested := c.requestedExpiry(t.in.At)
-	binding.ExpiresAt = min(limitExpiry(c.contractExpiry(contract, t.in.At), user, chain), cmp.Or(requested, Never), t.s.Recognized(contract))
-	if requested != 0 && requested <= t.in.At {
+	requested := c.requestedExpiry(tx.in.At)
+	binding.ExpiresAt = min(limitExpiry(c.contractExpiry(contract, tx.in.At), user, chain), cmp.Or(requested, Never), tx.s.Recognized(contract))
+	if requested != 0 && requested <= tx.in.At {
 		return nil, wire.FieldError(wire.Expired, "expires_at", "must be later than the current ledger time")
 	}
 
 	// These are the first three steps of docs/core-path.md.
 	prepared := c.payloadFields(contract)
-	prepared.Context = t.s.sealContext(user, c.TokenID, c.Request.SealedContext)
-	prepared.Binding = c.buildBinding(t, binding, prepared)
+	prepared.Context = tx.s.sealContext(user, c.TokenID, c.Request.SealedContext)
+	prepared.Binding = c.buildBinding(tx, binding, prepared)
 	prepared.BindingDigest = events.DigestOf(&prepared.Binding)
 
 	prepared.Require, prepared.OnPermit = wanted, events.OnPermitHold
 	if c.Admit && !c.isBegin() { // an approval alone does not start a call
 		prepared.OnPermit = events.OnPermitAdmit
 	}
-	if t.s.Format() >= formatWithTraceparent {
+	if tx.s.Format() >= formatWithTraceparent {
 		prepared.Traceparent = c.Traceparent
 	}
-	if t.s.Format() >= formatWithTracestate {
+	if tx.s.Format() >= formatWithTracestate {
 		prepared.Tracestate = c.Tracestate
 	}
-	if t.s.Format() >= formatWithRequestedExpiry {
+	if tx.s.Format() >= formatWithRequestedExpiry {
 		prepared.RequestedExpiry = requested
 	}
 	return prepared, nil
 }
 
 // chooseContract returns the version of the operation that the request names, if it can take a new effect.
-func (c Prepare) chooseContract(t *draft) (*operation.Contract, *wire.Error) {
+func (c Prepare) chooseContract(tx *draft) (*operation.Contract, *wire.Error) {
 	r := &c.Request
-	op := t.s.Operation(r.Operation, r.Version)
+	op := tx.s.Operation(r.Operation, r.Version)
 	switch {
-	case op == nil && len(t.s.rules.versions[r.Operation]) > 0 && r.Version == 0:
+	case op == nil && len(tx.s.rules.versions[r.Operation]) > 0 && r.Version == 0:
 		return nil, wire.FieldError(wire.OperationRetired, "operation", "every version of this operation has been retired")
 	case op == nil:
 		return nil, wire.FieldError(wire.UnknownOperation, "operation", "no such operation or version is registered")
@@ -319,13 +319,13 @@ func (c Prepare) chooseContract(t *draft) (*operation.Contract, *wire.Error) {
 	if refusal := c.checkPerformer(op); refusal != nil {
 		return nil, refusal
 	}
-	if r.Subject != nil && t.s.Format() < formatWithSubjects {
+	if r.Subject != nil && tx.s.Format() < formatWithSubjects {
 		return nil, wire.FieldError(wire.Unsupported, "subject", "specifying a subject requires log format 2; run effectd ledger upgrade")
 	}
-	if refusal := t.checkRecognized(op.Contract); refusal != nil {
+	if refusal := tx.checkRecognized(op.Contract); refusal != nil {
 		return nil, refusal
 	}
-	if c.Queued != 0 && t.s.deduplicatedUntil(t.s.head.Gap, op.Contract, c.Queued) <= t.in.At {
+	if c.Queued != 0 && tx.s.deduplicatedUntil(tx.s.head.Gap, op.Contract, c.Queued) <= tx.in.At {
 		return nil, wire.FieldError(wire.Unsupported, "operation", "the request was already in the queue when part of the "+
 			"ledger's history was lost, so it may have taken effect; check with the service, and resubmit the "+
 			"request only if it did not take effect")
@@ -334,7 +334,7 @@ func (c Prepare) chooseContract(t *draft) (*operation.Contract, *wire.Error) {
 }
 
 // bindTerms validates the payload, and returns a binding with only the members that follow from it and the contract.
-func (c Prepare) bindTerms(t *draft, contract *operation.Contract) (events.Binding, *wire.Error) {
+func (c Prepare) bindTerms(tx *draft, contract *operation.Contract) (events.Binding, *wire.Error) {
 	r := &c.Request
 	if refusal := c.validate(contract); refusal != nil {
 		return events.Binding{}, refusal
@@ -344,11 +344,11 @@ func (c Prepare) bindTerms(t *draft, contract *operation.Contract) (events.Bindi
 	} else if err != nil {
 		return events.Binding{}, wire.FieldError(wire.PreconditionUnsupported, "precondition", err.Error())
 	}
-	references, refusal := t.resolveReferences(c, contract)
+	references, refusal := tx.resolveReferences(c, contract)
 	if refusal != nil {
 		return events.Binding{}, refusal
 	}
-	terms := c.computeTerms(contract, t.s.keyContract(contract), references)
+	terms := c.computeTerms(contract, tx.s.keyContract(contract), references)
 	if terms.refusal != nil {
 		return events.Binding{}, terms.refusal
 	}
@@ -366,27 +366,27 @@ func (c Prepare) bindTerms(t *draft, contract *operation.Contract) (events.Bindi
 
 // buildBinding completes the result of [Prepare.bindTerms]. It gives the effect its ID and its idempotency key, and
 // ties it to the frozen payload and the sealed context in p.
-func (c Prepare) buildBinding(t *draft, b events.Binding, p *events.Prepared) events.Binding {
-	b.V, b.EffectID = events.Format, events.EffectID(t.nextID())
+func (c Prepare) buildBinding(tx *draft, b events.Binding, p *events.Prepared) events.Binding {
+	b.V, b.EffectID = events.Format, events.EffectID(tx.nextID())
 	b.PayloadSHA256, b.ContextSHA256 = p.Binding.PayloadSHA256, events.DigestOf(&p.Context)
-	b.TaskID, b.PolicyRevision = c.Request.TaskID, t.s.rules.revision
-	b.IdempotencyKey = t.s.idempotencyKey(b.EffectID, b.PayloadSHA256, &p.Context)
+	b.TaskID, b.PolicyRevision = c.Request.TaskID, tx.s.rules.revision
+	b.IdempotencyKey = tx.s.idempotencyKey(b.EffectID, b.PayloadSHA256, &p.Context)
 	if c.previous != nil {
 		b.Retry, b.IdempotencyKey = c.previous.nextRetry(), c.previous.Prepared.Binding.IdempotencyKey
 	}
 	if c.replaced != nil {
-		t.s.linkReplacement(&b, c.replaced, t.in.At)
+		tx.s.linkReplacement(&b, c.replaced, tx.in.At)
 	}
 	return b
 }
 
 // evaluateAndEmit evaluates the policy for a binding and emits the resulting events.
-func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *events.Prepared) *wire.Error {
+func (c Prepare) evaluateAndEmit(tx *draft, user events.User, chain []*Task, p *events.Prepared) *wire.Error {
 	about := &Effect{ID: p.Binding.EffectID, Tenant: c.Tenant, Principal: c.Principal, Prepared: p}
-	t.verdict = c.evaluatePolicy(t.s, user, about, t.s.contract(&p.Binding).Contract)
-	permit, approvalRequest, ends := t.authorizeNew(about, user, chain, c.Credential)
+	tx.verdict = c.evaluatePolicy(tx.s, user, about, tx.s.contract(&p.Binding).Contract)
+	permit, approvalRequest, ends := tx.authorizeNew(about, user, chain, c.Credential)
 	if permit != nil {
-		if refusal := t.checkUnreviewedCall(about); refusal != nil {
+		if refusal := tx.checkUnreviewedCall(about); refusal != nil {
 			return refusal
 		}
 	}
@@ -394,100 +394,100 @@ func (c Prepare) evaluateAndEmit(t *draft, user events.User, chain []*Task, p *e
 	// Attach a preview if someone will review the effect before it is committed.
 	awaitsProducer := permit != nil && !c.Admit
 	if approvalRequest != nil || awaitsProducer {
-		needsPreview = c.attachPreview(t, user, about)
+		needsPreview = c.attachPreview(tx, user, about)
 	}
-	prepared, permitted := t.encodeEvent(eventEnvelope{actor: c.Actor(), effect: about}, *p), encodedEvent{}
+	prepared, permitted := tx.encodeEvent(eventEnvelope{actor: c.Actor(), effect: about}, *p), encodedEvent{}
 	if permit != nil {
-		permitted = t.encodeEvent(eventEnvelope{actor: events.SystemActor, effect: about}, events.Permitted{Permit: *permit})
+		permitted = tx.encodeEvent(eventEnvelope{actor: events.SystemActor, effect: about}, events.Permitted{Permit: *permit})
 	}
-	if refusal := t.checkCapacity(about, int64(len(prepared.encoded)), int64(len(permitted.encoded)), approvalRequest); refusal != nil {
+	if refusal := tx.checkCapacity(about, int64(len(prepared.encoded)), int64(len(permitted.encoded)), approvalRequest); refusal != nil {
 		return refusal
 	}
-	if refusal := c.checkQuota(t, about, permit, ends); refusal != nil {
+	if refusal := c.checkQuota(tx, about, permit, ends); refusal != nil {
 		return refusal
 	}
 	if needsPreview != nil {
-		t.d.Preview, t.d.References = needsPreview, p.Binding.References
+		tx.d.Preview, tx.d.References = needsPreview, p.Binding.References
 		return nil
 	}
-	if permit != nil && t.requestCredential(c.Credential, t.s.contract(&p.Binding).Contract) {
+	if permit != nil && tx.requestCredential(c.Credential, tx.s.contract(&p.Binding).Contract) {
 		return nil
 	}
 	if p.PayloadRef != "" {
 		// The payload of a refused effect is needed only if its request can still be sent.
-		canBeReissued := ends == events.ReasonPolicyDenied && !c.isBegin() && t.s.survivesPolicyDenial(about)
+		canBeReissued := ends == events.ReasonPolicyDenied && !c.isBegin() && tx.s.survivesPolicyDenial(about)
 		isNeeded := ends == "" || ends == events.ReasonExpired || canBeReissued
-		t.d.Seal = !c.Sealing.Stored && isNeeded
-		if t.d.Seal {
+		tx.d.Seal = !c.Sealing.Stored && isNeeded
+		if tx.d.Seal {
 			return nil
 		}
 	}
 	// Most decisions emit three events: prepared, permitted and admitted.
-	t.d.Events, t.d.Encoded = slices.Grow(t.d.Events, 3), slices.Grow(t.d.Encoded, 3)
-	t.push(prepared)
-	e := t.s.Effect(about.ID)
-	t.d.EffectID = e.ID
+	tx.d.Events, tx.d.Encoded = slices.Grow(tx.d.Events, 3), slices.Grow(tx.d.Encoded, 3)
+	tx.push(prepared)
+	e := tx.s.Effect(about.ID)
+	tx.d.EffectID = e.ID
 	switch {
 	case approvalRequest != nil:
 		return nil
 	case permit == nil:
-		t.terminateEffect(e, events.SystemActor, ends)
-		t.recordRevealedKey(e.Tenant, e.Operation(), t.s.stepKeysOf(e), e.BusinessKey())
+		tx.terminateEffect(e, events.SystemActor, ends)
+		tx.recordRevealedKey(e.Tenant, e.Operation(), tx.s.stepKeysOf(e), e.BusinessKey())
 		if c.Admit {
 			return RefusalError(ends)
 		}
 		return nil
 	}
-	t.push(permitted)
+	tx.push(permitted)
 	if c.Admit {
 		// The other admission checks have already passed above.
-		return t.consumePermit(t.s.Effect(e.ID), e.Actor())
+		return tx.consumePermit(tx.s.Effect(e.ID), e.Actor())
 	}
 	return nil
 }
 
 // authorizeNew applies the policy's verdict and the owner's controls to a new effect. It returns exactly
 // one of a permit, the request for an approval, and the reason for a refusal.
-func (t *draft) authorizeNew(e *Effect, producer events.User, chain []*Task, credential Credential) (*events.Permit, *policy.Request, events.Reason) {
-	permit := t.issuePolicyPermit(e, chain, credential)
-	if permit == nil && t.verdict.approvalRequest == nil {
+func (tx *draft) authorizeNew(e *Effect, producer events.User, chain []*Task, credential Credential) (*events.Permit, *policy.Request, events.Reason) {
+	permit := tx.issuePolicyPermit(e, chain, credential)
+	if permit == nil && tx.verdict.approvalRequest == nil {
 		return nil, nil, events.ReasonPolicyDenied
 	}
-	switch controls := t.applyControls(e, producer); {
+	switch controls := tx.applyControls(e, producer); {
 	case controls.refusal != "":
 		return nil, nil, controls.refusal
-	case e.ExpiresAt() <= t.in.At: // it has expired in the queue
+	case e.ExpiresAt() <= tx.in.At: // it has expired in the queue
 		return nil, nil, events.ReasonExpired
 	case controls.waits:
-		_, request := t.s.evaluateApprovalRequest(e, producer)
+		_, request := tx.s.evaluateApprovalRequest(e, producer)
 		return nil, &request, ""
 	}
-	return permit, t.verdict.approvalRequest, ""
+	return permit, tx.verdict.approvalRequest, ""
 }
 
 // checkCapacity checks that a new effect fits within the ledger's limits, given the
 // sizes of its `prepared` and `permitted` events. The ledger never removes live records to free
 // space. Once an effect has a permit, its later events are never refused for lack of space.
-func (t *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequest *policy.Request) *wire.Error {
-	limits, live := t.s.head.Limits, t.s.Held()+prepared+permitted+t.s.admissionSpace(e)
+func (tx *draft) checkCapacity(e *Effect, prepared, permitted int64, approvalRequest *policy.Request) *wire.Error {
+	limits, live := tx.s.head.Limits, tx.s.Held()+prepared+permitted+tx.s.admissionSpace(e)
 	largest := max(prepared, permitted)
 	// Estimate the size of the approval record, which will contain the policy request and an
 	// escaped copy of the approver's statement.
 	if approvalRequest != nil {
-		statement := t.s.buildApprovalStatement(e, policy.DecisionApprove, "", 0).Text()
+		statement := tx.s.buildApprovalStatement(e, policy.DecisionApprove, "", 0).Text()
 		size := len(approvalRequest.JSON()) + 2*len(statement) + 8192
-		if lifts := t.s.requiredLifts(e, t.in.At); !lifts.IsZero() {
+		if lifts := tx.s.requiredLifts(e, tx.in.At); !lifts.IsZero() {
 			// The lifted controls appear in both the statement and the authorization.
 			size += 3 * encodedSize(&lifts)
 		}
 		largest = max(largest, int64(size))
 	}
 	switch {
-	case t.exceedsRecordLimit(largest):
-		return t.recordTooLarge("payload", "the encoded record")
-	case limits.EffectRecords > 0 && t.s.records >= limits.EffectRecords:
+	case tx.exceedsRecordLimit(largest):
+		return tx.recordTooLarge("payload", "the encoded record")
+	case limits.EffectRecords > 0 && tx.s.records >= limits.EffectRecords:
 		return wire.NewError(wire.CapacityExhausted, "the ledger has reached its maximum number of effect records")
-	case limits.LiveBytes > 0 && live > limits.LiveBytes-t.s.backlogReserve(e.Actor()):
+	case limits.LiveBytes > 0 && live > limits.LiveBytes-tx.s.backlogReserve(e.Actor()):
 		return liveBytesError()
 	}
 	return nil

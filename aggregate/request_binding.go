@@ -35,11 +35,11 @@ func (s *State) hasOtherAuthSource(e *Effect, tokenID string) bool {
 
 // checkToken refuses a request whose bearer token has been revoked or has expired since the node
 // checked it.
-func (t *draft) checkToken(c Caller, id string) *wire.Error {
+func (tx *draft) checkToken(c Caller, id string) *wire.Error {
 	if id == "" {
 		return nil
 	}
-	if token, known := t.s.Token(id); !known || token.User != c.Actor() || token.Expired(t.s.wallNow(t.in.At)) {
+	if token, known := tx.s.Token(id); !known || token.User != c.Actor() || token.Expired(tx.s.wallNow(tx.in.At)) {
 		return wire.NewError(wire.Unauthenticated, "the token has expired or was revoked")
 	}
 	return nil
@@ -174,12 +174,12 @@ func describeMissingGuarantees(c *operation.Contract, lacks []events.Guarantee, 
 
 // checkGuaranteesSupported returns an error if the request specifies required guarantees but the
 // log format cannot record them.
-func (t *draft) checkGuaranteesSupported(wanted []events.Guarantee) *wire.Error {
-	if len(wanted) > 0 && t.s.Format() < formatWithRequiredGuarantees {
+func (tx *draft) checkGuaranteesSupported(wanted []events.Guarantee) *wire.Error {
+	if len(wanted) > 0 && tx.s.Format() < formatWithRequiredGuarantees {
 		return wire.FieldError(wire.Unsupported, "require", "requesting guarantees requires log format 2; run effectd ledger upgrade")
 	}
 	if slices.Contains(wanted, events.GuaranteeSentByNode) {
-		return t.requireFormat(formatWithSentByNode, "require")
+		return tx.requireFormat(formatWithSentByNode, "require")
 	}
 	return nil
 }
@@ -252,14 +252,14 @@ type Reading struct {
 //
 // If the preview has not been fetched yet, attachPreview returns the contract that defines the
 // preview, so that the caller can fetch it.
-func (c Prepare) attachPreview(t *draft, user events.User, e *Effect) *operation.Contract {
-	contract := t.s.contract(&e.Prepared.Binding).Contract
+func (c Prepare) attachPreview(tx *draft, user events.User, e *Effect) *operation.Contract {
+	contract := tx.s.contract(&e.Prepared.Binding).Contract
 	if contract.Preview == nil {
 		return nil
 	}
 	r := c.Reading
-	if allowed, _ := t.s.authorize(policy.ActionPreview, user, contract, t.s.policyContext(e, contract)); !allowed.Allow {
-		r = Reading{By: contract.Digest, At: t.in.At, Failed: NotPreviewed}
+	if allowed, _ := tx.s.authorize(policy.ActionPreview, user, contract, tx.s.policyContext(e, contract)); !allowed.Allow {
+		r = Reading{By: contract.Digest, At: tx.in.At, Failed: NotPreviewed}
 	}
 	if r.By != contract.Digest {
 		return contract
@@ -284,22 +284,22 @@ func (s *State) isReadOnly(e *Effect) bool {
 // settleReadOnly settles a claimed read-only effect whose send was inconclusive. The outcome is
 // no_effect, because the contract states that the operation changes nothing. The reason records why
 // the send was inconclusive.
-func (t *draft) settleReadOnly(e *Effect, why events.Reason, evidence events.Evidence, auditIncomplete bool) {
-	t.settleWithEvidence(e, events.SystemActor, Result{Outcome: events.OutcomeNoEffect, Reason: why, Evidence: evidence},
+func (tx *draft) settleReadOnly(e *Effect, why events.Reason, evidence events.Evidence, auditIncomplete bool) {
+	tx.settleWithEvidence(e, events.SystemActor, Result{Outcome: events.OutcomeNoEffect, Reason: why, Evidence: evidence},
 		settleOptions{auditIncomplete: auditIncomplete})
 }
 
 // policyRefusal returns the policies that forbid e, together with their reasons. It returns nil if
 // no policy forbids the effect, or if the log format is too old to record this information.
-func (t *draft) policyRefusal(e *Effect) *events.Refusal {
-	if t.isEvaluating(e) {
-		return t.verdict.refusal
+func (tx *draft) policyRefusal(e *Effect) *events.Refusal {
+	if tx.isEvaluating(e) {
+		return tx.verdict.refusal
 	}
-	return t.s.forbiddingPolicies(e)
+	return tx.s.forbiddingPolicies(e)
 }
 
 // isEvaluating reports whether this decision has prepared e, and so has the policy's verdict on it.
-func (t *draft) isEvaluating(e *Effect) bool { return t.verdict != nil && t.d.EffectID == e.ID }
+func (tx *draft) isEvaluating(e *Effect) bool { return tx.verdict != nil && tx.d.EffectID == e.ID }
 
 // forbiddingPolicies is [draft.policyRefusal] for an effect that was prepared earlier.
 func (s *State) forbiddingPolicies(e *Effect) *events.Refusal {

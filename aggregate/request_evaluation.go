@@ -54,10 +54,10 @@ type verdict struct {
 //
 // Evaluate is only an optimization: the returned command always produces the same decision as c.
 func (s *State) Evaluate(c Prepare) Prepare {
-	t := &draft{s: s}
+	tx := &draft{s: s}
 	user, known := s.User(c.Actor())
 	op := s.Operation(c.Request.Operation, c.Request.Version)
-	if !known || op == nil || t.exceedsRecordLimit(int64(len(c.Request.Payload))) {
+	if !known || op == nil || tx.exceedsRecordLimit(int64(len(c.Request.Payload))) {
 		return c
 	}
 	contract := op.Contract
@@ -67,10 +67,10 @@ func (s *State) Evaluate(c Prepare) Prepare {
 		return c
 	}
 	if len(contract.ReferenceFields()) > 0 {
-		t.s = s.Reading()
+		tx.s = s.Reading()
 	}
 	var refusal *wire.Error
-	x.references, refusal = t.resolveReferences(c, contract)
+	x.references, refusal = tx.resolveReferences(c, contract)
 	if refusal != nil {
 		return c
 	}
@@ -181,12 +181,12 @@ func (s *State) policyVerdict(user events.User, contract *operation.Contract, se
 
 // denialErrors returns the policy evaluation errors to record when e is denied by the policy. It
 // returns nil if e is being ended for any other reason.
-func (t *draft) denialErrors(e *Effect, reason events.Reason) []events.PolicyError {
+func (tx *draft) denialErrors(e *Effect, reason events.Reason) []events.PolicyError {
 	switch {
 	case reason != events.ReasonPolicyDenied:
 		return nil
-	case t.verdict != nil && t.d.EffectID == e.ID:
-		return t.verdict.errors
+	case tx.verdict != nil && tx.d.EffectID == e.ID:
+		return tx.verdict.errors
 	}
-	return t.s.policyErrors(e)
+	return tx.s.policyErrors(e)
 }

@@ -16,9 +16,9 @@ import (
 // the contract reads from them. It fails if such an effect was collected or is not visible to the
 // caller, or if the contract relies on it and it was revised. A retry reuses the values of the
 // previous attempt.
-func (t *draft) resolveReferences(c Prepare, contract *operation.Contract) (events.References, *wire.Error) {
+func (tx *draft) resolveReferences(c Prepare, contract *operation.Contract) (events.References, *wire.Error) {
 	if c.previous != nil {
-		if t.s.reliesOnRevised(c.previous) {
+		if tx.s.reliesOnRevised(c.previous) {
 			return nil, RefusalError(events.ReasonConditionUnmet)
 		}
 		return c.previous.Prepared.Binding.References, nil
@@ -26,8 +26,8 @@ func (t *draft) resolveReferences(c Prepare, contract *operation.Contract) (even
 	var all events.References
 	relies := contract.ReliesOnReferences()
 	for _, r := range contract.References(contract.Exposed(c.Payload)) {
-		named := t.s.Effect(r.Effect)
-		if !t.s.MaySee(c.Caller, named) {
+		named := tx.s.Effect(r.Effect)
+		if !tx.s.MaySee(c.Caller, named) {
 			return nil, wire.FieldError(wire.UnknownEffect, "payload/"+r.Field, "the value does not refer to one of your "+
 				"effects, or that effect has been garbage-collected")
 		}
@@ -38,7 +38,7 @@ func (t *draft) resolveReferences(c Prepare, contract *operation.Contract) (even
 		if !relies && !contract.ReadsReferences() {
 			continue
 		}
-		if later := t.s.RetriedAs(named.Tenant, named.Prepared.Context.RunID, named.Prepared.Context.CausalID); later != "" {
+		if later := tx.s.RetriedAs(named.Tenant, named.Prepared.Context.RunID, named.Prepared.Context.CausalID); later != "" {
 			return nil, wire.FieldError(wire.ConditionUnmet, "payload/"+r.Field, "the value refers to an attempt that had no "+
 				"effect and has been retried; refer to the later attempt, "+string(later))
 		}

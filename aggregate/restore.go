@@ -46,9 +46,9 @@ func (s *State) HasGapDuring(since, until events.Instant) bool {
 }
 
 // decide records the location from which the ledger resumes writing.
-func (c ConfirmPlace) decide(t *draft) *wire.Error {
-	h := t.s.head
-	if t.s.Format() < formatWithGaps {
+func (c ConfirmPlace) decide(tx *draft) *wire.Error {
+	h := tx.s.head
+	if tx.s.Format() < formatWithGaps {
 		if c.HistoryMissing || len(c.Place.Allowed) > 0 {
 			return wire.NewError(wire.Unsupported, "recording a gap in the ledger's history requires log format 2; run "+
 				"effectd ledger upgrade")
@@ -59,7 +59,7 @@ func (c ConfirmPlace) decide(t *draft) *wire.Error {
 	if c.HistoryMissing {
 		recovered.HistoryMissing, recovered.Since = true, c.Since
 	}
-	t.emit(systemSubject, recovered)
+	tx.emit(systemSubject, recovered)
 	return nil
 }
 
@@ -163,27 +163,27 @@ func (s *State) Astray(limit int) (out []events.EffectID) {
 // effect was sent, its cost was covered by a budget increase that is missing from this log.
 // Reserving the cost against the old budget would block the task unnecessarily, so nothing is
 // reserved.
-func (c LoseTrack) decide(t *draft) *wire.Error {
-	for _, id := range t.s.Astray(c.Limit) {
-		e := t.s.Effect(id)
+func (c LoseTrack) decide(tx *draft) *wire.Error {
+	for _, id := range tx.s.Astray(c.Limit) {
+		e := tx.s.Effect(id)
 		if e == nil { // it cannot be read, so the decision is discarded
 			return nil
 		}
-		t.loseTrack(e)
+		tx.loseTrack(e)
 	}
 	return nil
 }
 
-func (t *draft) loseTrack(e *Effect) *Effect {
-	unknown := events.Unknown{Reason: events.ReasonHistoryMissing, Evidence: &events.Evidence{Source: "ledger", At: t.in.At,
+func (tx *draft) loseTrack(e *Effect) *Effect {
+	unknown := events.Unknown{Reason: events.ReasonHistoryMissing, Evidence: &events.Evidence{Source: "ledger", At: tx.in.At,
 		Detail: "the effect may have been sent, because it was still open when a gap in the ledger's history began"}}
 	if e.Admission == nil {
-		unknown.Reservation = &events.Reservation{ReservationID: events.ReservationID(t.nextID())}
-		if !t.s.needsAmendment(e) {
-			unknown.Reservation.Lines = reservationLines(e, t.s.taskWithAncestors(e.Tenant, e.TaskID()))
+		unknown.Reservation = &events.Reservation{ReservationID: events.ReservationID(tx.nextID())}
+		if !tx.s.needsAmendment(e) {
+			unknown.Reservation.Lines = reservationLines(e, tx.s.taskWithAncestors(e.Tenant, e.TaskID()))
 		}
 	}
-	return t.emitEffectEvent(e, events.SystemActor, unknown)
+	return tx.emitEffectEvent(e, events.SystemActor, unknown)
 }
 
 // Never is an instant that is never reached.
@@ -235,12 +235,12 @@ func (s *State) deduplicatedUntil(g *Gap, c *operation.Contract, requested event
 }
 
 // checkRecognized refuses a new effect once the time that [State.Recognized] returns has passed.
-func (t *draft) checkRecognized(c *operation.Contract) *wire.Error {
-	recognized := t.s.Recognized(c)
-	if recognized <= t.in.At && t.s.keyContract(c).Unique != nil {
+func (tx *draft) checkRecognized(c *operation.Contract) *wire.Error {
+	recognized := tx.s.Recognized(c)
+	if recognized <= tx.in.At && tx.s.keyContract(c).Unique != nil {
 		return wire.FieldError(wire.Unsupported, "operation", "cannot check for duplicate business keys, because part of the ledger's history is missing; the owner can run "+HowToUnblock(c.Name))
 	}
-	if recognized <= t.in.At {
+	if recognized <= tx.in.At {
 		return wire.FieldError(wire.Unsupported, "operation", "part of the ledger's history is missing, so this request could duplicate an effect that was sent during the missing period; the owner can run "+HowToUnblock(c.Name))
 	}
 	return nil
@@ -286,16 +286,16 @@ type RecoverLedger struct {
 }
 
 // decide records the fingerprint of the new store, which pins the ledger to that store.
-func (c RecoverLedger) decide(t *draft) *wire.Error {
-	h := t.s.head
+func (c RecoverLedger) decide(tx *draft) *wire.Error {
+	h := tx.s.head
 	if h.LedgerID == "" || h.Fingerprint == c.Fingerprint && !c.HistoryMissing {
 		return wire.NewError(wire.LedgerUntrusted, "cannot record a recovery: the log is empty or already belongs to this store")
 	}
 	recovered := events.LedgerRecovered{From: c.From, LastGood: h.Last, OldFingerprint: h.Fingerprint, NewFingerprint: c.Fingerprint}
-	if c.HistoryMissing && t.s.Format() >= formatWithGaps {
+	if c.HistoryMissing && tx.s.Format() >= formatWithGaps {
 		recovered.HistoryMissing, recovered.Since = true, min(cmp.Or(c.Since, h.Time), h.Time)
 	}
-	t.emit(systemSubject, recovered)
+	tx.emit(systemSubject, recovered)
 	return nil
 }
 
@@ -322,12 +322,12 @@ func (h Head) Generation() events.Instant {
 // before log format 4, in which neither is required.
 type ForgetMark struct{ Mark events.MarkForgotten }
 
-func (c ForgetMark) decide(t *draft) *wire.Error {
+func (c ForgetMark) decide(tx *draft) *wire.Error {
 	if c.Mark.Mark != "backup" && c.Mark.Mark != "archive" {
 		return wire.NewError(wire.InvalidRequest, "only the backup and the archive can be forgotten")
 	}
-	if t.s.Format() >= formatWithForgottenMarks {
-		t.emit(systemSubject, c.Mark)
+	if tx.s.Format() >= formatWithForgottenMarks {
+		tx.emit(systemSubject, c.Mark)
 	}
 	return nil
 }

@@ -91,41 +91,41 @@ func chunkKeys(keys []string, room int) (chunks [][]string) {
 	return chunks
 }
 
-func (c RecordAlreadySent) decide(t *draft) *wire.Error {
-	if refusal := c.check(t); refusal != nil {
+func (c RecordAlreadySent) decide(tx *draft) *wire.Error {
+	if refusal := c.check(tx); refusal != nil {
 		return refusal
 	}
 	d := events.AlreadySent{Removed: c.Remove, Tenant: c.Tenant}
 	d.IdempotencyKeys = slices.DeleteFunc(slices.Clone(c.IdempotencyKeys), func(key string) bool {
-		return c.isRedundant(t.s.sentKey(sentIdempotencyKeyID(c.Operation, key)))
+		return c.isRedundant(tx.s.sentKey(sentIdempotencyKeyID(c.Operation, key)))
 	})
 	d.BusinessKeys = slices.DeleteFunc(slices.Clone(c.BusinessKeys), func(key string) bool {
-		return c.isRedundant(t.s.sentKey(sentBusinessKeyID(c.Tenant, c.Operation, key)))
+		return c.isRedundant(tx.s.sentKey(sentBusinessKeyID(c.Tenant, c.Operation, key)))
 	})
-	t.d.Repeat = len(d.IdempotencyKeys)+len(d.BusinessKeys) == 0
-	if t.d.Repeat {
+	tx.d.Repeat = len(d.IdempotencyKeys)+len(d.BusinessKeys) == 0
+	if tx.d.Repeat {
 		return nil
 	}
 	if len(d.BusinessKeys) > 0 && !c.Remove {
-		d.Until = t.s.sentKeyLapse(c.Operation, t.in.At)
+		d.Until = tx.s.sentKeyLapse(c.Operation, tx.in.At)
 	}
 	about := systemSubject
 	about.operation = c.Operation
-	if t.exceedsRecordLimit(t.maxEventSize(about, d)) {
-		return t.recordTooLarge("keys", "the list of keys")
+	if tx.exceedsRecordLimit(tx.maxEventSize(about, d)) {
+		return tx.recordTooLarge("keys", "the list of keys")
 	}
-	t.emit(about, d)
+	tx.emit(about, d)
 	return nil
 }
 
-func (c RecordAlreadySent) check(t *draft) *wire.Error {
+func (c RecordAlreadySent) check(tx *draft) *wire.Error {
 	switch {
 	case slices.ContainsFunc(c.IdempotencyKeys, func(key string) bool { return operation.KeyFingerprint(key) == "" }):
 		return wire.FieldError(wire.InvalidRequest, "keys", "one of the idempotency keys is malformed")
 	case slices.ContainsFunc(c.BusinessKeys, func(key string) bool { return !operation.IsBusinessKey(key) }):
 		return wire.FieldError(wire.InvalidRequest, "keys", "one of the business keys is malformed or not normalized")
 	}
-	return t.requireFormat(formatWithAlreadySent, "keys")
+	return tx.requireFormat(formatWithAlreadySent, "keys")
 }
 
 // isRedundant reports whether c would leave a key as it is.
@@ -194,42 +194,42 @@ func (s *State) isAnySent(ids []string, at events.Instant) bool {
 
 // recordRevealedKey records the business key of a request whose idempotency key was already sent,
 // so that no other step repeats the action.
-func (t *draft) recordRevealedKey(tenant events.Tenant, o events.OperationName, stepKeys []string, key string) {
-	if key == "" || !t.s.hasSentKeys(o) {
+func (tx *draft) recordRevealedKey(tenant events.Tenant, o events.OperationName, stepKeys []string, key string) {
+	if key == "" || !tx.s.hasSentKeys(o) {
 		return
 	}
-	step, sent := t.s.findSentKey(o, stepKeys)
+	step, sent := tx.s.findSentKey(o, stepKeys)
 	if sent == nil {
 		return
 	}
 	// A record for all tenants is not enough, because the owner may remove it for another tenant's sake.
-	if t.s.sentKey(sentBusinessKeyID(tenant, o, key)).isActive(t.s.head.Clock, t.in.At) {
+	if tx.s.sentKey(sentBusinessKeyID(tenant, o, key)).isActive(tx.s.head.Clock, tx.in.At) {
 		return
 	}
 	about := systemSubject
 	about.operation = o
-	t.emit(about, events.AlreadySent{IdempotencyKeys: []string{step}, BusinessKeys: []string{key}, Tenant: tenant,
-		Until: t.s.sentKeyLapse(o, t.in.At)})
+	tx.emit(about, events.AlreadySent{IdempotencyKeys: []string{step}, BusinessKeys: []string{key}, Tenant: tenant,
+		Until: tx.s.sentKeyLapse(o, tx.in.At)})
 }
 
 // revealWithoutEffect reveals the business key of a request that was refused before it became an
 // effect, for example because its task was lost in the gap. Such a step stays free for any payload,
 // so it can reveal only one key.
-func (c Prepare) revealWithoutEffect(t *draft) {
+func (c Prepare) revealWithoutEffect(tx *draft) {
 	r := &c.Request
-	op := t.s.Operation(r.Operation, r.Version)
-	if op == nil || !t.s.hasSentKeys(r.Operation) || t.checkToken(c.Caller, c.TokenID) != nil {
+	op := tx.s.Operation(r.Operation, r.Version)
+	if op == nil || !tx.s.hasSentKeys(r.Operation) || tx.checkToken(c.Caller, c.TokenID) != nil {
 		return
 	}
-	stepKeys := t.s.stepKeys(t.s.stepKey(c.Tenant, *r.RunID, *r.CausalID, 0), c.Tenant, *r.RunID, *r.CausalID)
-	if _, sent := t.s.findSentKey(r.Operation, stepKeys); sent == nil || sent.HasRevealed {
+	stepKeys := tx.s.stepKeys(tx.s.stepKey(c.Tenant, *r.RunID, *r.CausalID, 0), c.Tenant, *r.RunID, *r.CausalID)
+	if _, sent := tx.s.findSentKey(r.Operation, stepKeys); sent == nil || sent.HasRevealed {
 		return
 	}
-	if t.exceedsRecordLimit(int64(len(r.Payload))) || c.validate(op.Contract) != nil {
+	if tx.exceedsRecordLimit(int64(len(r.Payload))) || c.validate(op.Contract) != nil {
 		return
 	}
-	if key, err := businessKeyOf(t.s.keyContract(op.Contract), op.Contract, c.Payload); err == nil {
-		t.recordRevealedKey(c.Tenant, r.Operation, stepKeys, key)
+	if key, err := businessKeyOf(tx.s.keyContract(op.Contract), op.Contract, c.Payload); err == nil {
+		tx.recordRevealedKey(c.Tenant, r.Operation, stepKeys, key)
 	}
 }
 

@@ -37,37 +37,37 @@ import (
 
 // decide records the result of a claimed send. A proven outcome settles the effect, and any other
 // result makes it unknown (invariant A7).
-func (c Report) decide(t *draft) *wire.Error {
-	e := t.s.Effect(c.EffectID)
+func (c Report) decide(tx *draft) *wire.Error {
+	e := tx.s.Effect(c.EffectID)
 	if e == nil || e.Claim == nil || e.IntentSHA256() != c.IntentSHA256 {
 		return wire.NoSuchEffect()
 	}
 	if DigestNonce(c.Nonce) != e.Claim.NonceSHA256 {
 		return wire.NewError(wire.Forbidden, "the result was reported by a dispatcher other than the one that claimed the effect")
 	}
-	t.d.EffectID, t.mayRepeat = e.ID, true
+	tx.d.EffectID, tx.mayRepeat = e.ID, true
 	over := c.Result.isQuiescent()
-	if t.s.Format() < formatWithCleanup {
+	if tx.s.Format() < formatWithCleanup {
 		c.Result.Evidence.Cleanup = nil
 	}
-	c.Result = t.enforceRequiredEvidence(e, t.s.sanitizeResult(e, c.Result))
-	passing := t.s.trimInconclusive(c.Result).Evidence
+	c.Result = tx.enforceRequiredEvidence(e, tx.s.sanitizeResult(e, c.Result))
+	passing := tx.s.trimInconclusive(c.Result).Evidence
 	known := e.hasEvidence(c.Result.Evidence) || e.hasEvidence(passing)
 	switch {
 	case c.Result.Outcome != events.OutcomeUnknown:
-		t.settleWithEvidence(e, events.SystemActor, c.Result, settleOptions{late: e.State == wire.StateUnknown, auditIncomplete: c.AuditIncomplete})
-	case e.State == wire.StateDispatched && t.s.isReadOnly(e):
-		t.settleReadOnly(e, c.Result.Reason, passing, c.AuditIncomplete)
+		tx.settleWithEvidence(e, events.SystemActor, c.Result, settleOptions{late: e.State == wire.StateUnknown, auditIncomplete: c.AuditIncomplete})
+	case e.State == wire.StateDispatched && tx.s.isReadOnly(e):
+		tx.settleReadOnly(e, c.Result.Reason, passing, c.AuditIncomplete)
 	case e.State == wire.StateDispatched:
-		t.markUnknown(e, events.Unknown{Reason: c.Result.Reason, Evidence: &passing, SendEnded: over,
+		tx.markUnknown(e, events.Unknown{Reason: c.Result.Reason, Evidence: &passing, SendEnded: over,
 			AuditIncomplete: c.AuditIncomplete})
-		t.hasAdvanced = true
+		tx.hasAdvanced = true
 	}
 	if !c.AuditIncomplete {
 		return nil
 	}
-	if !known || t.wasStoredLate(e, c.Result) {
-		t.markSpooled(t.s.Effect(e.ID), c.Result.Outcome, passing)
+	if !known || tx.wasStoredLate(e, c.Result) {
+		tx.markSpooled(tx.s.Effect(e.ID), c.Result.Outcome, passing)
 	}
 	return nil
 }
@@ -83,46 +83,46 @@ type settleOptions struct {
 // settleWithEvidence settles an effect with typed evidence. The first settlement wins. Later
 // evidence is ignored if it agrees with the settlement, and is otherwise recorded as a
 // contradiction.
-func (t *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as settleOptions) {
+func (tx *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as settleOptions) {
 	if e.State == wire.StateSettled {
-		t.recordContradiction(e, actor, r)
+		tx.recordContradiction(e, actor, r)
 		return
 	}
 	if a := e.Running(); a != nil && a.AttemptID != as.attempt {
-		e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
+		e = tx.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
 	}
 	cost, overrun, invalid := chargedCost(e, r)
-	if r.Outcome == events.OutcomeNoEffect && e.Claim != nil && t.s.isReadOnly(e) {
+	if r.Outcome == events.OutcomeNoEffect && e.Claim != nil && tx.s.isReadOnly(e) {
 		// Charge for a read even if it failed, so that the budget limits the number of reads.
 		cost[UnitEffects] = 1
 	}
 	settled := events.Settled{Outcome: r.Outcome, Means: r.Means, Reason: r.Reason, Evidence: r.Evidence, Cost: cost,
 		CostInvalid: invalid, Overrun: overrun, ProviderRef: r.ProviderRef, Late: as.late, AuditIncomplete: as.auditIncomplete, AttemptID: as.attempt}
-	settled.StatedCost = t.s.statedCost(r)
-	if t.s.allowsRetry(e, r) {
+	settled.StatedCost = tx.s.statedCost(r)
+	if tx.s.allowsRetry(e, r) {
 		settled.Retry, settled.RetryAfterMS = true, min(max(r.RetryAfterMS, 0), wire.MaxMS)
 	}
 	if as.signed != nil {
 		settled.Statement, settled.Signature, settled.PublicKey = as.signed.Statement, as.signed.Signature, as.signed.PublicKey
 		settled.WebAuthn = as.signed.WebAuthn
 	}
-	t.keepTrying(t.emitEffectEvent(e, actor, settled))
-	t.hasAdvanced = true
+	tx.keepTrying(tx.emitEffectEvent(e, actor, settled))
+	tx.hasAdvanced = true
 }
 
 // decide settles an effect that was found to be unsendable before it was claimed.
-func (c Abandon) decide(t *draft) *wire.Error {
-	e := t.s.Effect(c.EffectID)
+func (c Abandon) decide(tx *draft) *wire.Error {
+	e := tx.s.Effect(c.EffectID)
 	if e == nil || e.Admission == nil || e.IntentSHA256() != c.IntentSHA256 {
 		return wire.NoSuchEffect()
 	}
-	t.d.EffectID = e.ID
+	tx.d.EffectID = e.ID
 	if e.State != wire.StateAdmitted {
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	}
-	t.emitEffectEvent(e, events.SystemActor, events.Settled{Outcome: events.OutcomeNoEffect, Reason: events.ReasonUnsendable,
-		Evidence: events.Evidence{Source: "ledger", At: t.in.At, Detail: c.Detail}, Cost: events.Amounts{}})
+	tx.emitEffectEvent(e, events.SystemActor, events.Settled{Outcome: events.OutcomeNoEffect, Reason: events.ReasonUnsendable,
+		Evidence: events.Evidence{Source: "ledger", At: tx.in.At, Detail: c.Detail}, Cost: events.Amounts{}})
 	return nil
 }
 
@@ -139,18 +139,18 @@ const maxConfirmDelay = 5 * time.Second
 // is still running, it must have been waiting for the log's acknowledgement all this time. The same
 // does not follow if the dispatcher has restarted, because it may simply have failed to delete the
 // spooled copy.
-func (t *draft) wasStoredLate(e *Effect, r Result) bool {
-	return t.s.Format() >= formatWithLateStorage && !t.s.hasIncarnationEnded(e.Claim.Dispatcher) && t.s.wallNow(t.in.At).Sub(r.Evidence.At) >= maxConfirmDelay
+func (tx *draft) wasStoredLate(e *Effect, r Result) bool {
+	return tx.s.Format() >= formatWithLateStorage && !tx.s.hasIncarnationEnded(e.Claim.Dispatcher) && tx.s.wallNow(tx.in.At).Sub(r.Evidence.At) >= maxConfirmDelay
 }
 
 // markSpooled records that an effect's result had to be stored in the local spool before it reached
 // the log. It does nothing if this has already been recorded for the effect.
-func (t *draft) markSpooled(e *Effect, o events.Outcome, evidence events.Evidence) {
-	if t.s.Format() < formatWithSpooled || e.AuditIncomplete() {
+func (tx *draft) markSpooled(e *Effect, o events.Outcome, evidence events.Evidence) {
+	if tx.s.Format() < formatWithSpooled || e.AuditIncomplete() {
 		return
 	}
-	t.emitEffectEvent(e, events.SystemActor, events.Spooled{Outcome: o, Evidence: evidence})
-	t.hasAdvanced = true
+	tx.emitEffectEvent(e, events.SystemActor, events.Spooled{Outcome: o, Evidence: evidence})
+	tx.hasAdvanced = true
 }
 
 // hasEvidence reports whether the log already contains the evidence, in which case a spooled result
@@ -176,28 +176,28 @@ func isSameEvidence(a, b events.Evidence) bool {
 
 // markUnknown records that a send has no proven outcome. The effect keeps its reservation (invariant
 // A6). An automatic pause is in the same entry, so that no effect can be claimed between the two events.
-func (t *draft) markUnknown(e *Effect, d events.Unknown) {
-	t.emitEffectEvent(e, events.SystemActor, d)
-	t.pauseAfterUnknown(e)
+func (tx *draft) markUnknown(e *Effect, d events.Unknown) {
+	tx.emitEffectEvent(e, events.SystemActor, d)
+	tx.pauseAfterUnknown(e)
 }
 
 // markLost marks an effect as unknown because its dispatcher will not report a result in time.
-func (t *draft) markLost(e *Effect) {
+func (tx *draft) markLost(e *Effect) {
 	if e.IsCall() {
-		t.markUnreported(e)
+		tx.markUnreported(e)
 		return
 	}
-	ended := t.s.hasIncarnationEnded(e.Claim.Dispatcher)
+	ended := tx.s.hasIncarnationEnded(e.Claim.Dispatcher)
 	detail := "the dispatcher did not report a result before the deadline"
 	if ended {
 		detail = "the process that claimed the effect has exited"
 	}
-	evidence := events.Evidence{Source: "ledger", At: t.in.At, Detail: detail}
-	if t.s.isReadOnly(e) {
-		t.settleReadOnly(e, events.ReasonDispatcherLost, evidence, false)
+	evidence := events.Evidence{Source: "ledger", At: tx.in.At, Detail: detail}
+	if tx.s.isReadOnly(e) {
+		tx.settleReadOnly(e, events.ReasonDispatcherLost, evidence, false)
 		return
 	}
-	t.markUnknown(e, events.Unknown{Reason: events.ReasonDispatcherLost, SendEnded: ended, Evidence: &evidence})
+	tx.markUnknown(e, events.Unknown{Reason: events.ReasonDispatcherLost, SendEnded: ended, Evidence: &evidence})
 }
 
 // Result is the result of a send, a query or a resubmission. A zero Outcome means that nothing is

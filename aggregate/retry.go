@@ -201,15 +201,15 @@ func (s *State) putsInDoubt(c, latest *Causal) bool {
 
 // stopStepIfInDoubt ends the latest attempt of a step that is in doubt, unless that attempt has been
 // claimed. It is called after new evidence about the attempt c. All earlier attempts have already ended.
-func (t *draft) stopStepIfInDoubt(c *Causal) {
-	attempts := t.s.step(c)
-	latest := t.s.Effect(attempts.latest().EffectID)
-	if !latest.isBeforeClaim() || !t.s.isContradicted(attempts) {
+func (tx *draft) stopStepIfInDoubt(c *Causal) {
+	attempts := tx.s.step(c)
+	latest := tx.s.Effect(attempts.latest().EffectID)
+	if !latest.isBeforeClaim() || !tx.s.isContradicted(attempts) {
 		return
 	}
-	latest = t.recordLapse(latest)
+	latest = tx.recordLapse(latest)
 	if latest.isBeforeClaim() {
-		t.terminateEffect(latest, events.SystemActor, events.ReasonContradicted)
+		tx.terminateEffect(latest, events.SystemActor, events.ReasonContradicted)
 	}
 }
 
@@ -435,19 +435,19 @@ func (s *State) checkAttemptName(previous *Effect) *wire.Error {
 }
 
 // retry prepares the next attempt of a step. n is the number of the previous attempt.
-func (c Prepare) retry(t *draft, user events.User, previous *Effect, n int) *wire.Error {
-	if refusal := t.s.checkAttemptName(previous); refusal != nil {
+func (c Prepare) retry(tx *draft, user events.User, previous *Effect, n int) *wire.Error {
+	if refusal := tx.s.checkAttemptName(previous); refusal != nil {
 		return refusal
 	}
 	name := AttemptName(previous.FirstCausalID(), n+1)
-	c.previous = t.recordLapse(previous)
+	c.previous = tx.recordLapse(previous)
 	b := &previous.Prepared.Binding
 	c.Request.CausalID, c.Request.Version = &name, b.OperationVersion
 	// Reuse the digest, because the payload key may have been rotated.
 	if previous.Prepared.PayloadRef != "" {
-		c.Sealing.PayloadSHA256, t.d.SealAs = b.PayloadSHA256, b.PayloadSHA256
+		c.Sealing.PayloadSHA256, tx.d.SealAs = b.PayloadSHA256, b.PayloadSHA256
 	}
-	return c.create(t, user)
+	return c.create(tx, user)
 }
 
 // nextRetry returns the [events.Retry] link for the attempt that follows e.

@@ -42,16 +42,16 @@ func (e *Effect) retriedBy() events.Actor {
 
 // keepTrying admits the next attempt of e, which has just been settled. It does nothing unless the
 // producer's own retry would be admitted without an approval, apart from a pause.
-func (t *draft) keepTrying(e *Effect) {
-	if e.Claim == nil || !e.isSettledAsRetryable() || !t.s.keepsTrying(e) || t.in.IsFull {
+func (tx *draft) keepTrying(e *Effect) {
+	if e.Claim == nil || !e.isSettledAsRetryable() || !tx.s.keepsTrying(e) || tx.in.IsFull {
 		return
 	}
-	attempts := t.s.step(e.causalRecord())
-	if t.s.stepAdvice(attempts, t.in.At) != wire.AdviceRetry {
+	attempts := tx.s.step(e.causalRecord())
+	if tx.s.stepAdvice(attempts, tx.in.At) != wire.AdviceRetry {
 		return
 	}
 	link := e.nextRetry()
-	isOutOfAttempts := t.s.Format() >= formatWithLedgerRetryLimit && link.Number > lastLedgerAttempt
+	isOutOfAttempts := tx.s.Format() >= formatWithLedgerRetryLimit && link.Number > lastLedgerAttempt
 	if isOutOfAttempts || e.TokenRemoved {
 		return
 	}
@@ -59,31 +59,31 @@ func (t *draft) keepTrying(e *Effect) {
 		return // the operator who accepted the unknown outcome may have done the work in another way
 	}
 	expires := e.Prepared.Binding.ExpiresAt
-	if t.s.isSettledByStrictAbsence(e) {
-		if t.s.countAttemptsAfterAbsence(attempts) >= maxAttemptsAfterAbsence {
+	if tx.s.isSettledByStrictAbsence(e) {
+		if tx.s.countAttemptsAfterAbsence(attempts) >= maxAttemptsAfterAbsence {
 			return
 		}
-		expires = min(expires, t.s.lastSendWithKey(e))
+		expires = min(expires, tx.s.lastSendWithKey(e))
 	}
-	link.By, link.DelayMS = events.SystemActor, t.s.retryDelay(e, attempts).Milliseconds()
+	link.By, link.DelayMS = events.SystemActor, tx.s.retryDelay(e, attempts).Milliseconds()
 	// The secrets stay those of the first permit, so that another account's token ends the step.
 	credential := Credential{By: e.Prepared.Binding.OperationDigest, SHA256: cmp.Or(e.Permit.CredentialSHA256, e.Claim.CredentialSHA256),
 		QuerySHA256: e.Permit.QueryCredentialSHA256}
-	next, refusal := t.planRetry(e, link, t.s.destinationOf(e), expires, credential)
+	next, refusal := tx.planRetry(e, link, tx.s.destinationOf(e), expires, credential)
 	if refusal != nil || next.effect.Permit == nil {
 		return
 	}
-	admitted, refusal := t.buildAdmittedEvent(next.effect)
+	admitted, refusal := tx.buildAdmittedEvent(next.effect)
 	if refusal != nil {
 		return
 	}
 	// A result is recorded whatever its size, so nothing else checks the room for the attempt exactly.
 	rollBack := func() {}
-	if t.s.isNearCapacity() {
-		rollBack = t.savepoint()
+	if tx.s.isNearCapacity() {
+		rollBack = tx.savepoint()
 	}
-	t.emitEffectEvent(t.emitRetry(next), e.Actor(), admitted)
-	if t.s.Held() > t.s.maxHeldBytes(Prepare{}) {
+	tx.emitEffectEvent(tx.emitRetry(next), e.Actor(), admitted)
+	if tx.s.Held() > tx.s.maxHeldBytes(Prepare{}) {
 		rollBack()
 	}
 }

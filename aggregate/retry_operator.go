@@ -29,36 +29,36 @@ type RetryByOperator struct {
 	UnchangedSince events.Position
 }
 
-func (c RetryByOperator) decide(t *draft) *wire.Error {
-	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
-	refusal = cmp.Or(refusal, t.requireFormat(formatWithOperatorRetries, ""))
+func (c RetryByOperator) decide(tx *draft) *wire.Error {
+	user, refusal := tx.requireUser(c.Caller, events.RoleOperator)
+	refusal = cmp.Or(refusal, tx.requireFormat(formatWithOperatorRetries, ""))
 	if refusal != nil {
 		return refusal
 	}
-	if c.Replace && t.s.Format() < formatWithReissues {
-		return t.requireFormat(formatWithReissues, "replace")
+	if c.Replace && tx.s.Format() < formatWithReissues {
+		return tx.requireFormat(formatWithReissues, "replace")
 	}
-	e, refusal := t.findOverseenEffect(user, c.EffectID, policy.ActionRetry)
+	e, refusal := tx.findOverseenEffect(user, c.EffectID, policy.ActionRetry)
 	if refusal != nil {
 		return refusal
 	}
-	attempts := t.s.step(e.causalRecord())
+	attempts := tx.s.step(e.causalRecord())
 	current := attempts[len(attempts)-len(attempts.ledgerRetries())-1:]
-	e, refusal = t.findOverseenEffect(user, attempts.latest().EffectID, policy.ActionRetry)
+	e, refusal = tx.findOverseenEffect(user, attempts.latest().EffectID, policy.ActionRetry)
 	if refusal != nil {
 		return refusal
 	}
 	if !current.has(c.EffectID) {
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	}
-	if t.s.hasChangedSince(attempts, c.UnchangedSince) {
+	if tx.s.hasChangedSince(attempts, c.UnchangedSince) {
 		return wire.StaleReview()
 	}
 	if c.Replace {
-		return c.reissue(t, user, e)
+		return c.reissue(tx, user, e)
 	}
-	return c.retry(t, user, e)
+	return c.retry(tx, user, e)
 }
 
 // hasChangedSince reports whether a step has news after the position at which it was reviewed, apart from the
@@ -96,29 +96,29 @@ func (e *Effect) lastNews(isRetriedByLedger bool) events.Position {
 }
 
 // retry decides a request without Replace. e is the latest attempt of its step.
-func (c RetryByOperator) retry(t *draft, user events.User, e *Effect) *wire.Error {
-	if t.requestCredential(c.Credential, t.s.contract(&e.Prepared.Binding).Contract) {
+func (c RetryByOperator) retry(tx *draft, user events.User, e *Effect) *wire.Error {
+	if tx.requestCredential(c.Credential, tx.s.contract(&e.Prepared.Binding).Contract) {
 		return nil
 	}
-	if why := t.s.RetryObstacle(e, c.Credential.SHA256, t.in.At); why != "" {
+	if why := tx.s.RetryObstacle(e, c.Credential.SHA256, tx.in.At); why != "" {
 		return cannotRetry(why)
 	}
-	if refusal := cmp.Or(c.checkSendable(), pausedError(t.s.PauseOf(e))); refusal != nil {
+	if refusal := cmp.Or(c.checkSendable(), pausedError(tx.s.PauseOf(e))); refusal != nil {
 		return refusal
 	}
-	e = t.recordLapse(e)
+	e = tx.recordLapse(e)
 	switch e.State {
 	case wire.StatePermitted:
-		return t.admitAs(e, c.Actor())
+		return tx.admitAs(e, c.Actor())
 	case wire.StateAdmitted:
-		e = t.endForCredential(e)
+		e = tx.endForCredential(e)
 	default: // it has ended
 	}
-	if why := t.s.RetryObstacle(e, "", t.in.At); why != "" {
+	if why := tx.s.RetryObstacle(e, "", tx.in.At); why != "" {
 		return wire.NewError(wire.IllegalTransition, "the effect has ended, and cannot be retried, because "+why)
 	}
 	c.Replace = false
-	return c.makeNextAttempt(t, user, e, t.s.destinationOf(e))
+	return c.makeNextAttempt(tx, user, e, tx.s.destinationOf(e))
 }
 
 func cannotRetry(why string) *wire.Error {
@@ -136,24 +136,24 @@ func (c RetryByOperator) checkSendable() *wire.Error {
 	return nil
 }
 
-func (c RetryByOperator) makeNextAttempt(t *draft, user events.User, previous *Effect, to destination) *wire.Error {
+func (c RetryByOperator) makeNextAttempt(tx *draft, user events.User, previous *Effect, to destination) *wire.Error {
 	link := previous.nextRetry()
 	link.By, link.ByUserID, link.Reissues = c.Actor(), user.Identity(), c.Replace
-	plan, refusal := t.planRetry(previous, link, to, t.s.operatorExpiry(previous, to.contract, t.in.At), c.Credential)
+	plan, refusal := tx.planRetry(previous, link, to, tx.s.operatorExpiry(previous, to.contract, tx.in.At), c.Credential)
 	if refusal != nil {
 		return refusal
 	}
-	e := t.emitRetry(plan)
-	t.d.EffectID = e.ID
+	e := tx.emitRetry(plan)
+	tx.d.EffectID = e.ID
 	// The failures that began the hold say nothing about the new secrets.
-	if previous.loggedReason() == events.ReasonCredentialChanged && t.s.isHeldBySameCredential(e, previous) && t.s.PauseOf(previous) == nil {
+	if previous.loggedReason() == events.ReasonCredentialChanged && tx.s.isHeldBySameCredential(e, previous) && tx.s.PauseOf(previous) == nil {
 		scope := pauseKey{e.Tenant, wire.PauseScope{Operation: e.Operation()}}
-		t.emit(scope.subject(c.Actor()), events.Resumed{Reason: "a retry with a new credential"})
+		tx.emit(scope.subject(c.Actor()), events.Resumed{Reason: "a retry with a new credential"})
 	}
 	if e.State == wire.StatePrepared {
 		return nil
 	}
-	return t.consumePermit(e, c.Actor())
+	return tx.consumePermit(e, c.Actor())
 }
 
 // operatorExpiry returns the latest expiry of an operator's attempt after e, under the given version. It
@@ -252,14 +252,14 @@ func (s *State) AwaitsOperatorRetry(e *Effect, at events.Instant) bool {
 }
 
 // findOverseenEffect returns an effect that the operator may observe, unless a policy forbids the action.
-func (t *draft) findOverseenEffect(user events.User, id events.EffectID, action string) (*Effect, *wire.Error) {
-	e := t.s.Effect(id)
-	if !t.s.MaySee(Caller{user.Tenant, user.Principal}, e) {
+func (tx *draft) findOverseenEffect(user events.User, id events.EffectID, action string) (*Effect, *wire.Error) {
+	e := tx.s.Effect(id)
+	if !tx.s.MaySee(Caller{user.Tenant, user.Principal}, e) {
 		return nil, wire.NoSuchEffect()
 	}
-	t.d.EffectID = e.ID
-	contract := t.s.contract(&e.Prepared.Binding).Contract
-	return e, t.s.checkNotForbidden(action, user, contract, t.s.policyContext(e, contract))
+	tx.d.EffectID = e.ID
+	contract := tx.s.contract(&e.Prepared.Binding).Contract
+	return e, tx.s.checkNotForbidden(action, user, contract, tx.s.policyContext(e, contract))
 }
 
 // EachStuckEffect calls f for the effects that will not be sent without a retry, even if they do not need
@@ -348,63 +348,63 @@ func (to destination) applyTo(e *Effect) *Effect {
 }
 
 // planRetry plans the attempt after `previous`, which must allow one. It expires no later than the given time.
-func (t *draft) planRetry(previous *Effect, link *events.Retry, to destination, expires events.Instant, credential Credential) (*retryPlan, *wire.Error) {
-	producer, _ := t.s.User(previous.Actor())
-	contract, chain := to.contract, t.s.taskWithAncestors(previous.Tenant, to.task)
-	if refusal := t.s.checkAttemptName(previous); refusal != nil {
+func (tx *draft) planRetry(previous *Effect, link *events.Retry, to destination, expires events.Instant, credential Credential) (*retryPlan, *wire.Error) {
+	producer, _ := tx.s.User(previous.Actor())
+	contract, chain := to.contract, tx.s.taskWithAncestors(previous.Tenant, to.task)
+	if refusal := tx.s.checkAttemptName(previous); refusal != nil {
 		return nil, refusal
 	}
-	if refusal := t.checkRecognized(contract); refusal != nil {
+	if refusal := tx.checkRecognized(contract); refusal != nil {
 		return nil, refusal
 	}
-	expires = min(limitExpiry(expires, producer, chain), t.s.Recognized(contract))
-	if expires <= t.in.At {
+	expires = min(limitExpiry(expires, producer, chain), tx.s.Recognized(contract))
+	if expires <= tx.in.At {
 		return nil, RefusalError(events.ReasonExpired)
 	}
-	e := t.copyAttempt(previous, link, to, expires)
-	t.verdict = t.s.policyVerdict(producer, contract, t.s.policyContext(e, contract))
-	defer func() { t.verdict = nil }()
-	permit, approvalRequest, ends := t.authorizeNew(e, producer, chain, credential)
+	e := tx.copyAttempt(previous, link, to, expires)
+	tx.verdict = tx.s.policyVerdict(producer, contract, tx.s.policyContext(e, contract))
+	defer func() { tx.verdict = nil }()
+	permit, approvalRequest, ends := tx.authorizeNew(e, producer, chain, credential)
 	if ends != "" {
 		return nil, RefusalError(ends)
 	}
-	return t.encodeRetry(e, permit, approvalRequest)
+	return tx.encodeRetry(e, permit, approvalRequest)
 }
 
 // copyAttempt returns a new attempt with the request and the context of `previous`.
-func (t *draft) copyAttempt(previous *Effect, link *events.Retry, to destination, expires events.Instant) *Effect {
+func (tx *draft) copyAttempt(previous *Effect, link *events.Retry, to destination, expires events.Instant) *Effect {
 	e := to.applyTo(previous)
 	p := e.Prepared
 	p.Context.CausalID = AttemptName(link.FirstCausalID, link.Number)
-	p.OnPermit, p.Preview, p.Previewed, p.RequestedExpiry = events.OnPermitAdmit, nil, nil, t.s.requestedExpiry(previous)
+	p.OnPermit, p.Preview, p.Previewed, p.RequestedExpiry = events.OnPermitAdmit, nil, nil, tx.s.requestedExpiry(previous)
 	b := &p.Binding
-	b.EffectID, b.Retry, b.ExpiresAt = events.EffectID(t.nextID()), link, expires
-	b.PolicyRevision, b.ContextSHA256 = t.s.rules.revision, events.DigestOf(&p.Context)
-	b.BusinessKey, _ = t.s.currentKey(e)
+	b.EffectID, b.Retry, b.ExpiresAt = events.EffectID(tx.nextID()), link, expires
+	b.PolicyRevision, b.ContextSHA256 = tx.s.rules.revision, events.DigestOf(&p.Context)
+	b.BusinessKey, _ = tx.s.currentKey(e)
 	if link.Reissues {
-		t.s.changeSpentKey(b, previous)
+		tx.s.changeSpentKey(b, previous)
 	}
 	e.ID, p.BindingDigest = b.EffectID, events.DigestOf(b)
 	return e
 }
 
-func (t *draft) encodeRetry(e *Effect, permit *events.Permit, approvalRequest *policy.Request) (*retryPlan, *wire.Error) {
-	prepared, permitted := t.encodeEvent(eventEnvelope{actor: e.retriedBy(), effect: e}, *e.Prepared), encodedEvent{}
+func (tx *draft) encodeRetry(e *Effect, permit *events.Permit, approvalRequest *policy.Request) (*retryPlan, *wire.Error) {
+	prepared, permitted := tx.encodeEvent(eventEnvelope{actor: e.retriedBy(), effect: e}, *e.Prepared), encodedEvent{}
 	plan := &retryPlan{effect: e, events: []encodedEvent{prepared}}
 	if permit != nil {
-		permitted = t.encodeEvent(eventEnvelope{actor: events.SystemActor, effect: e}, events.Permitted{Permit: *permit})
+		permitted = tx.encodeEvent(eventEnvelope{actor: events.SystemActor, effect: e}, events.Permitted{Permit: *permit})
 		plan.events = append(plan.events, permitted)
 		e.Permit, e.PermitSHA256 = permit, events.DigestOf(permit)
 	}
-	return plan, cmp.Or(t.checkCapacity(e, int64(len(prepared.encoded)), int64(len(permitted.encoded)), approvalRequest), t.checkQuota(e, permit))
+	return plan, cmp.Or(tx.checkCapacity(e, int64(len(prepared.encoded)), int64(len(permitted.encoded)), approvalRequest), tx.checkQuota(e, permit))
 }
 
 // emitRetry emits a plan, and returns the record of the new attempt.
-func (t *draft) emitRetry(plan *retryPlan) *Effect {
+func (tx *draft) emitRetry(plan *retryPlan) *Effect {
 	for _, ev := range plan.events {
-		t.push(ev)
+		tx.push(ev)
 	}
-	return t.s.Effect(plan.effect.ID)
+	return tx.s.Effect(plan.effect.ID)
 }
 
 // requestedExpiry returns the expiry that e's producer set, or zero. Earlier log formats have only a digest

@@ -13,63 +13,63 @@ import (
 // This file lets an operator request a replaceable step again, with the same payload (invariant A33).
 
 // reissue decides a [RetryByOperator] with Replace. e is the latest attempt of its step.
-func (c RetryByOperator) reissue(t *draft, user events.User, e *Effect) *wire.Error {
-	if why := t.s.reissueObstacle(e, t.in.At); why != "" {
+func (c RetryByOperator) reissue(tx *draft, user events.User, e *Effect) *wire.Error {
+	if why := tx.s.reissueObstacle(e, tx.in.At); why != "" {
 		return cannotRetry(why)
 	}
-	if t.s.awaitsAllow(e, t.in.At) {
+	if tx.s.awaitsAllow(e, tx.in.At) {
 		return cannotRetry("part of the ledger's history is missing; the owner can run " + HowToUnblock(e.Operation()))
 	}
 	if e.IsCall() {
-		t.emitEffectEvent(e, c.Actor(), events.StepReopened{By: c.Actor()})
+		tx.emitEffectEvent(e, c.Actor(), events.StepReopened{By: c.Actor()})
 		return nil
 	}
-	to, refusal := c.chooseDestination(t, e)
+	to, refusal := c.chooseDestination(tx, e)
 	if refusal != nil {
 		return refusal
 	}
-	isWaiting := t.s.isWaiting(e, t.in.At)
+	isWaiting := tx.s.isWaiting(e, tx.in.At)
 	if isWaiting && to.isThatOf(e) {
-		return c.retryUnchanged(t, user, e, to)
+		return c.retryUnchanged(tx, user, e, to)
 	}
-	if t.requestCredential(c.Credential, to.contract) {
+	if tx.requestCredential(c.Credential, to.contract) {
 		return nil
 	}
 	if refusal := c.checkSendable(); refusal != nil {
 		return refusal
 	}
-	t.d.VersionKept = to.whyKept
-	if refusal := pausedError(t.s.PauseOf(to.applyTo(e))); refusal != nil && !isWaiting {
+	tx.d.VersionKept = to.whyKept
+	if refusal := pausedError(tx.s.PauseOf(to.applyTo(e))); refusal != nil && !isWaiting {
 		return refusal
 	}
-	return c.reissueOrRollBack(t, user, t.recordLapse(e), to)
+	return c.reissueOrRollBack(tx, user, tx.recordLapse(e), to)
 }
 
 // retryUnchanged decides the reissue of a waiting attempt that would keep its version and its task.
-func (c RetryByOperator) retryUnchanged(t *draft, user events.User, e *Effect, to destination) *wire.Error {
-	if t.requestCredential(c.Credential, to.contract) {
+func (c RetryByOperator) retryUnchanged(tx *draft, user events.User, e *Effect, to destination) *wire.Error {
+	if tx.requestCredential(c.Credential, to.contract) {
 		return nil
 	}
-	if t.s.retryObstacle(e, c.Credential.SHA256, t.in.At) != "" {
+	if tx.s.retryObstacle(e, c.Credential.SHA256, tx.in.At) != "" {
 		return cannotRetry(to.describeNoChange())
 	}
-	return c.retry(t, user, e)
+	return c.retry(tx, user, e)
 }
 
 // reissueOrRollBack makes the attempt after e, or changes nothing. It first ends e if that is waiting, because
 // the next attempt needs its reservation and business key.
-func (c RetryByOperator) reissueOrRollBack(t *draft, user events.User, e *Effect, to destination) *wire.Error {
-	rollBack, ended := t.savepoint(), e
+func (c RetryByOperator) reissueOrRollBack(tx *draft, user events.User, e *Effect, to destination) *wire.Error {
+	rollBack, ended := tx.savepoint(), e
 	if e.isBeforeClaim() {
-		t.displaced = e
-		ended = t.terminateEffectWithDetail(e, c.Actor(), events.ReasonReissued, "an operator requested the step again")
+		tx.displaced = e
+		ended = tx.terminateEffectWithDetail(e, c.Actor(), events.ReasonReissued, "an operator requested the step again")
 	}
-	refusal := c.makeNextAttempt(t, user, ended, to)
+	refusal := c.makeNextAttempt(tx, user, ended, to)
 	if refusal == nil {
 		return nil
 	}
 	rollBack()
-	t.d.EffectID = e.ID
+	tx.d.EffectID = e.ID
 	explained := *refusal
 	explained.Message += "; the effect is unchanged" // without its ID, so that a bulk retry can group equal refusals
 	if e.isBeforeClaim() {
@@ -84,28 +84,28 @@ func (s *State) isWaiting(e *Effect, at events.Instant) bool {
 }
 
 // chooseDestination returns the task and the version of the attempt that reissues e.
-func (c RetryByOperator) chooseDestination(t *draft, e *Effect) (destination, *wire.Error) {
-	to := t.s.destinationOf(e)
+func (c RetryByOperator) chooseDestination(tx *draft, e *Effect) (destination, *wire.Error) {
+	to := tx.s.destinationOf(e)
 	if c.TaskID != "" {
-		chain := t.s.taskWithAncestors(e.Tenant, c.TaskID)
+		chain := tx.s.taskWithAncestors(e.Tenant, c.TaskID)
 		if len(chain) == 0 {
 			return to, wire.NoSuchTask("task_id")
 		}
-		if !t.s.Holds(chain[0], e.Actor()) {
+		if !tx.s.Holds(chain[0], e.Actor()) {
 			return to, wire.FieldError(wire.IllegalTransition, "task_id", "the effect's producer "+string(e.Actor())+" does not hold this task")
 		}
-		if refusal := t.checkTaskOpen(chain, "task_id"); refusal != nil {
+		if refusal := tx.checkTaskOpen(chain, "task_id"); refusal != nil {
 			return to, refusal
 		}
 		to.task, to.require = c.TaskID, requiredGuarantees(to.require, chain)
-	} else if t.s.hasExpiredTask(e, t.in.At) {
+	} else if tx.s.hasExpiredTask(e, tx.in.At) {
 		return to, cannotRetry("its task has expired; name another task that its producer holds, with \"task_id\" (effectd retry --replace --to-task)")
 	}
-	if e.Prepared.PayloadRef != "" && c.Payload == nil && t.s.newerVersion(e) != nil {
+	if e.Prepared.PayloadRef != "" && c.Payload == nil && tx.s.newerVersion(e) != nil {
 		return to, cmp.Or(c.checkSendable(), wire.NewError(wire.LedgerUnavailable, "the protected payload cannot be read right now; nothing was written"))
 	}
-	to = t.s.withNewestVersion(to, e, c.Payload)
-	if why := t.s.destinationObstacle(to, e, t.in.At); why != "" {
+	to = tx.s.withNewestVersion(to, e, c.Payload)
+	if why := tx.s.destinationObstacle(to, e, tx.in.At); why != "" {
 		return to, cannotRetry(why)
 	}
 	return to, nil

@@ -62,28 +62,28 @@ type Credential struct {
 
 // requestCredential reports whether the permit needs a credential that the command did not supply,
 // and if so sets [Decision.Credential]. Permits in log format 1 never need one.
-func (t *draft) requestCredential(given Credential, contract *operation.Contract) bool {
-	bindsSend := t.s.Format() >= formatWithBoundSecrets && contract.ShowsSecrets()
-	bindsQuery := t.s.Format() >= formatWithBoundQuerySecrets && contract.HasQuerySecrets()
+func (tx *draft) requestCredential(given Credential, contract *operation.Contract) bool {
+	bindsSend := tx.s.Format() >= formatWithBoundSecrets && contract.ShowsSecrets()
+	bindsQuery := tx.s.Format() >= formatWithBoundQuerySecrets && contract.HasQuerySecrets()
 	isNeeded := bindsSend || bindsQuery
 	if !isNeeded || given.By == contract.Digest {
 		return false
 	}
-	t.d.Credential = contract
+	tx.d.Credential = contract
 	return true
 }
 
 // boundCredential returns the fingerprints to record in a permit. Those that the contract or the
 // log format does not have are empty.
-func (t *draft) boundCredential(given Credential, contract *operation.Contract) (bound Credential) {
+func (tx *draft) boundCredential(given Credential, contract *operation.Contract) (bound Credential) {
 	if given.By != contract.Digest {
 		return bound
 	}
-	given = t.s.expectedCredential(given, contract)
-	if t.s.Format() >= formatWithBoundSecrets && contract.ShowsSecrets() {
+	given = tx.s.expectedCredential(given, contract)
+	if tx.s.Format() >= formatWithBoundSecrets && contract.ShowsSecrets() {
 		bound.SHA256 = given.SHA256
 	}
-	if t.s.Format() >= formatWithBoundQuerySecrets && contract.HasQuerySecrets() {
+	if tx.s.Format() >= formatWithBoundQuerySecrets && contract.HasQuerySecrets() {
 		bound.QuerySHA256 = given.QuerySHA256
 	}
 	return bound
@@ -96,8 +96,8 @@ func (e *Effect) hasDifferentCredential(claimed events.Digest) bool {
 }
 
 // endForCredential ends an admitted effect whose permit is bound to other secrets than the current ones.
-func (t *draft) endForCredential(e *Effect) *Effect {
-	return t.terminateEffectWithDetail(e, events.SystemActor, events.ReasonCredentialChanged, "one of the operation's secrets changed "+
+func (tx *draft) endForCredential(e *Effect) *Effect {
+	return tx.terminateEffectWithDetail(e, events.SystemActor, events.ReasonCredentialChanged, "one of the operation's secrets changed "+
 		"after the permit was issued; a retry of the step gets a permit for the new secret")
 }
 

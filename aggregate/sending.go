@@ -41,57 +41,57 @@ import (
 // returns an effect to that state, so there is never a second claim (invariant A3).
 //
 // It repeats every admission check except the budget check, because the budget is already reserved.
-func (c ClaimEffect) decide(t *draft) *wire.Error {
-	e := t.s.Effect(c.EffectID)
+func (c ClaimEffect) decide(tx *draft) *wire.Error {
+	e := tx.s.Effect(c.EffectID)
 	if e == nil || e.Admission == nil || e.IntentSHA256() != c.IntentSHA256 {
 		return wire.NoSuchEffect()
 	}
-	t.d.EffectID = e.ID
-	isSpent := e.IsCall() && e.Prepared.Binding.Retry != nil && t.s.hasWon(c.NonceSHA256, t.s.step(e.causalRecord()))
+	tx.d.EffectID = e.ID
+	isSpent := e.IsCall() && e.Prepared.Binding.Retry != nil && tx.s.hasWon(c.NonceSHA256, tx.s.step(e.causalRecord()))
 	if e.State != wire.StateAdmitted || isSpent {
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	}
-	if t.s.hasIncarnationEnded(c.Dispatcher) {
+	if tx.s.hasIncarnationEnded(c.Dispatcher) {
 		// A claim by this dispatcher would be treated as orphaned immediately, even though the node
 		// would still be sending the effect.
 		return wire.NewError(wire.NotDispatching, "this process is not recorded in the log yet, or a newer process has taken "+
 			"over as this node")
 	}
-	if reason := t.s.endReason(e, t.in.At); reason != "" {
-		t.terminateEffect(e, events.SystemActor, reason)
+	if reason := tx.s.endReason(e, tx.in.At); reason != "" {
+		tx.terminateEffect(e, events.SystemActor, reason)
 		return nil
 	}
-	if refusal := pausedError(t.s.PauseOf(e)); refusal != nil {
+	if refusal := pausedError(tx.s.PauseOf(e)); refusal != nil {
 		return refusal
 	}
 	if c.AfterResultOf != "" {
-		if earlier := t.s.Effect(c.AfterResultOf); earlier != nil && earlier.State == wire.StateDispatched {
+		if earlier := tx.s.Effect(c.AfterResultOf); earlier != nil && earlier.State == wire.StateDispatched {
 			return wire.NewError(wire.WaitTimeout, "the result of the previous send is not recorded yet")
 		}
 	}
-	isResourceTest := c.ResourceTest && t.s.Format() >= formatWithResourceTests && t.s.holdAfter(e) > 0
-	if refusal := cmp.Or(t.s.delayRefusal(e, t.in.At), t.s.holdRefusal(e, isResourceTest, t.in.At)); refusal != nil {
+	isResourceTest := c.ResourceTest && tx.s.Format() >= formatWithResourceTests && tx.s.holdAfter(e) > 0
+	if refusal := cmp.Or(tx.s.delayRefusal(e, tx.in.At), tx.s.holdRefusal(e, isResourceTest, tx.in.At)); refusal != nil {
 		return refusal
 	}
 	if e.hasDifferentCredential(c.CredentialSHA256) {
-		t.endForCredential(e)
+		tx.endForCredential(e)
 		return nil
 	}
 	claim := events.Dispatched{Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, Receipt: e.Admission.Receipt,
 		DeadlineMS: c.DeadlineMS, CredentialSHA256: c.CredentialSHA256, ResourceTest: isResourceTest}
-	if e.IsCall() && t.s.Format() >= formatWithCallProcess {
+	if e.IsCall() && tx.s.Format() >= formatWithCallProcess {
 		claim.Process = c.Process
 	}
-	if i := t.s.contract(&e.Prepared.Binding).Contract.Idempotency; i != nil && i.Retention > 0 {
-		firstClaim := t.in.At
+	if i := tx.s.contract(&e.Prepared.Binding).Contract.Idempotency; i != nil && i.Retention > 0 {
+		firstClaim := tx.in.At
 		if r := e.Prepared.Binding.Retry; r != nil && r.FirstClaimAt != 0 {
 			firstClaim = r.FirstClaimAt
 		}
 		claim.IdempotencyUntil = firstClaim.Add(i.Retention)
 	}
-	t.emitEffectEvent(e, events.SystemActor, claim)
-	t.d.Claimed = true
+	tx.emitEffectEvent(e, events.SystemActor, claim)
+	tx.d.Claimed = true
 	return nil
 }
 

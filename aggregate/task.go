@@ -149,8 +149,8 @@ func (s *State) taskWithAncestors(tenant events.Tenant, id events.TaskID) []*Tas
 
 // decide opens a task. Only an operator may open a root task. To open a child task, the caller must
 // hold the parent.
-func (c OpenTask) decide(t *draft) *wire.Error {
-	user, refusal := t.requireUser(c.Caller, events.RoleOperator, events.RoleProducer)
+func (c OpenTask) decide(tx *draft) *wire.Error {
+	user, refusal := tx.requireUser(c.Caller, events.RoleOperator, events.RoleProducer)
 	if refusal != nil {
 		return refusal
 	}
@@ -158,20 +158,20 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	if user.Role == events.RoleProducer && r.Parent == "" {
 		return wire.FieldError(wire.Forbidden, "parent", "a producer can open a task only as a subtask of a task that it holds")
 	}
-	known, clock := t.s.Task(c.Tenant, r.TaskID), t.s.head.Clock
+	known, clock := tx.s.Task(c.Tenant, r.TaskID), tx.s.head.Clock
 	if known != nil { // a repeat must give the same terms as the first request
 		clock = clock.before(known.Opened)
 	}
 	c.ExpiresAt = clock.LedgerTime(c.ExpiresAt)
 	if r.ExpiresInMS > 0 {
-		c.ExpiresAt = t.in.At.Add(time.Duration(r.ExpiresInMS) * time.Millisecond)
+		c.ExpiresAt = tx.in.At.Add(time.Duration(r.ExpiresInMS) * time.Millisecond)
 	}
 	opened := events.TaskOpened{Parent: r.Parent, Budgets: maps.Clone(r.Budgets), Exposure: r.Exposure,
 		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, Require: r.Require, Limits: resolveApprovers(r.Limits, nil, nil)}
-	if t.s.Format() >= formatWithRelativeTaskExpiry {
+	if tx.s.Format() >= formatWithRelativeTaskExpiry {
 		opened.ExpiresInMS = r.ExpiresInMS
 	}
-	if refusal := t.checkGuaranteesSupported(r.Require); refusal != nil {
+	if refusal := tx.checkGuaranteesSupported(r.Require); refusal != nil {
 		return refusal
 	}
 	if len(opened.Holders) == 0 {
@@ -183,76 +183,76 @@ func (c OpenTask) decide(t *draft) *wire.Error {
 	if refusal := checkHolderTenants(c.Tenant, opened.Holders); refusal != nil {
 		return refusal
 	}
-	caps := capsFromParent(t.s.Task(c.Tenant, r.Parent), known)
+	caps := capsFromParent(tx.s.Task(c.Tenant, r.Parent), known)
 	if _, named := opened.Budgets[UnitEffects]; !named {
 		opened.Budgets[UnitEffects] = min(DefaultEffects, caps.Effects)
 	}
 	opened.ExpiresAt = min(opened.ExpiresAt, caps.ExpiresAt)
 	if c.Location != nil && c.Location != time.UTC {
-		opened.Zone = buildZone(c.Location, t.s.wallNow(t.in.At), opened.ExpiresAt)
+		opened.Zone = buildZone(c.Location, tx.s.wallNow(tx.in.At), opened.ExpiresAt)
 	}
 	if len(opened.Limits) > 0 || opened.Zone != nil {
-		if refusal := t.requireFormat(formatWithTaskLimits, "limits"); refusal != nil {
+		if refusal := tx.requireFormat(formatWithTaskLimits, "limits"); refusal != nil {
 			return refusal
 		}
 	}
-	if refusal := t.checkLimitsSupported(opened.Limits); refusal != nil {
+	if refusal := tx.checkLimitsSupported(opened.Limits); refusal != nil {
 		return refusal
 	}
-	if known != nil && known.matchesOriginalTerms(&opened) && (user.Role == events.RoleOperator || t.s.isOpener(known, c.Actor()) || t.s.Holds(known, c.Actor())) {
-		if slices.ContainsFunc(known.Holders, func(h events.Actor) bool { return !t.s.isOwnerSince(h, known.grantPosition(h)) }) {
+	if known != nil && known.matchesOriginalTerms(&opened) && (user.Role == events.RoleOperator || tx.s.isOpener(known, c.Actor()) || tx.s.Holds(known, c.Actor())) {
+		if slices.ContainsFunc(known.Holders, func(h events.Actor) bool { return !tx.s.isOwnerSince(h, known.grantPosition(h)) }) {
 			return wire.FieldError(wire.TaskExists, "holders", "one of the task's holders is a former user whose name has "+
 				"been reused; to give the current user a task, open a new one with a different \"task_id\"")
 		}
-		t.d.TaskID, t.d.Repeat = r.TaskID, true
+		tx.d.TaskID, tx.d.Repeat = r.TaskID, true
 		return nil
 	}
-	if refusal := c.checkParent(t, user, &opened); refusal != nil {
+	if refusal := c.checkParent(tx, user, &opened); refusal != nil {
 		return refusal
 	}
 	if known != nil {
 		return wire.FieldError(wire.TaskExists, "task_id", "a different task already has this ID")
 	}
-	if c.ExpiresAt <= t.in.At {
+	if c.ExpiresAt <= tx.in.At {
 		return wire.FieldError(wire.Expired, "expires_at", "must be later than the current ledger time")
 	}
 	about := eventEnvelope{tenant: c.Tenant, actor: c.Actor(), task: r.TaskID}
-	if t.exceedsRecordLimit(t.maxEventSize(about, opened)) {
-		return t.recordTooLarge("", "the encoded record")
+	if tx.exceedsRecordLimit(tx.maxEventSize(about, opened)) {
+		return tx.recordTooLarge("", "the encoded record")
 	}
-	t.d.TaskID = r.TaskID
-	t.emit(about, opened)
+	tx.d.TaskID = r.TaskID
+	tx.emit(about, opened)
 	return nil
 }
 
 // checkParent checks that the parent is open and that the child's budgets and holders are within
 // the parent's. The child's expiry has already been capped at the parent's expiry.
-func (c OpenTask) checkParent(t *draft, user events.User, opened *events.TaskOpened) *wire.Error {
+func (c OpenTask) checkParent(tx *draft, user events.User, opened *events.TaskOpened) *wire.Error {
 	if c.Request.Parent == "" {
 		return nil
 	}
-	chain := t.s.taskWithAncestors(c.Tenant, c.Request.Parent)
-	if len(chain) == 0 || user.Role == events.RoleProducer && !t.s.Holds(chain[0], c.Actor()) {
+	chain := tx.s.taskWithAncestors(c.Tenant, c.Request.Parent)
+	if len(chain) == 0 || user.Role == events.RoleProducer && !tx.s.Holds(chain[0], c.Actor()) {
 		return wire.NoSuchTask("parent")
 	}
 	if len(chain) >= MaxTaskDepth {
 		return wire.FieldError(wire.InvalidRequest, "parent", "the task tree has reached its maximum depth")
 	}
-	if refusal := t.checkTaskOpen(chain, "parent"); refusal != nil {
+	if refusal := tx.checkTaskOpen(chain, "parent"); refusal != nil {
 		return refusal
 	}
-	return t.checkWithinParent(user, chain[0], opened.Budgets, opened.Holders)
+	return tx.checkWithinParent(user, chain[0], opened.Budgets, opened.Holders)
 }
 
 // checkWithinParent checks that a child's budgets and holders do not exceed its parent's.
-func (t *draft) checkWithinParent(user events.User, parent *Task, budgets events.Amounts, holders []events.Actor) *wire.Error {
+func (tx *draft) checkWithinParent(user events.User, parent *Task, budgets events.Amounts, holders []events.Actor) *wire.Error {
 	for _, u := range sortedUnits(budgets) {
 		if budgets[u] > parent.Accounts[u].Max {
 			return shortfallError(wire.BudgetExceeded, "budgets.", events.Shortfall{Kind: events.ShortfallParent, TaskID: parent.ID, Unit: u})
 		}
 	}
 	for _, h := range holders {
-		if user.Role == events.RoleProducer && !t.s.Holds(parent, h) {
+		if user.Role == events.RoleProducer && !tx.s.Holds(parent, h) {
 			return wire.FieldError(wire.InvalidRequest, "holders", "every holder of a child task must also be a holder of "+
 				"the parent task")
 		}
@@ -312,27 +312,27 @@ func (t *Task) matchesOriginalTerms(o *events.TaskOpened) bool {
 
 // decide closes a task and its descendants. It emits a single event, regardless of how many effects
 // belong to those tasks.
-func (c CloseTask) decide(t *draft) *wire.Error {
-	user, refusal := t.requireUser(c.Caller, events.RoleOperator, events.RoleProducer)
+func (c CloseTask) decide(tx *draft) *wire.Error {
+	user, refusal := tx.requireUser(c.Caller, events.RoleOperator, events.RoleProducer)
 	if refusal != nil {
 		return refusal
 	}
-	task := t.s.Task(c.Tenant, c.TaskID)
-	if task == nil || user.Role == events.RoleProducer && !t.s.Holds(task, c.Actor()) && !t.s.isOpener(task, c.Actor()) {
+	task := tx.s.Task(c.Tenant, c.TaskID)
+	if task == nil || user.Role == events.RoleProducer && !tx.s.Holds(task, c.Actor()) && !tx.s.isOpener(task, c.Actor()) {
 		return wire.NoSuchTask("task_id")
 	}
 	if user.Role == events.RoleProducer && task.Parent == "" {
 		return wire.FieldError(wire.Forbidden, "task_id", "only an operator can close a root task")
 	}
-	t.d.TaskID = task.ID
+	tx.d.TaskID = task.ID
 	if task.Closed != nil {
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	}
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	t.emit(eventEnvelope{tenant: c.Tenant, actor: c.Actor(), task: task.ID}, events.TaskClosed{Reason: c.Reason})
+	tx.emit(eventEnvelope{tenant: c.Tenant, actor: c.Actor(), task: task.ID}, events.TaskClosed{Reason: c.Reason})
 	return nil
 }
 
@@ -369,31 +369,31 @@ func (t *Task) Revision() int64 {
 
 // decide amends a task. A request that changes nothing is treated as a repeat, even if it specifies
 // an outdated revision.
-func (c AmendTask) decide(t *draft) *wire.Error {
-	user, refusal := t.requireUser(c.Caller, events.RoleOperator, events.RoleProducer)
+func (c AmendTask) decide(tx *draft) *wire.Error {
+	user, refusal := tx.requireUser(c.Caller, events.RoleOperator, events.RoleProducer)
 	if refusal != nil {
 		return refusal
 	}
-	if refusal := t.requireFormat(formatWithAmendments, ""); refusal != nil {
+	if refusal := tx.requireFormat(formatWithAmendments, ""); refusal != nil {
 		return refusal
 	}
-	chain := t.s.taskWithAncestors(c.Tenant, c.Request.TaskID)
-	if len(chain) == 0 || !t.s.MaySeeTask(c.Caller, chain[0]) && !t.s.hasOpened(chain[0], c.Actor()) {
+	chain := tx.s.taskWithAncestors(c.Tenant, c.Request.TaskID)
+	if len(chain) == 0 || !tx.s.MaySeeTask(c.Caller, chain[0]) && !tx.s.hasOpened(chain[0], c.Actor()) {
 		return wire.NoSuchTask("task_id")
 	}
 	task := chain[0]
 	if user.Role == events.RoleProducer {
-		if refusal := c.checkProducer(t, chain); refusal != nil {
+		if refusal := c.checkProducer(tx, chain); refusal != nil {
 			return refusal
 		}
 	}
-	if refusal := t.checkTaskOpen(chain, "task_id"); refusal != nil {
+	if refusal := tx.checkTaskOpen(chain, "task_id"); refusal != nil {
 		return refusal
 	}
-	amended, changes := c.diffTerms(t, chain)
-	t.d.TaskID = task.ID
+	amended, changes := c.diffTerms(tx, chain)
+	tx.d.TaskID = task.ID
 	if !changes {
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	}
 	staleZone := task.Zone != nil && (c.Location == nil || c.Request.Timezone == "" && c.Location.String() != task.Zone.Name)
@@ -401,25 +401,25 @@ func (c AmendTask) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.RevisionMismatch, "revision", fmt.Sprintf("the task is at revision %d; read the task "+
 			"again, and retry if you still need the amendment", task.Revision()))
 	}
-	if refusal := c.check(t, user, chain, &amended); refusal != nil {
+	if refusal := c.check(tx, user, chain, &amended); refusal != nil {
 		return refusal
 	}
 	about := eventEnvelope{tenant: c.Tenant, actor: c.Actor(), task: task.ID}
-	if t.exceedsRecordLimit(t.maxEventSize(about, amended) + int64(encodedSize(task.Accounts)+encodedSize(task.Exposure))) {
-		return t.recordTooLarge("", "the amended task")
+	if tx.exceedsRecordLimit(tx.maxEventSize(about, amended) + int64(encodedSize(task.Accounts)+encodedSize(task.Exposure))) {
+		return tx.recordTooLarge("", "the amended task")
 	}
-	t.emit(about, amended)
+	tx.emit(about, amended)
 	return nil
 }
 
 // checkProducer checks that the calling producer may amend chain[0], the target task.
-func (c AmendTask) checkProducer(t *draft, chain []*Task) *wire.Error {
+func (c AmendTask) checkProducer(tx *draft, chain []*Task) *wire.Error {
 	switch task := chain[0]; {
-	case len(chain) == 1 || !t.s.hasOpened(task, c.Actor()):
+	case len(chain) == 1 || !tx.s.hasOpened(task, c.Actor()):
 		return wire.FieldError(wire.Forbidden, "task_id", "only an operator or the producer that opened the task can amend it")
 	case task.Amended != nil && task.Amended.ByOperator:
 		return wire.FieldError(wire.Forbidden, "task_id", "an operator has amended the task, so only an operator can amend it again")
-	case !t.s.isOpener(task, c.Actor()):
+	case !tx.s.isOpener(task, c.Actor()):
 		return wire.FieldError(wire.Forbidden, "task_id", "a producer must be a holder of the parent task to amend this task")
 	}
 	return nil
@@ -427,7 +427,7 @@ func (c AmendTask) checkProducer(t *draft, chain []*Task) *wire.Error {
 
 // diffTerms returns the requested terms that differ from the task's current terms, and reports
 // whether any differ.
-func (c AmendTask) diffTerms(t *draft, chain []*Task) (d events.TaskAmended, changes bool) {
+func (c AmendTask) diffTerms(tx *draft, chain []*Task) (d events.TaskAmended, changes bool) {
 	r, task := &c.Request, chain[0]
 	d.Revision, d.Budgets, d.Exposure = task.Revision()+1, maps.Clone(r.Budgets), maps.Clone(r.Exposure)
 	maps.DeleteFunc(d.Budgets, func(u events.Unit, n int64) bool { return n == task.Accounts[u].Max })
@@ -442,10 +442,10 @@ func (c AmendTask) diffTerms(t *draft, chain []*Task) (d events.TaskAmended, cha
 		}
 	}
 	holders := slices.Compact(slices.Sorted(slices.Values(r.Holders)))
-	if len(holders) > 0 && (!slices.Equal(holders, task.Holders) || !slices.Equal(holders, t.s.activeHolders(task))) {
+	if len(holders) > 0 && (!slices.Equal(holders, task.Holders) || !slices.Equal(holders, tx.s.activeHolders(task))) {
 		d.Holders = holders
 	}
-	expires := t.s.head.Clock.LedgerTime(c.ExpiresAt)
+	expires := tx.s.head.Clock.LedgerTime(c.ExpiresAt)
 	if len(chain) > 1 {
 		expires = min(expires, chain[1].ExpiresAt)
 	}
@@ -455,7 +455,7 @@ func (c AmendTask) diffTerms(t *draft, chain []*Task) (d events.TaskAmended, cha
 		d.ExpiresAt = expires
 	}
 	if c.Location != nil && (r.Timezone != "" || d.ExpiresAt != 0) {
-		if zone := buildZone(c.Location, t.s.wallNow(t.in.At), expires); !isSameZone(zone, task.Zone, t.s.wallNow(t.in.At)) {
+		if zone := buildZone(c.Location, tx.s.wallNow(tx.in.At), expires); !isSameZone(zone, task.Zone, tx.s.wallNow(tx.in.At)) {
 			d.Zone = zone
 		}
 	}
@@ -470,16 +470,16 @@ func isSameZone(a, b *events.Zone, at events.Instant) bool {
 }
 
 // check validates the new terms against the task's accounts and the parent task.
-func (c AmendTask) check(t *draft, user events.User, chain []*Task, d *events.TaskAmended) *wire.Error {
+func (c AmendTask) check(tx *draft, user events.User, chain []*Task, d *events.TaskAmended) *wire.Error {
 	if refusal := checkHolderTenants(c.Tenant, d.Holders); refusal != nil {
 		return refusal
 	}
 	if d.Limits != nil {
-		if refusal := t.checkLimitsSupported(*d.Limits); refusal != nil {
+		if refusal := tx.checkLimitsSupported(*d.Limits); refusal != nil {
 			return refusal
 		}
 	}
-	if d.ExpiresAt != 0 && d.ExpiresAt <= t.in.At {
+	if d.ExpiresAt != 0 && d.ExpiresAt <= tx.in.At {
 		return wire.FieldError(wire.InvalidRequest, "expires_at", "must be later than the current ledger time; to end the "+
 			"task immediately, close it instead")
 	}
@@ -492,7 +492,7 @@ func (c AmendTask) check(t *draft, user events.User, chain []*Task, d *events.Ta
 	if len(chain) == 1 {
 		return nil
 	}
-	return t.checkWithinParent(user, chain[1], d.Budgets, d.Holders)
+	return tx.checkWithinParent(user, chain[1], d.Budgets, d.Holders)
 }
 
 // amendTask applies a TaskAmended event to the state.

@@ -11,18 +11,18 @@ import (
 // This file cancels and finishes runs, and checks a run's outcome against its effects.
 
 // decide cancels a run, so that no more of its effects can be admitted.
-func (c CancelRun) decide(t *draft) *wire.Error {
-	run, refusal := t.lookupCallerRun(c.Caller, c.RunID)
+func (c CancelRun) decide(tx *draft) *wire.Error {
+	run, refusal := tx.lookupCallerRun(c.Caller, c.RunID)
 	if refusal != nil {
 		return refusal
 	}
 	switch {
-	case !run.Cancelled && run.Outcome == events.RunOutcomeCancelled && t.s.hasUnclaimedEffects(c.Tenant, c.RunID, t.in.At):
+	case !run.Cancelled && run.Outcome == events.RunOutcomeCancelled && tx.s.hasUnclaimedEffects(c.Tenant, c.RunID, tx.in.At):
 		// Before format 3, finishing a run as cancelled did not end its admitted effects.
 		return wire.FieldError(wire.RunFinished, "run_id", "the run has already finished, but finishing it did not cancel "+
 			"its admitted effects, so they can still be sent; withdraw each of them individually")
 	case run.Cancelled || run.Outcome == events.RunOutcomeCancelled:
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	case run.Outcome != "":
 		return wire.FieldError(wire.RunFinished, "run_id", "the run has already finished")
@@ -30,7 +30,7 @@ func (c CancelRun) decide(t *draft) *wire.Error {
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	t.emit(eventEnvelope{tenant: c.Tenant, actor: c.Actor(), run: c.RunID}, events.RunCancelled{Outcome: events.RunOutcomeCancelled, Principal: c.Principal, Reason: c.Reason})
+	tx.emit(eventEnvelope{tenant: c.Tenant, actor: c.Actor(), run: c.RunID}, events.RunCancelled{Outcome: events.RunOutcomeCancelled, Principal: c.Principal, Reason: c.Reason})
 	return nil
 }
 
@@ -42,8 +42,8 @@ func (s *State) hasUnclaimedEffects(tenant events.Tenant, run events.RunID, at e
 // decide records the run's final outcome, which cannot be changed later. Since log format 3, the
 // outcome "cancelled" also cancels the run, so that none of the run's effects is claimed
 // afterwards.
-func (c FinishRun) decide(t *draft) *wire.Error {
-	run, refusal := t.lookupCallerRun(c.Caller, c.RunID)
+func (c FinishRun) decide(tx *draft) *wire.Error {
+	run, refusal := tx.lookupCallerRun(c.Caller, c.RunID)
 	if refusal != nil {
 		return refusal
 	}
@@ -51,51 +51,51 @@ func (c FinishRun) decide(t *draft) *wire.Error {
 	case c.Outcome == "":
 		return wire.FieldError(wire.InvalidRequest, "outcome", "is required")
 	case run.Outcome == c.Outcome:
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	case run.Outcome != "":
 		return wire.FieldError(wire.RunFinished, "run_id", "the run has already finished with a different outcome")
 	case run.Cancelled && c.Outcome != events.RunOutcomeCancelled:
 		return wire.FieldError(wire.RunCancelled, "outcome", "the run was cancelled, so its outcome must be \"cancelled\"")
 	}
-	if refusal := t.checkRunOutcome(c); refusal != nil {
+	if refusal := tx.checkRunOutcome(c); refusal != nil {
 		return refusal
 	}
 	about := eventEnvelope{tenant: c.Tenant, actor: c.Actor(), run: c.RunID}
-	if c.Outcome == events.RunOutcomeCancelled && !run.Cancelled && t.s.Format() >= formatWithCancellingOutcome {
-		t.emit(about, events.RunCancelled{Outcome: events.RunOutcomeCancelled, Principal: c.Principal})
+	if c.Outcome == events.RunOutcomeCancelled && !run.Cancelled && tx.s.Format() >= formatWithCancellingOutcome {
+		tx.emit(about, events.RunCancelled{Outcome: events.RunOutcomeCancelled, Principal: c.Principal})
 	}
-	t.emit(about, events.RunFinished{Principal: c.Principal, Outcome: c.Outcome})
+	tx.emit(about, events.RunFinished{Principal: c.Principal, Outcome: c.Outcome})
 	return nil
 }
 
-func (t *draft) lookupCallerRun(c Caller, id events.RunID) (*Run, *wire.Error) {
-	if _, refusal := t.requireUser(c, events.RoleProducer); refusal != nil {
+func (tx *draft) lookupCallerRun(c Caller, id events.RunID) (*Run, *wire.Error) {
+	if _, refusal := tx.requireUser(c, events.RoleProducer); refusal != nil {
 		return nil, refusal
 	}
-	run := t.s.Run(c.Tenant, id)
+	run := tx.s.Run(c.Tenant, id)
 	if run != nil && run.IsShared {
 		return nil, wire.FieldError(wire.Unsupported, "run_id", "this run holds the keys of an operation, and cannot be ended; an operator can pause the operation")
 	}
-	if !t.s.Began(run, c) {
+	if !tx.s.Began(run, c) {
 		return nil, wire.NoSuchRun()
 	}
-	t.d.RunID = id
+	tx.d.RunID = id
 	return run, nil
 }
 
 // checkRunOutcome rejects a run outcome that contradicts the log. The producer may choose any other
 // outcome.
-func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
+func (tx *draft) checkRunOutcome(c FinishRun) *wire.Error {
 	run := runSummary{ends: map[events.Outcome]int64{}}
-	for _, e := range t.s.countEffectsByOutcome(c.Tenant, c.RunID, 1, t.in.At) {
+	for _, e := range tx.s.countEffectsByOutcome(c.Tenant, c.RunID, 1, tx.in.At) {
 		run.add(e)
 	}
 	against := func(code wire.Code, message string) *wire.Error { return wire.FieldError(code, "outcome", message) }
 	switch {
 	case c.Outcome == events.RunSucceeded && run.open > 0:
 		return against(wire.RunUnresolved, "one of the run's effects has not been settled yet")
-	case t.s.Format() < formatWithCheckedRunOutcomes:
+	case tx.s.Format() < formatWithCheckedRunOutcomes:
 		return nil
 	case c.Outcome == events.RunSucceeded && run.incomplete > 0:
 		return against(wire.OutcomeMismatch, "the run cannot finish as \"succeeded\", because one of its effects has a "+
@@ -104,7 +104,7 @@ func (t *draft) checkRunOutcome(c FinishRun) *wire.Error {
 		return against(wire.OutcomeMismatch, "one of the run's effects has failed, and none has succeeded")
 	case c.Outcome == events.RunRejected && run.held > 0:
 		return against(wire.RunUnresolved, "one of the run's effects may have been executed, or may still be executed")
-	case c.Outcome == events.RunRejected && run.disputed > 0 && t.s.Format() >= formatWithComparedValues:
+	case c.Outcome == events.RunRejected && run.disputed > 0 && tx.s.Format() >= formatWithComparedValues:
 		return against(wire.OutcomeMismatch, "later evidence shows that one of the run's effects may have been executed")
 	case c.Outcome == events.RunRejected && run.ends[events.OutcomeSucceeded]+run.ends[events.OutcomePartial] > 0:
 		return against(wire.OutcomeMismatch, "one of the run's effects has already been executed")

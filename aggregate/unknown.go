@@ -26,19 +26,19 @@ const MaxEvidence = 8 << 10
 
 // decide authorizes a single, time-limited reconciliation attempt for an effect whose outcome is
 // unknown.
-func (c StartAttempt) decide(t *draft) *wire.Error {
-	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
+func (c StartAttempt) decide(tx *draft) *wire.Error {
+	user, refusal := tx.requireUser(c.Caller, events.RoleOperator)
 	if refusal != nil {
 		return refusal
 	}
-	e, refusal := t.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionReconcile)
+	e, refusal := tx.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionReconcile)
 	if refusal != nil {
 		return refusal
 	}
-	completes := t.isCompletionQuery(e, c.Method)
+	completes := tx.isCompletionQuery(e, c.Method)
 	switch {
 	case e.State == wire.StateSettled && !completes:
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	case e.State != wire.StateUnknown && !completes:
 		return wire.NewError(wire.IllegalTransition, "an effect can be reconciled only if its outcome is unknown")
@@ -56,12 +56,12 @@ func (c StartAttempt) decide(t *draft) *wire.Error {
 	}
 	method := c.Method
 	method = cmp.Or(method, events.MethodQuery)
-	contract := t.s.contract(&e.Prepared.Binding)
+	contract := tx.s.contract(&e.Prepared.Binding)
 	if contract == nil {
 		return wire.NewError(wire.ReconciliationUnsupported, "the effect's contract is not registered")
 	}
-	end := t.in.At.Add(deadline)
-	if user.ExpiresAt != 0 && t.s.Format() >= formatWithAttemptEndsWithUser {
+	end := tx.in.At.Add(deadline)
+	if user.ExpiresAt != 0 && tx.s.Format() >= formatWithAttemptEndsWithUser {
 		end = min(end, user.ExpiresAt)
 	}
 	switch method {
@@ -73,47 +73,47 @@ func (c StartAttempt) decide(t *draft) *wire.Error {
 		if refusal := checkResubmittable(e, contract.Contract, end, c.CredentialSHA256); refusal != nil {
 			return refusal
 		}
-		if refusal := t.s.checkResubmitAuthority(e, user, t.in.At); refusal != nil {
+		if refusal := tx.s.checkResubmitAuthority(e, user, tx.in.At); refusal != nil {
 			return refusal
 		}
-		for _, task := range t.s.taskWithAncestors(e.Tenant, e.TaskID()) {
+		for _, task := range tx.s.taskWithAncestors(e.Tenant, e.TaskID()) {
 			end = min(end, task.ExpiresAt)
 		}
 	default:
 		return wire.FieldError(wire.InvalidRequest, "method", "must be \"query\" or \"resubmit_same_key\"")
 	}
-	t.emitAttemptStart(e, c.Actor(), method, c.Dispatcher, end)
+	tx.emitAttemptStart(e, c.Actor(), method, c.Dispatcher, end)
 	return nil
 }
 
 // isCompletionQuery reports whether a reconciliation attempt with method m is a query for the final
 // result of an accepted job. It returns false for a resubmission, because an accepted job is never
 // resubmitted.
-func (t *draft) isCompletionQuery(e *Effect, m events.Method) bool {
-	op := t.s.contract(&e.Prepared.Binding)
-	return t.s.isCompletable(e) && m != events.MethodResubmitSameKey && op != nil && op.Contract.Supports()["query"]
+func (tx *draft) isCompletionQuery(e *Effect, m events.Method) bool {
+	op := tx.s.contract(&e.Prepared.Binding)
+	return tx.s.isCompletable(e) && m != events.MethodResubmitSameKey && op != nil && op.Contract.Supports()["query"]
 }
 
 // emitAttemptStart emits the event that starts a reconciliation attempt. The attempt must already
 // have been authorized.
-func (t *draft) emitAttemptStart(e *Effect, by events.Actor, m events.Method, d events.Dispatcher, deadline events.Instant) {
-	t.d.AttemptID = events.AttemptID(t.nextID())
-	t.emitEffectEvent(e, by, events.ReconcileStarted{AttemptID: t.d.AttemptID, Method: m, AuthorizedBy: by, Dispatcher: d, Deadline: deadline})
+func (tx *draft) emitAttemptStart(e *Effect, by events.Actor, m events.Method, d events.Dispatcher, deadline events.Instant) {
+	tx.d.AttemptID = events.AttemptID(tx.nextID())
+	tx.emitEffectEvent(e, by, events.ReconcileStarted{AttemptID: tx.d.AttemptID, Method: m, AuthorizedBy: by, Dispatcher: d, Deadline: deadline})
 }
 
 // lookupEffectForOperator looks up the effect that an operator wants to act on, within the
 // operator's tenant. It returns an error if the policy does not allow the action, or if the
 // operator is the user who requested the effect.
-func (t *draft) lookupEffectForOperator(c Caller, user events.User, id events.EffectID, action string) (*Effect, *wire.Error) {
-	e, refusal := t.findTenantEffect(c, id)
+func (tx *draft) lookupEffectForOperator(c Caller, user events.User, id events.EffectID, action string) (*Effect, *wire.Error) {
+	e, refusal := tx.findTenantEffect(c, id)
 	if refusal != nil {
 		return nil, refusal
 	}
 	if e.isOwnedBy(user) {
 		return nil, wire.NewError(wire.Forbidden, "you cannot perform this action on your own effect")
 	}
-	if op := t.s.contract(&e.Prepared.Binding); op != nil {
-		if allowed, _ := t.s.authorize(action, user, op.Contract, t.s.policyContext(e, op.Contract)); allowed.Allow {
+	if op := tx.s.contract(&e.Prepared.Binding); op != nil {
+		if allowed, _ := tx.s.authorize(action, user, op.Contract, tx.s.policyContext(e, op.Contract)); allowed.Allow {
 			return e, nil
 		}
 	}
@@ -121,52 +121,52 @@ func (t *draft) lookupEffectForOperator(c Caller, user events.User, id events.Ef
 }
 
 // decide records the result of an attempt. Only a conclusive result settles the effect.
-func (c EndAttempt) decide(t *draft) *wire.Error {
-	e := t.s.Effect(c.EffectID)
+func (c EndAttempt) decide(tx *draft) *wire.Error {
+	e := tx.s.Effect(c.EffectID)
 	if e == nil {
 		return wire.NoSuchEffect()
 	}
-	t.d.EffectID, t.d.AttemptID, t.mayRepeat = e.ID, c.AttemptID, true
-	c.Result = t.enforceRequiredEvidence(e, t.s.sanitizeResult(e, c.Result))
-	c.Result = t.s.withoutEarlierResult(e, c)
+	tx.d.EffectID, tx.d.AttemptID, tx.mayRepeat = e.ID, c.AttemptID, true
+	c.Result = tx.enforceRequiredEvidence(e, tx.s.sanitizeResult(e, c.Result))
+	c.Result = tx.s.withoutEarlierResult(e, c)
 	if e.cannotEndCall(c.Result) {
 		c.Result = c.Result.withoutProof("the result proves nothing, because the producer may still perform the action, or the result may be an earlier attempt's")
 	}
 	running := e.Running()
 	if running == nil || running.AttemptID != c.AttemptID {
-		t.recordLateResult(e, c)
+		tx.recordLateResult(e, c)
 		return nil
 	}
 	if c.NotFound || running.Method == events.MethodQuery {
-		c = t.judgeAbsence(e, c)
+		c = tx.judgeAbsence(e, c)
 	}
 	actor, result, settled := running.AuthorizedBy, c.Result, e.State == wire.StateSettled
-	evidence := t.s.trimInconclusive(result).Evidence
+	evidence := tx.s.trimInconclusive(result).Evidence
 	// The service's result is stored with the settlement or completion, not with the attempt.
 	evidence.Result, evidence.ResultSealed = nil, ""
 	lacksFinalOutcome := settled && !result.isFinal()
 	if result.Outcome == events.OutcomeUnknown || lacksFinalOutcome {
-		e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
-			Unanswered: c.Unanswered && t.s.Format() >= formatWithUnansweredQueries})
-		t.hasAdvanced = true
-		if t.s.ReportsOtherJob(e, result) {
-			t.recordContradiction(e, actor, result)
+		e = tx.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
+			Unanswered: c.Unanswered && tx.s.Format() >= formatWithUnansweredQueries})
+		tx.hasAdvanced = true
+		if tx.s.ReportsOtherJob(e, result) {
+			tx.recordContradiction(e, actor, result)
 		}
 		return nil
 	}
-	e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptConclusive, Evidence: &evidence})
+	e = tx.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptConclusive, Evidence: &evidence})
 	if settled {
-		t.complete(e, actor, result, settleOptions{attempt: c.AttemptID})
+		tx.complete(e, actor, result, settleOptions{attempt: c.AttemptID})
 		return nil
 	}
-	t.settleWithEvidence(e, actor, result, settleOptions{attempt: c.AttemptID})
+	tx.settleWithEvidence(e, actor, result, settleOptions{attempt: c.AttemptID})
 	return nil
 }
 
 // recordLateResult records the result of an attempt that was superseded or interrupted. Conclusive
 // evidence is never dropped, even if it arrives after the attempt has ended. An absence is, because
 // only a running query can meet its conditions.
-func (t *draft) recordLateResult(e *Effect, c EndAttempt) {
+func (tx *draft) recordLateResult(e *Effect, c EndAttempt) {
 	actor, completing := events.SystemActor, c.AttemptID == "" && e.Polling != nil // only a poll can lack an attempt
 	for _, a := range e.Attempts {
 		if a.AttemptID == c.AttemptID {
@@ -174,18 +174,18 @@ func (t *draft) recordLateResult(e *Effect, c EndAttempt) {
 		}
 	}
 	isQuery, isAboutJob := !c.endsResubmission(e), completing || c.AttemptID == ""
-	e = t.s.evidenceOwner(e, c.Result)
+	e = tx.s.evidenceOwner(e, c.Result)
 	switch {
 	case c.Result.Outcome == events.OutcomeUnknown:
-	case isQuery && t.s.isLateAbsence(e, c.Result, isAboutJob):
-	case completing && t.s.isCompletable(e) && c.Result.isFinal():
-		t.complete(e, actor, c.Result, settleOptions{})
+	case isQuery && tx.s.isLateAbsence(e, c.Result, isAboutJob):
+	case completing && tx.s.isCompletable(e) && c.Result.isFinal():
+		tx.complete(e, actor, c.Result, settleOptions{})
 	case e.State == wire.StateSettled:
-		t.recordContradiction(e, actor, c.Result)
+		tx.recordContradiction(e, actor, c.Result)
 	case e.State == wire.StateUnknown:
-		t.settleWithEvidence(e, actor, c.Result, settleOptions{late: true})
+		tx.settleWithEvidence(e, actor, c.Result, settleOptions{late: true})
 	case e.State == wire.StateDispatched && e.ID != c.EffectID:
-		t.settleWithEvidence(e, actor, c.Result, settleOptions{})
+		tx.settleWithEvidence(e, actor, c.Result, settleOptions{})
 	}
 }
 
@@ -211,14 +211,14 @@ type AutoAttempt struct {
 	Dispatcher events.Dispatcher
 }
 
-func (c AutoAttempt) decide(t *draft) *wire.Error {
-	e := t.s.Effect(c.EffectID)
-	t.d.EffectID = c.EffectID
-	if !t.s.IsAutoDue(e, t.in.At) {
-		t.d.Repeat = true
+func (c AutoAttempt) decide(tx *draft) *wire.Error {
+	e := tx.s.Effect(c.EffectID)
+	tx.d.EffectID = c.EffectID
+	if !tx.s.IsAutoDue(e, tx.in.At) {
+		tx.d.Repeat = true
 		return nil
 	}
-	t.emitAttemptStart(e, events.SystemActor, events.MethodQuery, c.Dispatcher, t.in.At.Add(AutoDeadline(t.s.contract(&e.Prepared.Binding).Contract)))
+	tx.emitAttemptStart(e, events.SystemActor, events.MethodQuery, c.Dispatcher, tx.in.At.Add(AutoDeadline(tx.s.contract(&e.Prepared.Binding).Contract)))
 	return nil
 }
 

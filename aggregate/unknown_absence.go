@@ -270,21 +270,21 @@ func hasProgramExited(e *Effect) bool {
 
 // judgeAbsence returns the end of e's running query, with a result that is inconclusive if it rests on an
 // absence that does not count. The start of the query decides, because the service may have answered at once.
-func (t *draft) judgeAbsence(e *Effect, c EndAttempt) EndAttempt {
+func (tx *draft) judgeAbsence(e *Effect, c EndAttempt) EndAttempt {
 	if e.State == wire.StateSettled {
 		if c.Result.isFinal() && !c.Result.CompletesJob() {
 			c.Result = c.Result.withoutProof("the service has no record of the job, which proves nothing, because it had accepted the job")
 		}
 		return c
 	}
-	kind := t.s.absenceKindOf(e, c.Result)
+	kind := tx.s.absenceKindOf(e, c.Result)
 	if c.NotFound {
 		kind = notFoundAbsence
 	}
 	if kind == noAbsence {
 		return c
 	}
-	term := t.s.absenceTermOf(e.withSendEndedAt(c.SendEndedAt), kind, t.in.At)
+	term := tx.s.absenceTermOf(e.withSendEndedAt(c.SendEndedAt), kind, tx.in.At)
 	counts := e.Running().StartedAt >= term.from
 	switch {
 	case counts && c.NotFound:
@@ -294,7 +294,7 @@ func (t *draft) judgeAbsence(e *Effect, c EndAttempt) EndAttempt {
 		c.Result = c.Result.withoutProof(describeAbsence(c.Result) + ", but that proves nothing, because " + term.obstacle)
 	default:
 		// An early query must not use up the attempts, which would also stop the automatic ones.
-		c.Result = c.Result.withoutProof(describeAbsence(c.Result) + ", but the query was early: that counts only " + t.s.describeTerm(term))
+		c.Result = c.Result.withoutProof(describeAbsence(c.Result) + ", but the query was early: that counts only " + tx.s.describeTerm(term))
 		c.Unanswered = true
 	}
 	return c

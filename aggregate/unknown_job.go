@@ -46,25 +46,25 @@ func (e *Effect) isConsistentWith(r Result) bool {
 
 // complete records the final result of an accepted job, unless one is already recorded. The
 // effect's outcome does not change.
-func (t *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptions) {
+func (tx *draft) complete(e *Effect, actor events.Actor, r Result, as settleOptions) {
 	if a := e.Running(); a != nil && a.AttemptID != as.attempt {
-		e = t.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
+		e = tx.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptSuperseded})
 	}
 	if _, _, invalid := chargedCost(e, r); invalid {
 		r.CostInvalid = true
 	}
 	completed := events.Completed{AttemptID: as.attempt, Cost: additionalCost(e, r), CostInvalid: r.CostInvalid, Evidence: r.Evidence, Outcome: r.Outcome,
 		ProviderRef: r.ProviderRef, Reason: r.Reason, ZeroCost: e.failedAtZeroCost(r)}
-	completed.StatedCost = t.s.statedCost(r)
-	if t.s.Format() >= formatWithReleasedJobCosts && !e.keepsCostAfter(r) {
+	completed.StatedCost = tx.s.statedCost(r)
+	if tx.s.Format() >= formatWithReleasedJobCosts && !e.keepsCostAfter(r) {
 		completed.Released = releasedCost(e, r.Outcome, completed.StatedCost)
 	}
 	if as.signed != nil {
 		completed.Statement, completed.Signature, completed.PublicKey = as.signed.Statement, as.signed.Signature, as.signed.PublicKey
 		completed.WebAuthn = as.signed.WebAuthn
 	}
-	t.emitEffectEvent(e, actor, completed)
-	t.hasAdvanced = true
+	tx.emitEffectEvent(e, actor, completed)
+	tx.hasAdvanced = true
 }
 
 // additionalCost returns how much more a completed job costs than has already been charged for it.
@@ -245,18 +245,18 @@ type ReportWebhook struct {
 	Result   Result
 }
 
-func (c ReportWebhook) decide(t *draft) *wire.Error {
-	e := t.s.Effect(c.EffectID)
+func (c ReportWebhook) decide(tx *draft) *wire.Error {
+	e := tx.s.Effect(c.EffectID)
 	if e == nil || !e.MayHaveBeenSent() {
 		return wire.NoSuchEffect()
 	}
-	if op := t.s.contract(&e.Prepared.Binding); op == nil || !op.Contract.Webhook.Proves(c.Result.Outcome) {
+	if op := tx.s.contract(&e.Prepared.Binding); op == nil || !op.Contract.Webhook.Proves(c.Result.Outcome) {
 		return wire.NewError(wire.InvalidRequest, "the effect's contract does not define a webhook rule for this outcome")
 	}
-	t.d.EffectID, t.mayRepeat = e.ID, true
+	tx.d.EffectID, tx.mayRepeat = e.ID, true
 	c.Result.Reason, c.Result.Evidence.Source, c.Result.Retry = events.ReasonReconciled, SourceWebhook, false
-	r := t.enforceRequiredEvidence(e, t.s.sanitizeResult(e, c.Result))
-	isAmbiguous := t.s.mayBeEarlierFailure(e, r) || e.cannotEndCall(r)
+	r := tx.enforceRequiredEvidence(e, tx.s.sanitizeResult(e, c.Result))
+	isAmbiguous := tx.s.mayBeEarlierFailure(e, r) || e.cannotEndCall(r)
 	switch {
 	case r.Outcome == events.OutcomeUnknown:
 	case e.State == wire.StateUnknown && isAmbiguous: // the effect stays unknown
@@ -266,11 +266,11 @@ func (c ReportWebhook) decide(t *draft) *wire.Error {
 		// like a contradiction.
 		return wire.NewError(wire.LedgerUnavailable, "the effect is still being sent; deliver the webhook again")
 	case e.State != wire.StateSettled:
-		t.settleWithEvidence(e, events.SystemActor, r, settleOptions{})
-	case t.s.isCompletable(e) && r.isFinal() && !t.s.concernsOtherJob(e, r) && !isAmbiguous:
-		t.complete(e, events.SystemActor, r, settleOptions{})
+		tx.settleWithEvidence(e, events.SystemActor, r, settleOptions{})
+	case tx.s.isCompletable(e) && r.isFinal() && !tx.s.concernsOtherJob(e, r) && !isAmbiguous:
+		tx.complete(e, events.SystemActor, r, settleOptions{})
 	default:
-		t.recordContradiction(e, events.SystemActor, r)
+		tx.recordContradiction(e, events.SystemActor, r)
 	}
 	return nil
 }

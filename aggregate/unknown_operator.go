@@ -11,52 +11,52 @@ import (
 )
 
 // decide settles an effect with the outcome and evidence that an operator provides.
-func (c SettleByOperator) decide(t *draft) *wire.Error {
-	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
+func (c SettleByOperator) decide(tx *draft) *wire.Error {
+	user, refusal := tx.requireUser(c.Caller, events.RoleOperator)
 	if refusal != nil {
 		return refusal
 	}
-	e, refusal := t.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionSettle)
+	e, refusal := tx.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionSettle)
 	if refusal != nil {
 		return refusal
 	}
 	result := Result{Outcome: c.Outcome, Reason: events.ReasonOperatorEstablished, Cost: c.Cost, ProviderRef: c.ProviderRef}
-	if refusal := c.checkValues(t, e); refusal != nil {
+	if refusal := c.checkValues(tx, e); refusal != nil {
 		return refusal
 	}
-	completable := t.s.isCompletable(e)
+	completable := tx.s.isCompletable(e)
 	if e.State == wire.StateSettled && !completable && e.isConsistentWith(result) {
-		return c.replyToRepeat(t, e, result)
+		return c.replyToRepeat(tx, e, result)
 	}
-	if refusal := t.s.CheckUnchanged(e.ID, c.UnchangedSince); refusal != nil {
+	if refusal := tx.s.CheckUnchanged(e.ID, c.UnchangedSince); refusal != nil {
 		return refusal
 	}
 	if e.IsCall() && e.State == wire.StateDispatched {
 		return wire.NewError(wire.IllegalTransition, "the producer may still be performing the effect; without a result, it becomes unknown after "+
-			t.s.head.Clock.WallTime(e.sweepDueTime()).Time().UTC().Format(time.RFC3339)+", and can be settled then")
+			tx.s.head.Clock.WallTime(e.sweepDueTime()).Time().UTC().Format(time.RFC3339)+", and can be settled then")
 	}
 	if e.State != wire.StateUnknown && !completable && e.Completion == nil {
 		return wire.NewError(wire.IllegalTransition, "an operator can settle an effect only if its outcome is unknown")
 	}
-	if refusal := t.s.checkNoResubmissionUnderway(e, t.in.At); refusal != nil && c.Outcome != events.OutcomeSucceeded {
+	if refusal := tx.s.checkNoResubmissionUnderway(e, tx.in.At); refusal != nil && c.Outcome != events.OutcomeSucceeded {
 		return refusal
 	}
 	if refusal := e.checkOmittedCost(c.Outcome, c.Cost); refusal != nil {
 		return refusal
 	}
-	evidence, refusal := t.operatorEvidence(c.Caller, c.Evidence)
+	evidence, refusal := tx.operatorEvidence(c.Caller, c.Evidence)
 	if refusal != nil {
 		return refusal
 	}
-	if lacks := t.s.missingEvidence(e, c.Outcome, "", evidence.Named); lacks != "" {
+	if lacks := tx.s.missingEvidence(e, c.Outcome, "", evidence.Named); lacks != "" {
 		return wire.FieldError(wire.InvalidRequest, "evidence."+lacks, "the operation requires this field to settle an "+
 			"effect as \"succeeded\"; audit fields must be strings, and cleanup fields must be true")
 	}
 	if c.Signed != nil {
-		signed := c.Signed.By(t.signingKeys(user, *c.Signed))
+		signed := c.Signed.By(tx.signingKeys(user, *c.Signed))
 		c.Signed = &signed
 	}
-	if refusal := c.verifySignature(t, user, e, evidence.SHA256); refusal != nil {
+	if refusal := c.verifySignature(tx, user, e, evidence.SHA256); refusal != nil {
 		return refusal
 	}
 	as := settleOptions{}
@@ -65,12 +65,12 @@ func (c SettleByOperator) decide(t *draft) *wire.Error {
 	}
 	result.Evidence = evidence
 	if completable {
-		t.complete(e, c.Actor(), result, as)
+		tx.complete(e, c.Actor(), result, as)
 		return nil
 	}
 	// The command is a repeat if it resubmits known evidence against an existing completion.
-	t.mayRepeat = true
-	t.settleWithEvidence(e, c.Actor(), result, as)
+	tx.mayRepeat = true
+	tx.settleWithEvidence(e, c.Actor(), result, as)
 	return nil
 }
 
@@ -92,12 +92,12 @@ func (s *State) CheckUnchanged(id events.EffectID, since events.Position) *wire.
 }
 
 // checkValues checks the cost and the provider reference that the operator states.
-func (c SettleByOperator) checkValues(t *draft, e *Effect) *wire.Error {
+func (c SettleByOperator) checkValues(tx *draft, e *Effect) *wire.Error {
 	switch {
-	case len(c.Cost) > 0 && t.s.Format() < formatWithOperatorValues:
-		return t.requireFormat(formatWithOperatorValues, "cost")
-	case c.ProviderRef != "" && t.s.Format() < formatWithOperatorValues:
-		return t.requireFormat(formatWithOperatorValues, "provider_ref")
+	case len(c.Cost) > 0 && tx.s.Format() < formatWithOperatorValues:
+		return tx.requireFormat(formatWithOperatorValues, "cost")
+	case c.ProviderRef != "" && tx.s.Format() < formatWithOperatorValues:
+		return tx.requireFormat(formatWithOperatorValues, "provider_ref")
 	case c.Outcome == events.OutcomeNoEffect && !isZeroCost(c.Cost):
 		return wire.FieldError(wire.InvalidRequest, "cost", "the outcome \"no_effect\" cannot have a cost; omit the cost, or state another outcome")
 	}
@@ -132,9 +132,9 @@ func (e *Effect) checkCostUnits(cost events.Amounts) *wire.Error {
 
 // replyToRepeat handles a settlement with the outcome that the effect already has. It refuses values
 // that were not recorded, because the operator would otherwise assume that they had been.
-func (c SettleByOperator) replyToRepeat(t *draft, e *Effect, r Result) *wire.Error {
-	was := t.s.earlierTestimony(e, r)
-	for u, amount := range t.s.statedCost(r) {
+func (c SettleByOperator) replyToRepeat(tx *draft, e *Effect, r Result) *wire.Error {
+	was := tx.s.earlierTestimony(e, r)
+	for u, amount := range tx.s.statedCost(r) {
 		if recorded, stated := was.stated[u]; stated && amount != recorded || !stated && amount != was.defaulted[u] {
 			return wire.FieldError(wire.IllegalTransition, "cost", "the effect is already settled at another cost; to change the cost, use effectd correct")
 		}
@@ -142,13 +142,13 @@ func (c SettleByOperator) replyToRepeat(t *draft, e *Effect, r Result) *wire.Err
 	if c.ProviderRef != "" && c.ProviderRef != was.providerRef {
 		return wire.FieldError(wire.IllegalTransition, "provider_ref", "the effect is already settled, and its provider reference cannot be changed")
 	}
-	t.d.Repeat = true
+	tx.d.Repeat = true
 	return nil
 }
 
 // operatorEvidence completes the evidence that an operator submits, and checks its size.
-func (t *draft) operatorEvidence(c Caller, evidence events.Evidence) (events.Evidence, *wire.Error) {
-	evidence.Source, evidence.Who, evidence.At = sourceOperator, c.Actor(), t.in.At
+func (tx *draft) operatorEvidence(c Caller, evidence events.Evidence) (events.Evidence, *wire.Error) {
+	evidence.Source, evidence.Who, evidence.At = sourceOperator, c.Actor(), tx.in.At
 	evidence.SHA256 = events.DigestBytes(evidence.Named)
 	if n := len(evidence.Named); n > MaxEvidence {
 		return evidence, wire.FieldError(wire.RecordTooLarge, "evidence", fmt.Sprintf(
@@ -168,7 +168,7 @@ const sourceOperator = "operator"
 
 // verifySignature verifies the operator's signed statement, if there is one. A statement is
 // required for the outcome no_effect, and for a cost below the maximum or below the current charge.
-func (c SettleByOperator) verifySignature(t *draft, user events.User, e *Effect, evidence events.Digest) *wire.Error {
+func (c SettleByOperator) verifySignature(tx *draft, user events.User, e *Effect, evidence events.Digest) *wire.Error {
 	if c.Signed == nil {
 		if c.Outcome == events.OutcomeNoEffect {
 			return wire.FieldError(wire.ApprovalInvalid, "statement", "settling an effect as \"no_effect\" requires the "+
@@ -182,19 +182,19 @@ func (c SettleByOperator) verifySignature(t *draft, user events.User, e *Effect,
 		}
 		return nil
 	}
-	statement, err := policy.VerifySettlement(*c.Signed, t.signingKeys(user, *c.Signed), policy.Settlement{V: events.Format, LedgerID: t.s.head.LedgerID,
+	statement, err := policy.VerifySettlement(*c.Signed, tx.signingKeys(user, *c.Signed), policy.Settlement{V: events.Format, LedgerID: tx.s.head.LedgerID,
 		EffectID: e.ID, BindingDigest: e.Prepared.BindingDigest, Outcome: c.Outcome, EvidenceSHA256: evidence,
-		Operator: c.Actor(), IssuedAt: t.in.At, Cost: &c.Cost, ProviderRef: c.ProviderRef})
+		Operator: c.Actor(), IssuedAt: tx.in.At, Cost: &c.Cost, ProviderRef: c.ProviderRef})
 	if err != nil {
 		return wire.FieldError(wire.ApprovalInvalid, "statement", err.Error())
 	}
-	return t.checkReviewedAfterGap(c.UnchangedSince, statement.IssuedAt)
+	return tx.checkReviewedAfterGap(c.UnchangedSince, statement.IssuedAt)
 }
 
 // checkReviewedAfterGap refuses a reviewed statement that is older than the latest restore. Its
 // position refers to the lost history, so it cannot be compared with the positions of this log.
-func (t *draft) checkReviewedAfterGap(reviewed events.Position, issued events.Instant) *wire.Error {
-	if h := &t.s.head; !reviewed.IsZero() && h.Gap != nil && h.Clock.PastLedgerTime(issued, t.in.At) < h.Gap.Since {
+func (tx *draft) checkReviewedAfterGap(reviewed events.Position, issued events.Instant) *wire.Error {
+	if h := &tx.s.head; !reviewed.IsZero() && h.Gap != nil && h.Clock.PastLedgerTime(issued, tx.in.At) < h.Gap.Since {
 		return wire.StaleReview()
 	}
 	return nil
@@ -202,25 +202,25 @@ func (t *draft) checkReviewedAfterGap(reviewed events.Position, issued events.In
 
 // decide records that an operator accepts the risk of an unknown outcome, or closes the effect's
 // open contradictions and its warning about unapplied evidence. It changes no outcome and no cost.
-func (c Acknowledge) decide(t *draft) *wire.Error {
-	user, refusal := t.requireUser(c.Caller, events.RoleOperator)
+func (c Acknowledge) decide(tx *draft) *wire.Error {
+	user, refusal := tx.requireUser(c.Caller, events.RoleOperator)
 	if refusal != nil {
 		return refusal
 	}
-	if u, ok := t.s.unapplied.Get(string(c.EffectID)); ok && u.Tenant == c.Tenant && t.s.Effect(c.EffectID) == nil {
-		return c.acknowledgeCollected(t, user, u)
+	if u, ok := tx.s.unapplied.Get(string(c.EffectID)); ok && u.Tenant == c.Tenant && tx.s.Effect(c.EffectID) == nil {
+		return c.acknowledgeCollected(tx, user, u)
 	}
-	e, refusal := t.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionAcknowledge)
+	e, refusal := tx.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionAcknowledge)
 	if refusal != nil {
 		return refusal
 	}
 	switch {
-	case e.OpenContradictions() > 0 || t.s.openWarning(e.ID) != nil:
-		if refusal := t.requireFormat(formatWithComparedValues, ""); refusal != nil {
+	case e.OpenContradictions() > 0 || tx.s.openWarning(e.ID) != nil:
+		if refusal := tx.requireFormat(formatWithComparedValues, ""); refusal != nil {
 			return refusal
 		}
 	case e.Acknowledged != nil || len(e.Contradicted) > 0:
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	case e.State != wire.StateUnknown:
 		return wire.NewError(wire.IllegalTransition, "an effect can be acknowledged only if its outcome is unknown, or if it has an "+
@@ -229,7 +229,7 @@ func (c Acknowledge) decide(t *draft) *wire.Error {
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	t.emitEffectEvent(e, c.Actor(), events.Acknowledged{By: c.Actor(), Reason: c.Reason})
+	tx.emitEffectEvent(e, c.Actor(), events.Acknowledged{By: c.Actor(), Reason: c.Reason})
 	return nil
 }
 
@@ -247,8 +247,8 @@ func (s *State) missingEvidence(e *Effect, o events.Outcome, m events.Means, nam
 // enforceRequiredEvidence turns a reported success into an inconclusive result if required evidence
 // is missing, regardless of who reported it. Do not reword the detail text: a replayed result is
 // recognized by comparing its evidence with the log.
-func (t *draft) enforceRequiredEvidence(e *Effect, r Result) Result {
-	lacks := t.s.missingEvidence(e, r.Outcome, r.Means, r.Evidence.Named)
+func (tx *draft) enforceRequiredEvidence(e *Effect, r Result) Result {
+	lacks := tx.s.missingEvidence(e, r.Outcome, r.Means, r.Evidence.Named)
 	if lacks == "" {
 		return r
 	}

@@ -11,68 +11,68 @@ import (
 )
 
 // decide withdraws one of the caller's own effects, provided that it has not been claimed yet.
-func (c Withdraw) decide(t *draft) *wire.Error {
-	if _, refusal := t.requireUser(c.Caller, events.RoleProducer); refusal != nil {
+func (c Withdraw) decide(tx *draft) *wire.Error {
+	if _, refusal := tx.requireUser(c.Caller, events.RoleProducer); refusal != nil {
 		return refusal
 	}
-	e, refusal := t.findOwnEffect(c.Caller, c.EffectID)
+	e, refusal := tx.findOwnEffect(c.Caller, c.EffectID)
 	if refusal != nil {
 		return refusal
 	}
-	return t.cancelUnclaimed(e, c.Actor(), events.ReasonWithdrawn, c.Reason)
+	return tx.cancelUnclaimed(e, c.Actor(), events.ReasonWithdrawn, c.Reason)
 }
 
 // cancelUnclaimed cancels an effect that has not been claimed yet. Once an effect has been claimed,
 // it is too late to cancel it, but a step that could be retried can still be ended.
-func (t *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Reason, why string) *wire.Error {
+func (tx *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Reason, why string) *wire.Error {
 	if refusal := checkReason(why); refusal != nil {
 		return refusal
 	}
-	attempts := t.s.step(e.causalRecord())
-	if latest := t.s.Effect(attempts.latest().EffectID); latest != nil && t.standsForItsStep(latest, attempts, actor, reason) {
-		e, t.d.EffectID = latest, latest.ID
+	attempts := tx.s.step(e.causalRecord())
+	if latest := tx.s.Effect(attempts.latest().EffectID); latest != nil && tx.standsForItsStep(latest, attempts, actor, reason) {
+		e, tx.d.EffectID = latest, latest.ID
 	}
-	e = t.recordLapse(e)
+	e = tx.recordLapse(e)
 	switch {
 	case e.ReplacedBy != "":
 		return wire.NewError(wire.TooLate, "the effect has been replaced, so nothing was stopped; the step's latest attempt is effect "+
 			string(attempts.latest().EffectID))
 	case e.isStopped():
-		return t.withdrawCorrections(e, attempts, actor, why)
-	case e.MayHaveBeenSent() && !e.State.Terminal() && t.s.keepsTrying(e):
+		return tx.withdrawCorrections(e, attempts, actor, why)
+	case e.MayHaveBeenSent() && !e.State.Terminal() && tx.s.keepsTrying(e):
 		if e.StepEnded == nil {
-			t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
+			tx.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
 		}
 		return wire.NewError(wire.TooLate, "it is too late to stop this attempt, because it may have been sent; nothing was undone, but the step will not be retried")
 	case e.State == wire.StateRefused && e.Refused.Reason == reason,
 		e.State == wire.StateSettled && e.Settled.Reason == reason,
 		e.StepEnded != nil && e.StepEnded.Reason == reason:
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	case e.isBeforeClaim():
-		t.terminateEffectWithDetail(e, actor, reason, why)
+		tx.terminateEffectWithDetail(e, actor, reason, why)
 		return nil
 	}
 	message := "it is too late to stop the effect, because it has already been claimed for sending or has ended; nothing was undone"
 	switch latest := attempts.latest().EffectID; {
 	case latest != e.ID:
 		message += ", and the step's latest attempt is effect " + string(latest)
-	case t.s.Format() >= formatWithReissues && !e.hasEnded() && !e.IsCall() && !t.s.isGuarded(e) && e.StepEnded == nil:
+	case tx.s.Format() >= formatWithReissues && !e.hasEnded() && !e.IsCall() && !tx.s.isGuarded(e) && e.StepEnded == nil:
 		message += "; if the attempt comes to nothing, an operator can request it again unless you withdraw it then"
-	case t.s.isRevokedAfterExpiry(e, reason):
-		t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
+	case tx.s.isRevokedAfterExpiry(e, reason):
+		tx.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
 		return nil
-	case t.s.isOnlyReissuable(e, attempts, t.in.At):
-		t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
+	case tx.s.isOnlyReissuable(e, attempts, tx.in.At):
+		tx.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
 		message += ", but no operator can request it again"
-	case !t.s.canHaveNextAttempt(attempts, e, t.in.At):
-		if t.s.Format() < formatWithExpiredRevocation && reason == events.ReasonRevoked && e.hasExpired() {
+	case !tx.s.canHaveNextAttempt(attempts, e, tx.in.At):
+		if tx.s.Format() < formatWithExpiredRevocation && reason == events.ReasonRevoked && e.hasExpired() {
 			message += ", and revoking a step that has expired requires log format 5, so run effectd ledger upgrade"
 		}
-	case t.s.Format() < formatWithStepEnding:
+	case tx.s.Format() < formatWithStepEnding:
 		message += ", and the step can still be retried; ending the step requires log format 4, so run effectd ledger upgrade"
 	default:
-		t.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
+		tx.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
 		return nil
 	}
 	return wire.NewError(wire.TooLate, message)
@@ -91,13 +91,13 @@ func (s *State) isOnlyReissuable(e *Effect, attempts step, at events.Instant) bo
 
 // standsForItsStep reports whether cancelling any attempt of a step acts on the latest. A step is usually
 // named by its first attempt, and its producer may not know of the others.
-func (t *draft) standsForItsStep(latest *Effect, attempts step, by events.Actor, reason events.Reason) bool {
+func (tx *draft) standsForItsStep(latest *Effect, attempts step, by events.Actor, reason events.Reason) bool {
 	isForeign := reason == events.ReasonWithdrawn && latest.Actor() != by // producers share the steps of calls
-	if t.s.Format() < formatWithStepEnding || isForeign {
+	if tx.s.Format() < formatWithStepEnding || isForeign {
 		return false
 	}
-	return latest.StepEnded != nil || latest.retriedBy() != "" || t.s.keepsTrying(latest) ||
-		t.s.canHaveNextAttempt(attempts, latest, t.in.At) || t.s.isRevokedAfterExpiry(latest, reason)
+	return latest.StepEnded != nil || latest.retriedBy() != "" || tx.s.keepsTrying(latest) ||
+		tx.s.canHaveNextAttempt(attempts, latest, tx.in.At) || tx.s.isRevokedAfterExpiry(latest, reason)
 }
 
 // isRevokedAfterExpiry reports whether a cancellation for the given reason ends the step of the expired
@@ -120,36 +120,36 @@ const neverClaimed = "never claimed, so never sent"
 // terminateEffect terminates an effect that has not been claimed. If the effect has not been
 // admitted yet, it is refused. Otherwise, it is settled as `no_effect`, which releases its
 // reservation.
-func (t *draft) terminateEffect(e *Effect, actor events.Actor, reason events.Reason) *Effect {
+func (tx *draft) terminateEffect(e *Effect, actor events.Actor, reason events.Reason) *Effect {
 	cause := ""
-	if !t.isEvaluating(e) {
-		cause = t.s.explainEnd(e, reason, t.in.At)
+	if !tx.isEvaluating(e) {
+		cause = tx.s.explainEnd(e, reason, tx.in.At)
 	}
-	return t.terminateEffectWithDetail(e, actor, reason, cause)
+	return tx.terminateEffectWithDetail(e, actor, reason, cause)
 }
 
 // terminateEffectWithDetail is like [draft.terminateEffect], and also records the actor's
 // explanation.
-func (t *draft) terminateEffectWithDetail(e *Effect, actor events.Actor, reason events.Reason, why string) *Effect {
+func (tx *draft) terminateEffectWithDetail(e *Effect, actor events.Actor, reason events.Reason, why string) *Effect {
 	if e.State != wire.StateAdmitted {
 		refused := events.Refused{Reason: reason, Detail: why, By: nonSystemActor(actor)}
-		if failed := t.denialErrors(e, reason); len(failed) > 0 {
+		if failed := tx.denialErrors(e, reason); len(failed) > 0 {
 			refused.Errors = &failed
 		}
 		if reason == events.ReasonPolicyDenied {
-			refused.Refusal = t.policyRefusal(e)
+			refused.Refusal = tx.policyRefusal(e)
 		}
 		if refused.Refusal != nil {
 			refused.Detail = "" // the policies are the explanation, and both might not fit
 		}
-		return t.emitEffectEvent(e, actor, trimPolicyErrors(refused))
+		return tx.emitEffectEvent(e, actor, trimPolicyErrors(refused))
 	}
 	detail := neverClaimed
 	if why != "" {
 		detail += ": " + why
 	}
-	return t.emitEffectEvent(e, actor, events.Settled{Outcome: events.OutcomeNoEffect, Reason: reason,
-		Evidence: events.Evidence{Source: "ledger", At: t.in.At, Detail: detail}, Cost: events.Amounts{}})
+	return tx.emitEffectEvent(e, actor, events.Settled{Outcome: events.OutcomeNoEffect, Reason: reason,
+		Evidence: events.Evidence{Source: "ledger", At: tx.in.At, Detail: detail}, Cost: events.Amounts{}})
 }
 
 // nonSystemActor returns the given actor, or "" if the actor is the ledger itself.
@@ -163,37 +163,37 @@ func nonSystemActor(a events.Actor) events.Actor {
 // This file closes a step permanently (invariant A34).
 
 // decide revokes a step in the caller's tenant.
-func (c Revoke) decide(t *draft) *wire.Error {
-	if _, refusal := t.requireUser(c.Caller, events.RoleOperator); refusal != nil {
+func (c Revoke) decide(tx *draft) *wire.Error {
+	if _, refusal := tx.requireUser(c.Caller, events.RoleOperator); refusal != nil {
 		return refusal
 	}
-	if t.s.Format() < formatWithStepRevocation {
-		return c.revokeAttempt(t)
+	if tx.s.Format() < formatWithStepRevocation {
+		return c.revokeAttempt(tx)
 	}
-	named := c.findAttempt(t.s)
+	named := c.findAttempt(tx.s)
 	if named == nil || named.Tenant != c.Tenant {
 		return wire.NoSuchEffect()
 	}
 	if refusal := checkReason(c.Reason); refusal != nil {
 		return refusal
 	}
-	attempts := t.s.step(named)
-	t.d.EffectID = attempts.latest().EffectID
-	e := t.s.Effect(t.d.EffectID)
+	attempts := tx.s.step(named)
+	tx.d.EffectID = attempts.latest().EffectID
+	e := tx.s.Effect(tx.d.EffectID)
 	if e == nil {
-		return c.closeCollected(t, attempts)
+		return c.closeCollected(tx, attempts)
 	}
-	e = t.recordLapse(e)
+	e = tx.recordLapse(e)
 	switch {
 	case e.isBeforeClaim():
-		t.terminateEffectWithDetail(e, c.Actor(), events.ReasonRevoked, c.Reason)
+		tx.terminateEffectWithDetail(e, c.Actor(), events.ReasonRevoked, c.Reason)
 		return nil
 	case e.isRevoked():
-		t.d.Repeat = true
+		tx.d.Repeat = true
 	default:
-		e = t.emitEffectEvent(e, c.Actor(), c.event())
+		e = tx.emitEffectEvent(e, c.Actor(), c.event())
 	}
-	if !t.s.hasComeToNothing(e, attempts) {
+	if !tx.s.hasComeToNothing(e, attempts) {
 		return tooLateToRevoke()
 	}
 	return nil
@@ -221,17 +221,17 @@ func (c Revoke) findAttempt(s *State) *Causal {
 
 // closeCollected revokes a step whose latest attempt has been collected. Without a [NotDone] record, nobody
 // can continue such a step, and nothing reports it.
-func (c Revoke) closeCollected(t *draft, attempts step) *wire.Error {
+func (c Revoke) closeCollected(tx *draft, attempts step) *wire.Error {
 	latest := attempts.latest()
-	n := findRecord(t.s, t.s.notDone, KindNotDone, string(latest.EffectID))
-	didNothing := t.s.hasCollectedComeToNothing(attempts)
+	n := findRecord(tx.s, tx.s.notDone, KindNotDone, string(latest.EffectID))
+	didNothing := tx.s.hasCollectedComeToNothing(attempts)
 	isOpen := n != nil && !n.Revoked
-	isClosable := didNothing || t.s.stoppedCollected(latest) != nil
-	t.d.Collected = latest
+	isClosable := didNothing || tx.s.stoppedCollected(latest) != nil
+	tx.d.Collected = latest
 	if isOpen && isClosable {
-		t.emit(eventEnvelope{actor: c.Actor(), collected: latest, operation: n.Operation}, c.event())
+		tx.emit(eventEnvelope{actor: c.Actor(), collected: latest, operation: n.Operation}, c.event())
 	} else {
-		t.d.Repeat = true
+		tx.d.Repeat = true
 	}
 	if !didNothing {
 		return tooLateToRevoke()
@@ -240,12 +240,12 @@ func (c Revoke) closeCollected(t *draft, attempts step) *wire.Error {
 }
 
 // revokeAttempt is [Revoke.decide] before log format 7.
-func (c Revoke) revokeAttempt(t *draft) *wire.Error {
-	e, refusal := t.findTenantEffect(c.Caller, c.EffectID)
+func (c Revoke) revokeAttempt(tx *draft) *wire.Error {
+	e, refusal := tx.findTenantEffect(c.Caller, c.EffectID)
 	if refusal != nil {
-		return c.revokeCollected(t)
+		return c.revokeCollected(tx)
 	}
-	return t.cancelUnclaimed(e, c.Actor(), events.ReasonRevoked, c.Reason)
+	return tx.cancelUnclaimed(e, c.Actor(), events.ReasonRevoked, c.Reason)
 }
 
 // isRevoked reports whether an operator has revoked e, before or after it ended.

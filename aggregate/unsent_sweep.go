@@ -60,36 +60,36 @@ const recheckScanFactor = 8
 
 // decide terminates effects and reconciliation attempts that are overdue or have been invalidated
 // by a change to the rules.
-func (c Sweep) decide(t *draft) *wire.Error {
+func (c Sweep) decide(tx *draft) *wire.Error {
 	left := c.Limit
-	for _, id := range t.s.findDueEffects(t.in.At, left) {
-		e := t.s.Effect(id)
+	for _, id := range tx.s.findDueEffects(tx.in.At, left) {
+		e := tx.s.Effect(id)
 		if e == nil { // it cannot be read, so the decision is discarded
 			return nil
 		}
-		t.expire(e)
+		tx.expire(e)
 		left--
 	}
 	if !c.Recheck {
 		return nil
 	}
 	checks := recheckScanFactor * c.Limit
-	for i, id := range c.selectEffects(t.s, checks+1) {
+	for i, id := range c.selectEffects(tx.s, checks+1) {
 		if left <= 0 || i >= checks {
-			t.d.Next = id
+			tx.d.Next = id
 			break
 		}
-		e := t.s.Effect(id)
+		e := tx.s.Effect(id)
 		if e == nil {
 			break
 		}
 		if e.Running() != nil {
-			if why := t.s.Revoked(e, t.in.At); why != "" {
-				t.interruptAttempt(e, why)
+			if why := tx.s.Revoked(e, tx.in.At); why != "" {
+				tx.interruptAttempt(e, why)
 				left--
 			}
-		} else if reason := t.s.endReason(e, t.in.At); reason != "" {
-			t.terminateEffect(e, events.SystemActor, reason)
+		} else if reason := tx.s.endReason(e, tx.in.At); reason != "" {
+			tx.terminateEffect(e, events.SystemActor, reason)
 			left--
 		}
 	}
@@ -109,46 +109,46 @@ func (s *State) findDueEffects(at events.Instant, limit int) []events.EffectID {
 }
 
 // expire terminates an effect, claim or reconciliation attempt whose deadline has passed.
-func (t *draft) expire(e *Effect) {
+func (tx *draft) expire(e *Effect) {
 	switch e.State {
 	case wire.StatePrepared, wire.StatePermitted, wire.StateAdmitted:
-		t.terminateEffect(e, events.SystemActor, events.ReasonExpired)
+		tx.terminateEffect(e, events.SystemActor, events.ReasonExpired)
 	case wire.StateDispatched:
-		t.markLost(e)
+		tx.markLost(e)
 	case wire.StateUnknown, wire.StateSettled:
-		t.interruptAttempt(e, "the attempt was interrupted")
+		tx.interruptAttempt(e, "the attempt was interrupted")
 	}
 }
 
 // interruptAttempt records an abandoned reconciliation attempt as inconclusive. An interrupted
 // query does not count toward the attempt limit, but an interrupted resubmission does, because its
 // request may have been sent.
-func (t *draft) interruptAttempt(e *Effect, why string) {
+func (tx *draft) interruptAttempt(e *Effect, why string) {
 	a := e.Running()
-	t.emitEffectEvent(e, events.SystemActor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptInconclusive,
-		Unanswered: t.s.Format() >= formatWithUnansweredQueries && a.Method == events.MethodQuery, Evidence: &events.Evidence{Source: "ledger", At: t.in.At, Detail: why}})
+	tx.emitEffectEvent(e, events.SystemActor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptInconclusive,
+		Unanswered: tx.s.Format() >= formatWithUnansweredQueries && a.Method == events.MethodQuery, Evidence: &events.Evidence{Source: "ledger", At: tx.in.At, Detail: why}})
 }
 
 // Orphaned is a command that terminates a claim or reconciliation attempt whose process is known to
 // have exited. Submit it only after that process's spool has been replayed.
 type Orphaned struct{ EffectID events.EffectID }
 
-func (c Orphaned) decide(t *draft) *wire.Error {
-	e := t.s.Effect(c.EffectID)
-	t.d.EffectID = c.EffectID
-	if !t.s.isOrphaned(e) {
-		t.d.Repeat = true
+func (c Orphaned) decide(tx *draft) *wire.Error {
+	e := tx.s.Effect(c.EffectID)
+	tx.d.EffectID = c.EffectID
+	if !tx.s.isOrphaned(e) {
+		tx.d.Repeat = true
 		return nil
 	}
-	t.expire(e)
+	tx.expire(e)
 	return nil
 }
 
 // ReadBarrier is a no-op command. Submit it to obtain the state as of the end of the log.
 type ReadBarrier struct{}
 
-func (ReadBarrier) decide(t *draft) *wire.Error {
-	t.d.Repeat = true
+func (ReadBarrier) decide(tx *draft) *wire.Error {
+	tx.d.Repeat = true
 	return nil
 }
 

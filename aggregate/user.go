@@ -246,22 +246,22 @@ func (s *State) UserWithEmail(address string) (events.User, bool) {
 // PinnedAccount returns the account with which a user first signed in, or the zero value.
 func (s *State) PinnedAccount(u events.User) events.Account { return s.rules.accounts[u.Identity()] }
 
-func (c PinAccount) decide(t *draft) *wire.Error {
-	u, known := t.s.UserWithEmail(c.Email) // before log format 4, no user has an address
-	switch pinned := t.s.PinnedAccount(u); {
+func (c PinAccount) decide(tx *draft) *wire.Error {
+	u, known := tx.s.UserWithEmail(c.Email) // before log format 4, no user has an address
+	switch pinned := tx.s.PinnedAccount(u); {
 	case !c.Account.IsValid():
 		return wire.FieldError(wire.InvalidRequest, "account", "the issuer or the subject is empty or too long")
-	case !known || u.Expired(t.in.At):
+	case !known || u.Expired(tx.in.At):
 		return wire.NewError(wire.Forbidden, "no current user has this email address")
 	case pinned == c.Account:
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	case pinned != events.Account{}:
 		return wire.NewError(wire.Forbidden, "another account has signed in with this email address before")
-	case slices.Contains(slices.Collect(maps.Values(t.s.rules.accounts)), c.Account):
+	case slices.Contains(slices.Collect(maps.Values(tx.s.rules.accounts)), c.Account):
 		return wire.NewError(wire.Forbidden, "this account has signed in with another user's email address before")
 	}
-	t.emit(systemSubject, events.AccountPinned{User: events.ActorOf(u.Tenant, u.Principal), Account: c.Account})
+	tx.emit(systemSubject, events.AccountPinned{User: events.ActorOf(u.Tenant, u.Principal), Account: c.Account})
 	return nil
 }
 
@@ -337,8 +337,8 @@ func (s *State) SigningPasskeys(u events.User) []events.Passkey {
 }
 
 // signingKeys returns the keys that a user may sign with.
-func (t *draft) signingKeys(u events.User, s policy.Signed) policy.Keys {
-	return policy.Keys{Public: u.KeyNamed(s.PublicKey, t.in.At), Passkeys: t.s.SigningPasskeys(u)}
+func (tx *draft) signingKeys(u events.User, s policy.Signed) policy.Keys {
+	return policy.Keys{Public: u.KeyNamed(s.PublicKey, tx.in.At), Passkeys: tx.s.SigningPasskeys(u)}
 }
 
 // HolderOf returns the user who owns the passkey with the given ID.
@@ -352,35 +352,35 @@ func (s *State) HolderOf(passkey string) (events.User, bool) {
 }
 
 // decide adds a passkey to a user.
-func (c AddPasskey) decide(t *draft) *wire.Error {
-	if t.s.Format() < formatWithPasskeys {
+func (c AddPasskey) decide(tx *draft) *wire.Error {
+	if tx.s.Format() < formatWithPasskeys {
 		return wire.NewError(wire.Unsupported, "passkeys require log format 2; once every node is running this version, run "+
 			"effectd ledger upgrade")
 	}
-	u, known := t.s.User(c.User)
+	u, known := tx.s.User(c.User)
 	c.Passkey.SignInOnly = c.Passkey.SignInOnly || !Signs(u.Role)
 	switch {
 	case !known || u.Identity() != c.UserID:
 		return wire.FieldError(wire.InvalidRequest, "user", string(c.User)+" is not the user who was invited; create a new invitation")
 	case !CanHavePasskeys(u.Role):
 		return wire.FieldError(wire.InvalidRequest, "user", "only approvers, operators and auditors can have passkeys")
-	case c.Passkey.SignInOnly && t.s.Format() < formatWithAuditorPasskeys:
+	case c.Passkey.SignInOnly && tx.s.Format() < formatWithAuditorPasskeys:
 		return wire.NewError(wire.Unsupported, "an auditor's passkey requires log format 4; run effectd ledger upgrade")
 	}
 	if err := policy.CheckPasskey(c.Passkey); err != nil {
 		return wire.FieldError(wire.InvalidRequest, "passkey", err.Error())
 	}
-	has := t.s.rules.passkeys[u.Identity()]
-	if holder, taken := t.s.HolderOf(c.Passkey.ID); taken {
+	has := tx.s.rules.passkeys[u.Identity()]
+	if holder, taken := tx.s.HolderOf(c.Passkey.ID); taken {
 		if i := slices.IndexFunc(has, func(p events.Passkey) bool { return p.ID == c.Passkey.ID }); i >= 0 && has[i].PublicKey == c.Passkey.PublicKey {
-			t.d.Repeat = true
+			tx.d.Repeat = true
 			return nil
 		}
 		return wire.FieldError(wire.InvalidRequest, "passkey", "the passkey is already registered for "+string(events.ActorOf(holder.Tenant, holder.Principal)))
 	}
 	// Users cannot share a key, or one key could count as two approvers.
-	for _, other := range t.s.Users() {
-		if other.Identity() != u.Identity() && t.s.rules.hasSigningKey(other, c.Passkey.PublicKey, true) {
+	for _, other := range tx.s.Users() {
+		if other.Identity() != u.Identity() && tx.s.rules.hasSigningKey(other, c.Passkey.PublicKey, true) {
 			return wire.FieldError(wire.InvalidRequest, "passkey", "the public key is already registered for "+string(events.ActorOf(other.Tenant, other.Principal)))
 		}
 	}
@@ -388,8 +388,8 @@ func (c AddPasskey) decide(t *draft) *wire.Error {
 		return wire.FieldError(wire.InvalidRequest, "passkey", "the user already has 16 passkeys; remove one first")
 	}
 	added := c.Passkey
-	added.AddedAt = t.in.At
-	t.emit(systemSubject, events.PasskeysChanged{User: c.User, Passkeys: append(slices.Clone(has), added)})
+	added.AddedAt = tx.in.At
+	tx.emit(systemSubject, events.PasskeysChanged{User: c.User, Passkeys: append(slices.Clone(has), added)})
 	return nil
 }
 
@@ -400,18 +400,18 @@ func Signs(r events.Role) bool { return r == events.RoleApprover || r == events.
 func CanHavePasskeys(r events.Role) bool { return Signs(r) || r == events.RoleAuditor }
 
 // decide removes a user's passkey, for example after the device is lost.
-func (c RemovePasskey) decide(t *draft) *wire.Error {
-	u, known := t.s.User(c.User)
+func (c RemovePasskey) decide(tx *draft) *wire.Error {
+	u, known := tx.s.User(c.User)
 	if !known {
 		return wire.FieldError(wire.InvalidRequest, "user", "user "+string(c.User)+" does not exist")
 	}
-	has := t.s.rules.passkeys[u.Identity()]
+	has := tx.s.rules.passkeys[u.Identity()]
 	left := slices.DeleteFunc(slices.Clone(has), func(p events.Passkey) bool { return p.ID == c.ID })
 	if len(left) == len(has) {
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	}
-	t.emit(systemSubject, events.PasskeysChanged{Attribution: t.loggable(c.Attribution), User: c.User, Passkeys: left})
+	tx.emit(systemSubject, events.PasskeysChanged{Attribution: tx.loggable(c.Attribution), User: c.User, Passkeys: left})
 	return nil
 }
 
@@ -512,46 +512,46 @@ func TokensUnsupported() *wire.Error {
 		"effectd ledger upgrade")
 }
 
-func (c AddToken) decide(t *draft) *wire.Error {
-	if t.s.Format() < formatWithTokenUsers {
+func (c AddToken) decide(tx *draft) *wire.Error {
+	if tx.s.Format() < formatWithTokenUsers {
 		return TokensUnsupported()
 	}
-	u, known := t.s.User(c.Token.User)
-	existing, taken := t.s.Token(c.Token.ID)
+	u, known := tx.s.User(c.Token.User)
+	existing, taken := tx.s.Token(c.Token.ID)
 	switch {
 	case !known || u.Identity() != c.UserID:
 		return wire.FieldError(wire.InvalidRequest, "user", "user "+string(c.Token.User)+" is not in the ledger's user list, or is listed with a different key; to load the current user list, run effectd policy apply")
 	case !events.ValidDigest(string(c.Token.SHA256)) || c.Token.ID != events.TokenID(c.Token.SHA256):
 		return wire.FieldError(wire.InvalidRequest, "token", "the token ID must be a prefix of the token's SHA-256 digest")
 	case taken && existing == c.Token:
-		t.d.Repeat = true
+		tx.d.Repeat = true
 		return nil
 	case taken:
 		return wire.FieldError(wire.InvalidRequest, "token", "another token already has this ID; create a new token")
-	case c.Token.Expired(t.s.wallNow(t.in.At)):
+	case c.Token.Expired(tx.s.wallNow(tx.in.At)):
 		return wire.FieldError(wire.InvalidRequest, "expires_at", "the token's expiry time is in the past; choose a later time")
-	case u.Expired(t.in.At):
-		return wire.UserExpired(t.s.head.Clock.WallTime(u.ExpiresAt))
+	case u.Expired(tx.in.At):
+		return wire.UserExpired(tx.s.head.Clock.WallTime(u.ExpiresAt))
 	}
 	count := 0
-	for _, other := range t.s.rules.tokens {
-		if other.User == c.Token.User && !other.Expired(t.s.wallNow(t.in.At)) {
+	for _, other := range tx.s.rules.tokens {
+		if other.User == c.Token.User && !other.Expired(tx.s.wallNow(tx.in.At)) {
 			count++
 		}
 	}
 	if count >= MaxTokens {
 		return wire.FieldError(wire.InvalidRequest, "user", fmt.Sprintf("the user already has %d tokens; revoke one with effectd user remove-token", MaxTokens))
 	}
-	t.emit(systemSubject, events.TokenAdded{Attribution: t.loggable(c.Attribution), Token: c.Token})
+	tx.emit(systemSubject, events.TokenAdded{Attribution: tx.loggable(c.Attribution), Token: c.Token})
 	return nil
 }
 
-func (c RemoveToken) decide(t *draft) *wire.Error {
-	if token, known := t.s.Token(c.ID); !known || token.User != c.User {
-		t.d.Repeat = true
+func (c RemoveToken) decide(tx *draft) *wire.Error {
+	if token, known := tx.s.Token(c.ID); !known || token.User != c.User {
+		tx.d.Repeat = true
 		return nil
 	}
-	t.emit(systemSubject, events.TokenRemoved{Attribution: t.loggable(c.Attribution), ID: c.ID, User: c.User})
+	tx.emit(systemSubject, events.TokenRemoved{Attribution: tx.loggable(c.Attribution), ID: c.ID, User: c.User})
 	return nil
 }
 

@@ -22,9 +22,9 @@ type wonClaim struct {
 
 // winClaim asks the writer for the exclusive right to send the effect. It returns nil unless this very
 // request has won it (invariant D2). `otherwise` is then what to do with the effect.
-func (d *Dispatcher) winClaim(ctx context.Context, t scheduler.Ticket, e *aggregate.Effect, ready renderedSend) (claim *wonClaim, otherwise nextAction) {
+func (d *Dispatcher) winClaim(ctx context.Context, ticket scheduler.Ticket, e *aggregate.Effect, ready renderedSend) (claim *wonClaim, otherwise nextAction) {
 	c, nonce := ready.contract, ready.nonce
-	ready.isResourceTest, ready.afterResultOf = t.IsTest, t.Handover.Unreported()
+	ready.isResourceTest, ready.afterResultOf = ticket.IsTest, ticket.Handover.Unreported()
 	began := d.cfg.Now()
 	// The timeout starts before the claim is requested (invariant D3).
 	deadline := began.Add(c.Timeout)
@@ -36,15 +36,15 @@ func (d *Dispatcher) winClaim(ctx context.Context, t scheduler.Ticket, e *aggreg
 		return nil, actionRetry
 	}
 	if ready.afterResultOf != "" && won.Refusal != nil && won.Refusal.Code == wire.WaitTimeout {
-		if !d.awaitHandover(t, c.Timeout/4) {
+		if !d.awaitHandover(ticket, c.Timeout/4) {
 			return nil, actionRequeue
 		}
-		return d.winClaim(ctx, t, e, ready)
+		return d.winClaim(ctx, ticket, e, ready)
 	}
 	if won.Refusal != nil && won.Refusal.Code == wire.Paused {
-		isOvertaken := won.State.HoldOfVersion(t.Operation, t.Route.Version).Untried.Probe != ""
-		hasNoProbe := !t.IsProbe || isOvertaken
-		if t.IsPaced && won.State.IsHeld(e) && hasNoProbe { // the hold or a probe has just begun, and may end as quickly
+		isOvertaken := won.State.HoldOfVersion(ticket.Operation, ticket.Route.Version).Untried.Probe != ""
+		hasNoProbe := !ticket.IsProbe || isOvertaken
+		if ticket.IsPaced && won.State.IsHeld(e) && hasNoProbe { // the hold or a probe has just begun, and may end as quickly
 			return nil, actionRequeue
 		}
 		return nil, d.chooseActionAfterPausedClaim(e)
@@ -96,10 +96,10 @@ func (d *Dispatcher) resolveOwnClaim(e *aggregate.Effect) nextAction {
 
 // awaitHandover waits for the result that a claim has overtaken, and reports whether the effect can be claimed now. The
 // wait is limited, because the effect may have an idle connection.
-func (d *Dispatcher) awaitHandover(t scheduler.Ticket, limit time.Duration) bool {
+func (d *Dispatcher) awaitHandover(ticket scheduler.Ticket, limit time.Duration) bool {
 	select {
-	case <-t.Handover.Reported():
-		return d.mayStillClaim(t)
+	case <-ticket.Handover.Reported():
+		return d.mayStillClaim(ticket)
 	case <-time.After(limit):
 	case <-d.intake.Done():
 	}

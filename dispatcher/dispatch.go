@@ -14,7 +14,7 @@ import (
 
 // dispatch sends one admitted effect at most once: it verifies, renders, claims, anchors, sends and
 // reports. docs/core-path.md describes what a crash leaves at each step.
-func (d *Dispatcher) dispatch(ctx context.Context, t scheduler.Ticket, state *aggregate.State, e *aggregate.Effect, isHelping bool) nextAction {
+func (d *Dispatcher) dispatch(ctx context.Context, ticket scheduler.Ticket, state *aggregate.State, e *aggregate.Effect, isHelping bool) nextAction {
 	// Verify the admission.
 	if err := verifyAdmission(state, e); err != nil {
 		d.ledger.Distrust(err.Error())
@@ -29,10 +29,10 @@ func (d *Dispatcher) dispatch(ctx context.Context, t scheduler.Ticket, state *ag
 	}
 	ready, err := d.render(ctx, state, e, nonce, isHelping)
 	if err != nil {
-		return d.handleRenderError(ctx, t, e, ready, err)
+		return d.handleRenderError(ctx, ticket, e, ready, err)
 	}
 	defer ready.disconnect()
-	if ok, otherwise := d.connect(ctx, t, e, ready); !ok {
+	if ok, otherwise := d.connect(ctx, ticket, e, ready); !ok {
 		return otherwise
 	}
 	slot, err := d.spool.Reserve()
@@ -44,7 +44,7 @@ func (d *Dispatcher) dispatch(ctx context.Context, t scheduler.Ticket, state *ag
 
 	// Claim the effect. The log grants one claim, so the code below runs at most once for an effect,
 	// among all nodes and across restarts (invariant D2).
-	claim, otherwise := d.winClaim(ctx, t, e, ready)
+	claim, otherwise := d.winClaim(ctx, ticket, e, ready)
 	if claim == nil {
 		return otherwise
 	}
@@ -58,16 +58,16 @@ func (d *Dispatcher) dispatch(ctx context.Context, t scheduler.Ticket, state *ag
 	claim.span.End() // only a successful claim is traced
 
 	// Send the request. No result leads back to this step.
-	if !d.waitForSendRateLimit(ctx, t, claim.deadline) {
+	if !d.waitForSendRateLimit(ctx, ticket, claim.deadline) {
 		d.report(e, nonce, notSentResult(d.cfg.Now(), "the rate allowed no request in the time that was left after the claim, so nothing was sent"), slot)
 		return actionDone
 	}
 	x := d.send(ctx, e, ready, claim.deadline)
-	d.applyBackoff(t, claim.state.Effect(e.ID), ready, x)
-	d.judgeHelp(t, ready, x.Result)
+	d.applyBackoff(ticket, claim.state.Effect(e.ID), ready, x)
+	d.judgeHelp(ticket, ready, x.Result)
 
 	// Report the result to the log, or else to the spool (invariant D5).
-	d.reportExchange(t, e, ready, x, slot)
+	d.reportExchange(ticket, e, ready, x, slot)
 	return actionDone
 }
 

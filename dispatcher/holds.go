@@ -12,22 +12,22 @@ import (
 // This file connects the holds of resources and tasks, which only the scheduler has, to the ledger.
 
 // markResult passes the result of a send to the scheduler. e is the effect with its claim.
-func (d *Dispatcher) markResult(t scheduler.Ticket, e *aggregate.Effect, r aggregate.Result) {
-	before, after, heldTasks := d.scheduler.MarkResult(t, sendResult(d.ledger.State(), e, r))
+func (d *Dispatcher) markResult(ticket scheduler.Ticket, e *aggregate.Effect, r aggregate.Result) {
+	before, after, heldTasks := d.scheduler.MarkResult(ticket, sendResult(d.ledger.State(), e, r))
 	switch { // an effect stands for its resource, whose name can be personal data
 	case after.Resource && !before.Resource:
-		d.cfg.Logger.Warn("a resource is held, because its latest sends failed", "operation", t.Operation, "effect_id", t.ID)
+		d.cfg.Logger.Warn("a resource is held, because its latest sends failed", "operation", ticket.Operation, "effect_id", ticket.ID)
 	case before.Resource && !after.Resource:
-		d.cfg.Logger.Info("a held resource has answered", "operation", t.Operation, "effect_id", t.ID)
+		d.cfg.Logger.Info("a held resource has answered", "operation", ticket.Operation, "effect_id", ticket.ID)
 	}
 	switch {
 	case after.Task && !before.Task:
-		heldTasks = append(heldTasks, t.Task)
+		heldTasks = append(heldTasks, ticket.Task)
 	case before.Task && !after.Task:
-		d.cfg.Logger.Info("a held task has been answered", "operation", t.Operation, "task_id", t.Task)
+		d.cfg.Logger.Info("a held task has been answered", "operation", ticket.Operation, "task_id", ticket.Task)
 	}
 	for _, task := range heldTasks {
-		d.cfg.Logger.Warn("a task is held, because its latest sends failed", "operation", t.Operation, "task_id", task)
+		d.cfg.Logger.Warn("a task is held, because its latest sends failed", "operation", ticket.Operation, "task_id", task)
 	}
 }
 

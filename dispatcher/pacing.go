@@ -117,50 +117,50 @@ func (d *Dispatcher) awaitUnscannedState(ctx context.Context, scanned uint64) {
 //
 // An I/O failure prevents the claim only if the contract sets `on_unreachable: wait`. Otherwise,
 // the effect is still claimed, and is then reported as not sent.
-func (d *Dispatcher) prepare(t scheduler.Ticket, ready renderedSend) bool {
+func (d *Dispatcher) prepare(ticket scheduler.Ticket, ready renderedSend) bool {
 	if shot, ok := ready.Shot.(exchangeShot); ok && shot.prepare != nil {
 		err := shot.prepare(d.intake, d.cfg.Now().Add(ready.contract.Timeout))
 		if err != nil && ready.contract.WaitsIfUnreachable {
-			d.markUnreachable(t, ready, err.Error())
+			d.markUnreachable(ticket, ready, err.Error())
 			return false
 		}
 	}
-	if !t.IsPaced {
+	if !ticket.IsPaced {
 		return d.intake.Err() == nil
 	}
-	if ended := d.scheduler.MarkReachable(t); ended != "" {
-		d.cfg.Logger.Info("a hold has ended", "operation", t.Operation, "held_by", ended)
+	if ended := d.scheduler.MarkReachable(ticket); ended != "" {
+		d.cfg.Logger.Info("a hold has ended", "operation", ticket.Operation, "held_by", ended)
 	}
-	if delay := d.scheduler.Reserve(t, scheduler.StageClaim); delay > 0 {
+	if delay := d.scheduler.Reserve(ticket, scheduler.StageClaim); delay > 0 {
 		wait.For(d.intake, delay)
 	}
-	return d.mayStillClaim(t)
+	return d.mayStillClaim(ticket)
 }
 
 // mayStillClaim reports whether the leader can claim an effect that has waited in its slot.
-func (d *Dispatcher) mayStillClaim(t scheduler.Ticket) bool {
-	isDelayed := t.IsPaced && d.scheduler.IsDelayed(t)
+func (d *Dispatcher) mayStillClaim(ticket scheduler.Ticket) bool {
+	isDelayed := ticket.IsPaced && d.scheduler.IsDelayed(ticket)
 	return d.intake.Err() == nil && !isDelayed && d.isLeader()
 }
 
-func (d *Dispatcher) markUnreachable(t scheduler.Ticket, ready renderedSend, cause string) {
+func (d *Dispatcher) markUnreachable(ticket scheduler.Ticket, ready renderedSend, cause string) {
 	cause = ready.contract.Scrubber(ready.valuesToScrub()).Text(cause)
-	if d.scheduler.MarkUnreachable(t, cause) && d.intake.Err() == nil {
-		d.cfg.Logger.Warn("the service is unreachable; its admitted effects are waiting to be sent", "operation", t.Operation, "error", cause)
+	if d.scheduler.MarkUnreachable(ticket, cause) && d.intake.Err() == nil {
+		d.cfg.Logger.Warn("the service is unreachable; its admitted effects are waiting to be sent", "operation", ticket.Operation, "error", cause)
 	}
 }
 
 // waitForSendRateLimit waits until the rate limit allows the effect to be sent. Without this wait,
 // several claims that are acknowledged at once would cause a burst of sends. It reports false if ctx
 // is canceled, or at once if the wait would take more than half of the time that remains until the deadline.
-func (d *Dispatcher) waitForSendRateLimit(ctx context.Context, t scheduler.Ticket, deadline time.Time) bool {
+func (d *Dispatcher) waitForSendRateLimit(ctx context.Context, ticket scheduler.Ticket, deadline time.Time) bool {
 	for {
-		if delay := d.scheduler.Reserve(t, scheduler.StageSend); delay > 0 {
+		if delay := d.scheduler.Reserve(ticket, scheduler.StageSend); delay > 0 {
 			if delay > deadline.Sub(d.cfg.Now())/2 || !wait.For(ctx, delay) {
 				return false
 			}
 		}
-		if d.scheduler.Depart(t) {
+		if d.scheduler.Depart(ticket) {
 			return true
 		}
 	}
@@ -174,18 +174,18 @@ func (d *Dispatcher) delaySends(name events.OperationName, id scheduler.ServiceI
 
 // applyBackoff delays subsequent sends of a paced operation if the result of this send calls for a
 // backoff. e is the effect with its claim.
-func (d *Dispatcher) applyBackoff(t scheduler.Ticket, e *aggregate.Effect, ready renderedSend, x Exchange) {
-	if response := cmp.Or(x.Answer, x.Partial); t.IsPaced && response != nil {
+func (d *Dispatcher) applyBackoff(ticket scheduler.Ticket, e *aggregate.Effect, ready renderedSend, x Exchange) {
+	if response := cmp.Or(x.Answer, x.Partial); ticket.IsPaced && response != nil {
 		delay := max(x.retryAfter, response.RetryAfter(d.cfg.Now()))
-		if delay > 0 && !d.scheduler.DelayAlone(t, delay) {
-			d.delaySends(t.Operation, t.ServiceID, delay)
+		if delay > 0 && !d.scheduler.DelayAlone(ticket, delay) {
+			d.delaySends(ticket.Operation, ticket.ServiceID, delay)
 		}
 	}
 	if x.Result.Reason == events.ReasonNotSent && ready.contract.WaitsIfUnreachable {
-		d.markUnreachable(t, ready, x.Result.Evidence.Detail)
+		d.markUnreachable(ticket, ready, x.Result.Evidence.Detail)
 	}
-	if t.IsPaced && x.Result.Reason != events.ReasonShutdown {
-		d.markResult(t, e, x.Result)
+	if ticket.IsPaced && x.Result.Reason != events.ReasonShutdown {
+		d.markResult(ticket, e, x.Result)
 	}
 }
 

@@ -96,17 +96,17 @@ func (d *Dispatcher) credentialFingerprint(s *aggregate.State, c *operation.Cont
 }
 
 // handleRenderError decides whether an effect that could not be rendered waits or ends.
-func (d *Dispatcher) handleRenderError(ctx context.Context, t scheduler.Ticket, e *aggregate.Effect, ready renderedSend, err error) nextAction {
+func (d *Dispatcher) handleRenderError(ctx context.Context, ticket scheduler.Ticket, e *aggregate.Effect, ready renderedSend, err error) nextAction {
 	if errors.Is(err, sealed.ErrAway) {
 		d.cfg.Logger.Warn("cannot read the payload; leaving the effect unclaimed and retrying later", "effect_id", e.ID, "error", err)
 		return actionRetry
 	}
 	var missing missingSecretError
-	if errors.As(err, &missing) && t.WaitsForService {
-		return d.awaitSecret(t, missing)
+	if errors.As(err, &missing) && ticket.WaitsForService {
+		return d.awaitSecret(ticket, missing)
 	}
-	if errors.As(err, new(certificateError)) && t.WaitsForService {
-		d.markUnreachable(t, ready, err.Error())
+	if errors.As(err, new(certificateError)) && ticket.WaitsForService {
+		d.markUnreachable(ticket, ready, err.Error())
 		return actionRequeue
 	}
 	return d.abandon(ctx, e, err)

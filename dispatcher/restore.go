@@ -74,9 +74,9 @@ func (d *Dispatcher) restoreHolds(ctx context.Context, s *aggregate.State) {
 			return sends
 		}
 		seen[e.ID] = true
-		t := scheduler.Ticket{Operation: e.Operation(), Route: routeOf(s, e), Tenant: e.Tenant, Task: e.TaskID(),
+		ticket := scheduler.Ticket{Operation: e.Operation(), Route: routeOf(s, e), Tenant: e.Tenant, Task: e.TaskID(),
 			Resource: e.Prepared.Binding.Resource, IsTest: e.Claim.ResourceTest}
-		return append(sends, scheduler.PastSend{Ticket: t, Result: sendResult(s, e, r), At: now.Add(at.Sub(ledgerNow))})
+		return append(sends, scheduler.PastSend{Ticket: ticket, Result: sendResult(s, e, r), At: now.Add(at.Sub(ledgerNow))})
 	}
 	var earlier, recent []scheduler.PastSend
 	for _, r := range results {

@@ -11,11 +11,11 @@ import (
 )
 
 // reportExchange records what a send has returned, without its secrets.
-func (d *Dispatcher) reportExchange(t scheduler.Ticket, e *aggregate.Effect, ready renderedSend, x Exchange, slot recordWriter) {
+func (d *Dispatcher) reportExchange(ticket scheduler.Ticket, e *aggregate.Effect, ready renderedSend, x Exchange, slot recordWriter) {
 	d.storeResponse(e, ready, x)
 	result := ready.sanitizeResult(x.Result)
 	if result.Outcome == events.OutcomeSucceeded && d.isLeader() {
-		d.scheduler.OfferSlot(t) // the next claim may share an entry with this result (invariant D22)
+		d.scheduler.OfferSlot(ticket) // the next claim may share an entry with this result (invariant D22)
 	}
 	d.report(e, ready.nonce, result, slot)
 	d.awaitLateReply(e, ready, x.late)

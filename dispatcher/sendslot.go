@@ -21,43 +21,43 @@ const (
 )
 
 // startDispatch starts dispatching an effect that has been assigned a slot.
-func (d *Dispatcher) startDispatch(t scheduler.Ticket) {
+func (d *Dispatcher) startDispatch(ticket scheduler.Ticket) {
 	d.sends.Add(1)
 	d.workers.Go(func() {
 		defer d.sends.Done()
-		result := d.dispatchIfDue(d.sendCtx, t)
-		for result == actionRetry && !t.IsPaced && wait.For(d.intake, d.cfg.Retry) {
+		result := d.dispatchIfDue(d.sendCtx, ticket)
+		for result == actionRetry && !ticket.IsPaced && wait.For(d.intake, d.cfg.Retry) {
 			result = actionRequeue
-			if !d.pacingOf(t.Operation, t.Route.Version).IsPaced {
-				result = d.dispatchIfDue(d.sendCtx, t)
+			if !d.pacingOf(ticket.Operation, ticket.Route.Version).IsPaced {
+				result = d.dispatchIfDue(d.sendCtx, ticket)
 			}
 		}
-		isWaiting, err := d.isWaiting(t)
+		isWaiting, err := d.isWaiting(ticket)
 		if err != nil {
 			result = actionRetry
 		}
 		switch result {
 		case actionDone:
-			d.nonces.forget(t.ID)
-			d.scheduler.Remove(t, isWaiting)
+			d.nonces.forget(ticket.ID)
+			d.scheduler.Remove(ticket, isWaiting)
 		case actionPause:
-			d.nonces.forget(t.ID)
-			d.scheduler.Remove(t, isWaiting)
-			d.enqueueIfResumed(t.ID)
+			d.nonces.forget(ticket.ID)
+			d.scheduler.Remove(ticket, isWaiting)
+			d.enqueueIfResumed(ticket.ID)
 		case actionRetry:
-			d.scheduler.Requeue(t, d.cfg.Retry)
+			d.scheduler.Requeue(ticket, d.cfg.Retry)
 		case actionRequeue:
-			d.scheduler.Requeue(t, 0)
+			d.scheduler.Requeue(ticket, 0)
 		}
 	})
 }
 
 // dispatchIfDue calls [Dispatcher.dispatch] if this node should try to send the effect now. It reads a
 // state that may be stale, so none of its checks prevents a second send. Only the claim does.
-func (d *Dispatcher) dispatchIfDue(ctx context.Context, t scheduler.Ticket) nextAction {
+func (d *Dispatcher) dispatchIfDue(ctx context.Context, ticket scheduler.Ticket) nextAction {
 	d.cfg.AwaitReady(d.intake)
 	state := d.ledger.State().Reading()
-	e := state.Effect(t.ID)
+	e := state.Effect(ticket.ID)
 	if err := state.Unread(); err != nil {
 		d.reportUnread(err)
 		return actionRetry
@@ -77,10 +77,10 @@ func (d *Dispatcher) dispatchIfDue(ctx context.Context, t scheduler.Ticket) next
 		if !canHelpWith(state, e) {
 			return actionDone // The leader sends it (invariants D8 and D17).
 		}
-		if ok, otherwise := d.help.enter(t.Operation, d.cfg.Now()); !ok {
+		if ok, otherwise := d.help.enter(ticket.Operation, d.cfg.Now()); !ok {
 			return otherwise
 		}
-		defer d.help.leave(t.Operation)
+		defer d.help.leave(ticket.Operation)
 	}
 	if state.PauseOf(e) != nil {
 		// A paused effect stays admitted until the pause is lifted (invariant D10).
@@ -92,14 +92,14 @@ func (d *Dispatcher) dispatchIfDue(ctx context.Context, t scheduler.Ticket) next
 	if d.cfg.Held() != "" {
 		return actionRetry
 	}
-	return d.dispatch(ctx, t, state, e, isHelping)
+	return d.dispatch(ctx, ticket, state, e, isHelping)
 }
 
 // isWaiting reports whether an effect is still admitted, as far as this node knows.
-func (d *Dispatcher) isWaiting(t scheduler.Ticket) (bool, error) {
+func (d *Dispatcher) isWaiting(ticket scheduler.Ticket) (bool, error) {
 	s := d.ledger.State().Reading()
-	if e := s.Effect(t.ID); e != nil {
+	if e := s.Effect(ticket.ID); e != nil {
 		return e.State == wire.StateAdmitted, nil
 	}
-	return s.Seq() < t.Admission.Seq, s.Unread()
+	return s.Seq() < ticket.Admission.Seq, s.Unread()
 }

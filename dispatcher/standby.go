@@ -69,7 +69,7 @@ func (d *Dispatcher) helpWith(s *aggregate.State, effects []*aggregate.Effect) {
 
 // reachesService connects to the service before a standby's claim, and reports whether the effect can
 // be claimed now.
-func (d *Dispatcher) reachesService(t scheduler.Ticket, ready renderedSend) bool {
+func (d *Dispatcher) reachesService(ticket scheduler.Ticket, ready renderedSend) bool {
 	shot, ok := ready.Shot.(exchangeShot)
 	if !ok || shot.prepare == nil {
 		return false
@@ -79,7 +79,7 @@ func (d *Dispatcher) reachesService(t scheduler.Ticket, ready renderedSend) bool
 		return false
 	}
 	if err != nil {
-		d.suspendHelp(t, ready, err.Error())
+		d.suspendHelp(ticket, ready, err.Error())
 	}
 	return err == nil
 }
@@ -94,20 +94,20 @@ func (d *Dispatcher) yieldAfterLostClaim(ready renderedSend) {
 
 // judgeHelp ends a standby's help unless its send has succeeded. Any other response may come from a proxy
 // that only this node has to pass.
-func (d *Dispatcher) judgeHelp(t scheduler.Ticket, ready renderedSend, r aggregate.Result) {
+func (d *Dispatcher) judgeHelp(ticket scheduler.Ticket, ready renderedSend, r aggregate.Result) {
 	if !ready.isHelping {
 		return
 	}
 	if r.Outcome == events.OutcomeSucceeded {
-		d.help.succeed(t.Operation, d.cfg.Now())
+		d.help.succeed(ticket.Operation, d.cfg.Now())
 		return
 	}
-	d.suspendHelp(t, ready, cmp.Or(r.Evidence.Detail, "status "+strconv.FormatInt(r.Evidence.Status, 10)))
+	d.suspendHelp(ticket, ready, cmp.Or(r.Evidence.Detail, "status "+strconv.FormatInt(r.Evidence.Status, 10)))
 }
 
-func (d *Dispatcher) suspendHelp(t scheduler.Ticket, ready renderedSend, cause string) {
-	if length := d.help.suspend(t.Operation, d.cfg.Now()); length > 0 {
+func (d *Dispatcher) suspendHelp(ticket scheduler.Ticket, ready renderedSend, cause string) {
+	if length := d.help.suspend(ticket.Operation, d.cfg.Now()); length > 0 {
 		d.cfg.Logger.Warn("a request of this standby has not succeeded; leaving the operation's effects to the leader",
-			"operation", t.Operation, "for", length, "error", ready.contract.Scrubber(ready.valuesToScrub()).Text(cause))
+			"operation", ticket.Operation, "for", length, "error", ready.contract.Scrubber(ready.valuesToScrub()).Text(cause))
 	}
 }

@@ -101,8 +101,8 @@ func (d *Dispatcher) effectTickets(s *aggregate.State, effects []*aggregate.Effe
 		if !d.mayQueue(s, e) {
 			continue
 		}
-		if t := d.newDelayedTicket(s, e); t.NotBefore.IsZero() || d.isLeader() {
-			tickets = append(tickets, t)
+		if ticket := d.newDelayedTicket(s, e); ticket.NotBefore.IsZero() || d.isLeader() {
+			tickets = append(tickets, ticket)
 		}
 	}
 	return tickets
@@ -124,12 +124,12 @@ func (d *Dispatcher) groupTickets(s *aggregate.State, isSelected func(standIn *a
 // newTicket returns the [scheduler.Ticket] that the scheduler uses to queue an admitted effect.
 func newTicket(s *aggregate.State, e *aggregate.Effect) scheduler.Ticket {
 	b := &e.Prepared.Binding
-	t := scheduler.Ticket{ID: e.ID, Group: s.BacklogGroupOf(e), Operation: b.Operation, Tenant: e.Tenant, Principal: e.Principal, Task: b.TaskID, Slots: 1}
-	t.Route, t.Resource, t.Admission = routeOf(s, e), b.Resource, e.Admission.Position
+	ticket := scheduler.Ticket{ID: e.ID, Group: s.BacklogGroupOf(e), Operation: b.Operation, Tenant: e.Tenant, Principal: e.Principal, Task: b.TaskID, Slots: 1}
+	ticket.Route, ticket.Resource, ticket.Admission = routeOf(s, e), b.Resource, e.Admission.Position
 	if o := s.Operation(b.Operation, b.OperationVersion); o != nil {
-		t.Slots, t.IsPaced = max(1, o.Contract.Concurrency), s.PacingOf(o.Contract).IsPaced
+		ticket.Slots, ticket.IsPaced = max(1, o.Contract.Concurrency), s.PacingOf(o.Contract).IsPaced
 	}
-	return t
+	return ticket
 }
 
 func routeOf(s *aggregate.State, e *aggregate.Effect) scheduler.Route {
@@ -145,18 +145,18 @@ func routeOf(s *aggregate.State, e *aggregate.Effect) scheduler.Route {
 
 // newDelayedTicket is like newTicket, and adds the attempt's own delay.
 func (d *Dispatcher) newDelayedTicket(s *aggregate.State, e *aggregate.Effect) scheduler.Ticket {
-	t := newTicket(s, e)
-	d.setDelay(&t, s, e)
-	return t
+	ticket := newTicket(s, e)
+	d.setDelay(&ticket, s, e)
+	return ticket
 }
 
-func (d *Dispatcher) setDelay(t *scheduler.Ticket, s *aggregate.State, e *aggregate.Effect) {
-	t.NotBefore, t.DelayedUntil, t.ResumedIn = time.Time{}, s.NotBefore(e), events.Position{}
-	if r := e.Prepared.Binding.Retry; r != nil && r.DelayMS > 0 && t.DelayedUntil == 0 {
-		t.ResumedIn = s.Head().Resumed[string(e.Tenant)+"/"+string(e.Operation())]
+func (d *Dispatcher) setDelay(ticket *scheduler.Ticket, s *aggregate.State, e *aggregate.Effect) {
+	ticket.NotBefore, ticket.DelayedUntil, ticket.ResumedIn = time.Time{}, s.NotBefore(e), events.Position{}
+	if r := e.Prepared.Binding.Retry; r != nil && r.DelayMS > 0 && ticket.DelayedUntil == 0 {
+		ticket.ResumedIn = s.Head().Resumed[string(e.Tenant)+"/"+string(e.Operation())]
 	}
 	if delay := d.remainingDelay(s, e); delay > 0 {
-		t.NotBefore = d.cfg.Now().Add(delay)
+		ticket.NotBefore = d.cfg.Now().Add(delay)
 	}
 }
 
@@ -169,12 +169,12 @@ func (d *Dispatcher) remainingDelay(s *aggregate.State, e *aggregate.Effect) tim
 }
 
 // hasEnded reports whether the state proves that a queued effect will never be sent.
-func (d *Dispatcher) hasEnded(t scheduler.Ticket) bool {
+func (d *Dispatcher) hasEnded(ticket scheduler.Ticket) bool {
 	s := d.ledger.State().Reading()
-	if e := s.Effect(t.ID); e != nil {
+	if e := s.Effect(ticket.ID); e != nil {
 		return e.State.Terminal()
 	}
-	return s.Unread() == nil && s.Seq() >= t.Admission.Seq // it has been collected
+	return s.Unread() == nil && s.Seq() >= ticket.Admission.Seq // it has been collected
 }
 
 var errStateBehind = errors.New("this node has not applied the admission yet")
@@ -186,7 +186,7 @@ func (d *Dispatcher) readRange(group string, first, last events.Position, f func
 		return errStateBehind
 	}
 	var like aggregate.Effect
-	var t scheduler.Ticket
+	var ticket scheduler.Ticket
 	for item := range s.BacklogItems(group, first, last) {
 		if like.ID == "" {
 			e := s.Effect(item.EffectID)
@@ -196,12 +196,12 @@ func (d *Dispatcher) readRange(group string, first, last events.Position, f func
 			if !d.mayQueue(s, e) {
 				return scheduler.ErrNotSendable
 			}
-			like, t = *e, newTicket(s, e)
+			like, ticket = *e, newTicket(s, e)
 		}
-		t.ID, t.Resource, t.Admission = item.EffectID, item.Resource, item.Admission
+		ticket.ID, ticket.Resource, ticket.Admission = item.EffectID, item.Resource, item.Admission
 		like.CreatedAt, like.PreparedIn = item.CreatedAt, item.Admission
-		d.setDelay(&t, s, &like)
-		if !f(t) {
+		d.setDelay(&ticket, s, &like)
+		if !f(ticket) {
 			break
 		}
 	}

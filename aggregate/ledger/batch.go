@@ -53,63 +53,63 @@ type batch struct {
 // decide evaluates a command and adds it to the batch. If the command is known to be slow, or its
 // events might not fit in the entry, decide returns false and the caller must put the command in a
 // new batch.
-func (l *Ledger) decide(t *batch, p *pendingCommand) bool {
+func (l *Ledger) decide(b *batch, p *pendingCommand) bool {
 	first, rest := splitSequence(p.command)
-	if len(t.events) > 0 && !l.canFitInBatch(t, first) {
+	if len(b.events) > 0 && !l.canFitInBatch(b, first) {
 		return false
 	}
-	if p.slow && len(t.commands) > 0 {
+	if p.slow && len(b.commands) > 0 {
 		return false
 	}
 	began := l.cfg.Read().Mono
-	l.logClock(t)
-	o := l.decideOne(t, first)
+	l.logClock(b)
+	o := l.decideOne(b, first)
 	if _, opens := first.(aggregate.OpenLedger); opens {
-		l.logClock(t)
+		l.logClock(b)
 	}
 	if call, isFused := p.command.(fusedCall); isFused {
-		l.fuseClaim(t, call, &o)
+		l.fuseClaim(b, call, &o)
 	}
 	preceding := make([]Outcome, 0, len(rest))
 	for _, next := range rest {
-		hasTime := t.deciding+l.cfg.Read().Mono-began <= l.decideBudget()
-		if !o.isPlainlyAccepted() || !hasTime || !l.canFitInBatch(t, next) {
+		hasTime := b.deciding+l.cfg.Read().Mono-began <= l.decideBudget()
+		if !o.isPlainlyAccepted() || !hasTime || !l.canFitInBatch(b, next) {
 			break
 		}
 		preceding = append(preceding, o)
-		o = l.decideOne(t, next)
+		o = l.decideOne(b, next)
 	}
 	o.preceding = preceding
-	t.commands, t.outcomes = append(t.commands, p), append(t.outcomes, o)
+	b.commands, b.outcomes = append(b.commands, p), append(b.outcomes, o)
 	took := l.cfg.Read().Mono - began
 	if p.slow {
-		t.excused = took
+		b.excused = took
 	}
-	t.deciding += took
+	b.deciding += took
 	p.slow = p.slow || took > maxDecideTime
 	return true
 }
 
 // decideOne evaluates one command on the batch's branch, and adds its events to the batch.
-func (l *Ledger) decideOne(t *batch, command aggregate.Command) Outcome {
-	if refusal := l.checkPolicyIsApplied(command, t.branch); refusal != nil {
-		return Outcome{At: t.at, Decision: aggregate.Decision{Refusal: refusal}}
+func (l *Ledger) decideOne(b *batch, command aggregate.Command) Outcome {
+	if refusal := l.checkPolicyIsApplied(command, b.branch); refusal != nil {
+		return Outcome{At: b.at, Decision: aggregate.Decision{Refusal: refusal}}
 	}
-	if full := l.checkCapacity(t, command); full != nil {
+	if full := l.checkCapacity(b, command); full != nil {
 		command = aggregate.RefuseForRoom{Of: command, Why: full}
 	}
-	o, used := Outcome{At: t.at}, len(*t.buffer)
-	o.Decision = t.branch.Decide(command, aggregate.Input{At: t.at, ID: l.newID(t.at), Seq: t.base.Seq() + 1, Index: len(t.events), Buffer: t.buffer,
-		IsFull: l.hasNoRoomForRetry(t, command)})
-	t.events = append(t.events, o.Events...)
-	t.encoded = append(t.encoded, o.Encoded...)
-	for _, b := range o.Encoded {
-		t.bytes += len(b)
+	o, used := Outcome{At: b.at}, len(*b.buffer)
+	o.Decision = b.branch.Decide(command, aggregate.Input{At: b.at, ID: l.newID(b.at), Seq: b.base.Seq() + 1, Index: len(b.events), Buffer: b.buffer,
+		IsFull: l.hasNoRoomForRetry(b, command)})
+	b.events = append(b.events, o.Events...)
+	b.encoded = append(b.encoded, o.Encoded...)
+	for _, encoded := range o.Encoded {
+		b.bytes += len(encoded)
 	}
 	// Drop the encoded events of a refused command. They do not count toward the entry's size
 	// limit, so keeping them would let the buffer grow without bound.
 	if len(o.Events) == 0 {
-		*t.buffer = (*t.buffer)[:used]
+		*b.buffer = (*b.buffer)[:used]
 	} else {
 		l.noteCanceledRun(command)
 	}
@@ -118,18 +118,18 @@ func (l *Ledger) decideOne(t *batch, command aggregate.Command) Outcome {
 }
 
 // canFitInBatch reports whether a command's events are certain to fit in the entry.
-func (l *Ledger) canFitInBatch(t *batch, c aggregate.Command) bool {
+func (l *Ledger) canFitInBatch(b *batch, c aggregate.Command) bool {
 	switch c := c.(type) {
 	case aggregate.ChangeAccess, aggregate.ChangePolicy:
 		// The event for either of these commands can be as large as a whole NATS message.
 		return false
 	case aggregate.RegisterOperation:
-		return len(t.events) < l.cfg.MaxEvents && t.bytes+2*len(c.Contract.Text) <= l.cfg.MaxBytes
+		return len(b.events) < l.cfg.MaxEvents && b.bytes+2*len(c.Contract.Text) <= l.cfg.MaxBytes
 	default:
 	}
 	most := aggregate.MostEvents(c)
-	record := int(t.base.Head().Limits.RecordBytes)
-	return len(t.events)+most <= l.cfg.MaxEvents && t.bytes+min(most, 4)*record <= l.cfg.MaxBytes
+	record := int(b.base.Head().Limits.RecordBytes)
+	return len(b.events)+most <= l.cfg.MaxEvents && b.bytes+min(most, 4)*record <= l.cfg.MaxBytes
 }
 
 // seal builds the batch's entry. No commands may be added afterwards.

@@ -28,16 +28,16 @@ const (
 // checkCapacity refuses a command that starts new work if doing so could leave too little space in
 // the log for work that has already been accepted. This guarantees that an admitted effect can
 // always be settled (invariant W7).
-func (l *Ledger) checkCapacity(t *batch, c aggregate.Command) *wire.Error {
+func (l *Ledger) checkCapacity(b *batch, c aggregate.Command) *wire.Error {
 	if l.cfg.Capacity == nil {
 		return nil
 	}
-	left := l.freeBytes(t)
+	left := l.freeBytes(b)
 	// fast path: the command fits even in the worst case, so skip the lookups
 	if left >= maxCommandBytes(c) {
 		return nil
 	}
-	bytes, effects := estimateNewWork(t.branch, c, t.at)
+	bytes, effects := estimateNewWork(b.branch, c, b.at)
 	isTooLarge := bytes > 0 && left < bytes+effects*admittedReserveBytes
 	hasUsedSpare := isRepeatableStop(c) && left < -spareBytes/2
 	if isTooLarge || hasUsedSpare {
@@ -60,13 +60,13 @@ func isRepeatableStop(c aggregate.Command) bool {
 }
 
 // freeBytes returns the room in the log that is not reserved for accepted work.
-func (l *Ledger) freeBytes(t *batch) int64 {
+func (l *Ledger) freeBytes(b *batch) int64 {
 	room := l.cfg.Capacity()
-	return room.Free - (l.appended.Load() - room.Appended) - int64(t.bytes) - entryOverheadBytes - Kept(t.branch)
+	return room.Free - (l.appended.Load() - room.Appended) - int64(b.bytes) - entryOverheadBytes - Kept(b.branch)
 }
 
 // hasNoRoomForRetry reports whether c is a result that could be retried, although new work is refused.
-func (l *Ledger) hasNoRoomForRetry(t *batch, c aggregate.Command) bool {
+func (l *Ledger) hasNoRoomForRetry(b *batch, c aggregate.Command) bool {
 	var id events.EffectID
 	var outcome events.Outcome
 	switch c := c.(type) {
@@ -82,7 +82,7 @@ func (l *Ledger) hasNoRoomForRetry(t *batch, c aggregate.Command) bool {
 	if l.Full() != "" {
 		return true
 	}
-	return l.cfg.Capacity != nil && l.freeBytes(t) < retryBytes(t.branch, id)+admittedReserveBytes
+	return l.cfg.Capacity != nil && l.freeBytes(b) < retryBytes(b.branch, id)+admittedReserveBytes
 }
 
 // retryBytes returns an upper bound on the events that admit the attempt after the given one.

@@ -130,14 +130,14 @@ func (c *clock) adoptOffset(logged aggregate.Clock) {
 }
 
 // logClock adds a confirmation of the clock to a batch, once this writer has opened the ledger.
-func (l *Ledger) logClock(t *batch) {
+func (l *Ledger) logClock(b *batch) {
 	at, offset := l.clock.confirmation()
-	if at == 0 || t.at < at { // an older batch was timed with the earlier clock
+	if at == 0 || b.at < at { // an older batch was timed with the earlier clock
 		return
 	}
-	head := t.branch.Head()
+	head := b.branch.Head()
 	isLogged := head.Clock.Latest().At >= at && head.Clock.Offset() == offset
 	if !isLogged && head.Writer().Incarnation == l.cfg.Writer {
-		l.decideOne(t, aggregate.ConfirmClock{Offset: offset}) // refused until the log is upgraded to format 5
+		l.decideOne(b, aggregate.ConfirmClock{Offset: offset}) // refused until the log is upgraded to format 5
 	}
 }

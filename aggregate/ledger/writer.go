@@ -179,13 +179,13 @@ func (w *writeLoop) beginBatch() *batch {
 	if len(w.spares) == 0 {
 		w.spares = append(w.spares, new(batch))
 	}
-	t := w.spares[0]
+	b := w.spares[0]
 	w.spares = slices.Delete(w.spares, 0, 1)
-	t.base, t.branch, t.buffer = base, base.Branch(), &w.buffer
-	t.isPrompt = w.inFlight == nil && !w.isDelayed
-	w.evict(t.branch)
-	t.at, _ = w.clock.now() // last, so that no preparation ages the batch (invariant W14)
-	return t
+	b.base, b.branch, b.buffer = base, base.Branch(), &w.buffer
+	b.isPrompt = w.inFlight == nil && !w.isDelayed
+	w.evict(b.branch)
+	b.at, _ = w.clock.now() // last, so that no preparation ages the batch (invariant W14)
+	return b
 }
 
 // evict frees memory in the branch of a new batch. If that is slow, the result also replaces the
@@ -210,56 +210,56 @@ func (w *writeLoop) evict(branch *aggregate.State) {
 // startAppend sends the open batch to the log. It requeues the commands instead if a caller has
 // stopped waiting, the batch is too old or the clock is untrusted.
 func (w *writeLoop) startAppend(ctx context.Context) {
-	t := w.open
+	b := w.open
 	w.open = nil
 	if f := w.fatalErr.Load(); f != nil {
-		failAll(t.commands, f)
+		failAll(b.commands, f)
 		return
 	}
-	if now, trusted := w.clock.now(); !trusted || now.Sub(t.at)-t.excused > maxBatchAge || t.isTooLateForClaims(now) {
-		w.requeue(t.commands)
+	if now, trusted := w.clock.now(); !trusted || now.Sub(b.at)-b.excused > maxBatchAge || b.isTooLateForClaims(now) {
+		w.requeue(b.commands)
 		return
 	}
-	w.isRepeat = !w.queue.markBatchTaken(t.commands)
+	w.isRepeat = !w.queue.markBatchTaken(b.commands)
 	if w.isRepeat {
-		w.requeue(t.commands)
+		w.requeue(b.commands)
 		return
 	}
-	w.inFlight = t
-	t.result = make(chan error, 1)
+	w.inFlight = b
+	b.result = make(chan error, 1)
 	offered := w.cfg.Read()
 	w.appendStarted.Store(&offered)
-	if len(t.events) == 0 {
-		t.result <- w.confirmLatestState(ctx, t.base)
+	if len(b.events) == 0 {
+		b.result <- w.confirmLatestState(ctx, b.base)
 		return
 	}
-	entry := t.seal(w.cfg.Writer)
-	w.folded.add(entry.SHA256, t.branch.BranchTouched())
-	w.clock.recordWrite(t.at)
-	w.appended.Add(t.size)
-	w.appending.Go(func() { t.result <- w.log.Append(ctx, entry) })
+	entry := b.seal(w.cfg.Writer)
+	w.folded.add(entry.SHA256, b.branch.BranchTouched())
+	w.clock.recordWrite(b.at)
+	w.appended.Add(b.size)
+	w.appending.Go(func() { b.result <- w.log.Append(ctx, entry) })
 }
 
 // finishAppend handles the result of an append. If the append succeeded, it publishes the batch's
 // state and replies to every caller (invariants W1 and W3). If the append conflicted with another
 // writer's entry, it requeues the commands. After any other error, it fails the commands.
 func (w *writeLoop) finishAppend(ctx context.Context, err error) {
-	t := w.inFlight
+	b := w.inFlight
 	w.inFlight = nil
 	started := w.appendStarted.Swap(nil)
 	if err == nil {
-		defer func() { w.spares = append(w.spares, t.recycle()) }()
+		defer func() { w.spares = append(w.spares, b.recycle()) }()
 		took := w.cfg.Read().Mono - started.Mono
 		w.appendTook.Store(int64(took))
-		if len(t.events) > 0 {
+		if len(b.events) > 0 {
 			w.isDelayed = took > maxBatchAge
 		}
-		w.publishState(t.branch)
-		t.sendReplies()
-		w.gather(ctx, t.countDecisions(), t.countHandovers(), took)
+		w.publishState(b.branch)
+		b.sendReplies()
+		w.gather(ctx, b.countDecisions(), b.countHandovers(), took)
 		return
 	}
-	w.appended.Add(-t.size)
+	w.appended.Add(-b.size)
 	w.isDelayed = true
 	// The open batch builds on the entry that just failed, so its commands must be decided again.
 	if w.open != nil {
@@ -269,11 +269,11 @@ func (w *writeLoop) finishAppend(ctx context.Context, err error) {
 	if errors.Is(err, eventlog.ErrConflict) {
 		err = w.CatchUp(ctx)
 		if err == nil {
-			w.requeue(t.commands)
+			w.requeue(b.commands)
 			return
 		}
 	}
-	w.failBatch(t.commands, err)
+	w.failBatch(b.commands, err)
 }
 
 // stop fails every command that was never sent to the log.

@@ -32,8 +32,8 @@ func (h *Handover) Unreported() events.EffectID {
 }
 
 // OfferSlot lets another effect take the slot of a running one.
-func (sch *Scheduler) OfferSlot(t Ticket) {
-	sch.update(t, func(e *entry) {
+func (sch *Scheduler) OfferSlot(ticket Ticket) {
+	sch.update(ticket, func(e *entry) {
 		e.offer = &Handover{from: e.ID, reported: make(chan struct{})}
 		e.queue.offers = append(e.queue.offers, e.offer)
 	})

@@ -119,14 +119,14 @@ func (r *Result) HasFailed() bool {
 // Held tells which of an effect's scopes are held.
 type Held struct{ Resource, Task bool }
 
-func (s *service) heldOf(t *Ticket) Held {
-	return Held{s.holds(t.resourceScope()), s.holds(t.taskScope())}
+func (s *service) heldOf(ticket *Ticket) Held {
+	return Held{s.holds(ticket.resourceScope()), s.holds(ticket.taskScope())}
 }
 
 // MarkResult applies the result of a running effect to its resource and its task. It also returns
 // the tasks that an answer has shown to fail alone.
-func (sch *Scheduler) MarkResult(t Ticket, r Result) (before, after Held, otherTasks []events.TaskID) {
-	sch.update(t, func(e *entry) {
+func (sch *Scheduler) MarkResult(ticket Ticket, r Result) (before, after Held, otherTasks []events.TaskID) {
+	sch.update(ticket, func(e *entry) {
 		before = e.service.heldOf(&e.Ticket)
 		otherTasks = e.queue.applyResult(e.service, &e.Ticket, r, e.lane.HoldAfter, sch.cfg.Now())
 		after = e.service.heldOf(&e.Ticket)
@@ -134,27 +134,27 @@ func (sch *Scheduler) MarkResult(t Ticket, r Result) (before, after Held, otherT
 	return before, after, otherTasks
 }
 
-func (q *operationQueue) applyResult(s *service, t *Ticket, r Result, holdAfter int, now time.Time) (newlyHeld []events.TaskID) {
-	resource, task := t.resourceScope(), t.taskScope()
+func (q *operationQueue) applyResult(s *service, ticket *Ticket, r Result, holdAfter int, now time.Time) (newlyHeld []events.TaskID) {
+	resource, task := ticket.resourceScope(), ticket.taskScope()
 	defer q.review(resource, task)
 	if !r.HasFailed() {
-		return q.markAnswered(s, t, r.Claim, now)
+		return q.markAnswered(s, ticket, r.Claim, now)
 	}
 	h, isSent := s.health.records[resource], r.Reason != events.ReasonNotSent
-	isResourceTest := t.IsTest && h.hasFailedEnough()
+	isResourceTest := ticket.IsTest && h.hasFailedEnough()
 	// All resources share the connection, so its failure counts only for one that is being tested.
-	if isSent || isResourceTest || t.IsTest && h != nil && len(h.failed) > 1 {
-		s.markFailed(resource, t, r, holdAfter, now)
+	if isSent || isResourceTest || ticket.IsTest && h != nil && len(h.failed) > 1 {
+		s.markFailed(resource, ticket, r, holdAfter, now)
 	}
 	isOvertaken := r.Claim.Less(s.answers.of(task))
 	if holdAfter > 0 && isSent && !isResourceTest && !isOvertaken {
-		s.markFailed(task, t, r, max(holdAfter, minTaskResources), now)
+		s.markFailed(task, ticket, r, max(holdAfter, minTaskResources), now)
 	}
 	return nil
 }
 
-func (s *service) markFailed(key scope, t *Ticket, r Result, threshold int, now time.Time) {
-	h, f := s.healthOf(key, now), failure{r.Claim, t.resourceScope().resource}
+func (s *service) markFailed(key scope, ticket *Ticket, r Result, threshold int, now time.Time) {
+	h, f := s.healthOf(key, now), failure{r.Claim, ticket.resourceScope().resource}
 	h.failedAt, h.status, h.isThrottled, h.isChildTask = now, r.Evidence.Status, r.IsThrottled(), r.IsChildTask
 	isStepCounted := r.IsLedgerRetry && r.Outcome != events.OutcomeUnknown
 	isResourceCounted := key.isTask && slices.ContainsFunc(h.failed, func(other failure) bool { return other.resource == f.resource })
@@ -163,11 +163,11 @@ func (s *service) markFailed(key scope, t *Ticket, r Result, threshold int, now 
 		h.failed = h.failed[max(0, len(h.failed)-threshold):]
 	}
 	switch {
-	case h.hasFailedEnough() && t.IsTest:
+	case h.hasFailedEnough() && ticket.IsTest:
 		if h.testAt.Sub(now) < testTolerance { // else it has left before the hold, together with others
 			h.postponeTest(now)
 		}
-		if t.IsProbe {
+		if ticket.IsProbe {
 			s.unanswered[key] = r.Claim
 		}
 	case !h.hasFailedEnough() && threshold > 0 && len(h.failed) >= threshold:
@@ -181,8 +181,8 @@ func (s *service) markFailed(key scope, t *Ticket, r Result, threshold int, now 
 }
 
 // markAnswered returns the tasks whose holds begin with the answer.
-func (q *operationQueue) markAnswered(s *service, t *Ticket, claim events.Position, now time.Time) (newlyHeld []events.TaskID) {
-	for _, key := range t.scopes() {
+func (q *operationQueue) markAnswered(s *service, ticket *Ticket, claim events.Position, now time.Time) (newlyHeld []events.TaskID) {
+	for _, key := range ticket.scopes() {
 		if h := s.health.records[key]; h != nil {
 			h.clearBefore(claim)
 			if !h.hasFailedEnough() {
@@ -208,7 +208,7 @@ func (q *operationQueue) markAnswered(s *service, t *Ticket, claim events.Positi
 		q.review(other)
 	}
 	s.answered = laterOf(s.answered, claim)
-	s.answers.add(t.taskScope(), claim)
+	s.answers.add(ticket.taskScope(), claim)
 	return newlyHeld
 }
 

@@ -28,9 +28,9 @@ import (
 const maxProbeReads = 64
 
 // noteTask records whether an operation has more than one task.
-func (q *operationQueue) noteTask(t *Ticket) {
-	q.firstTask = cmp.Or(q.firstTask, t.taskScope())
-	q.hasSeveralTasks = q.hasSeveralTasks || q.firstTask != t.taskScope()
+func (q *operationQueue) noteTask(ticket *Ticket) {
+	q.firstTask = cmp.Or(q.firstTask, ticket.taskScope())
+	q.hasSeveralTasks = q.hasSeveralTasks || q.firstTask != ticket.taskScope()
 }
 
 // isPoorProbe reports whether a scope has failed, so that the version's hold prefers others. A task
@@ -97,9 +97,9 @@ func (sch *Scheduler) chooseProbe(e *entry) *entry {
 	if key, _ := n.obstacleOf(e, now); key.isTask {
 		place = key
 	}
-	isLike := func(t *Ticket) bool {
-		other, _ := n.obstacleOf(&entry{Ticket: *t}, now)
-		return other == place && t.ID != "" && t.NotBefore.IsZero()
+	isLike := func(ticket *Ticket) bool {
+		other, _ := n.obstacleOf(&entry{Ticket: *ticket}, now)
+		return other == place && ticket.ID != "" && ticket.NotBefore.IsZero()
 	}
 	n.service.probes++
 	var better *entry

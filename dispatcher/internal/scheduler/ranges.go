@@ -78,23 +78,23 @@ func laterOf(a, b events.Position) events.Position {
 
 // addGroup queues the effects of a group that have not been queued yet. The caller must hold sch.mu.
 func (sch *Scheduler) addGroup(q *operationQueue, g Group) {
-	t, key := g.Ticket, rangeKey{group: g.Group}
+	ticket, key := g.Ticket, rangeKey{group: g.Group}
 	if covered, isKnown := q.covered[g.Group]; isKnown && !g.Rewinds {
 		if !covered.Less(g.Last) {
 			return
 		}
-		t.Admission = laterOf(t.Admission, after(covered))
+		ticket.Admission = laterOf(ticket.Admission, after(covered))
 	}
 	q.covered[g.Group] = g.Last
-	n, last := q.laneOf(t), g.Last
+	n, last := q.laneOf(ticket), g.Last
 	if r := n.ranges[key]; r != nil {
 		r.rest.last = laterOf(r.rest.last, last)
-		if !t.Admission.Less(r.Admission) {
+		if !ticket.Admission.Less(r.Admission) {
 			return
 		}
 		last = r.rest.last // the old entry stays in its queue, and is discarded at the front
 	}
-	n.push(sch.newRange(q, n, t, backlogRange{key: key, last: last}))
+	n.push(sch.newRange(q, n, ticket, backlogRange{key: key, last: last}))
 }
 
 // ForgetOtherGroups drops what is known about the groups that no longer exist.
@@ -107,10 +107,10 @@ func (sch *Scheduler) ForgetOtherGroups(exists map[string]bool) {
 }
 
 // newRange returns the entry of a range that begins with t. The caller must put it into a queue.
-func (sch *Scheduler) newRange(q *operationQueue, n *lane, t Ticket, rest backlogRange) *entry {
-	t.ID = ""
+func (sch *Scheduler) newRange(q *operationQueue, n *lane, ticket Ticket, rest backlogRange) *entry {
+	ticket.ID = ""
 	sch.arrivals++
-	e := &entry{Ticket: t, queue: q, lane: n, arrival: sch.arrivals, rest: &rest}
+	e := &entry{Ticket: ticket, queue: q, lane: n, arrival: sch.arrivals, rest: &rest}
 	n.ranges[rest.key] = e
 	if rest.key.hasResource {
 		n.resourceRanges++
@@ -118,20 +118,20 @@ func (sch *Scheduler) newRange(q *operationQueue, n *lane, t Ticket, rest backlo
 	return e
 }
 
-// putInRange makes a range cover t, if the lane has one that can or is full. It reports whether it did, and returns
+// putInRange makes a range cover the ticket, if the lane has one that can or is full. It reports whether it did, and returns
 // the range if that is new.
-func (sch *Scheduler) putInRange(q *operationQueue, n *lane, t Ticket) (created *entry, isCovered bool) {
-	key := rangeKey{group: t.Group}
+func (sch *Scheduler) putInRange(q *operationQueue, n *lane, ticket Ticket) (created *entry, isCovered bool) {
+	key := rangeKey{group: ticket.Group}
 	r := n.ranges[key]
 	switch {
-	case t.Group == "":
+	case ticket.Group == "":
 		return nil, false
 	case r == nil && n.loaded >= sch.cfg.Limits.Loaded:
-		return sch.newRange(q, n, t, backlogRange{key: key, last: t.Admission}), true
-	case r == nil, t.Admission.Less(r.Admission):
+		return sch.newRange(q, n, ticket, backlogRange{key: key, last: ticket.Admission}), true
+	case r == nil, ticket.Admission.Less(r.Admission):
 		return nil, false
 	}
-	r.rest.last = laterOf(r.rest.last, t.Admission)
+	r.rest.last = laterOf(r.rest.last, ticket.Admission)
 	return nil, true
 }
 
@@ -182,9 +182,9 @@ func (sch *Scheduler) compactResource(e *entry, resource string) *entry {
 }
 
 // covers reports whether one of the lane's ranges has the effect.
-func (n *lane) covers(t Ticket) bool {
-	for _, key := range []rangeKey{{group: t.Group}, {t.Group, true, t.resourceScope().resource}} {
-		if r := n.ranges[key]; r != nil && !t.Admission.Less(r.Admission) && r.rest.has(t.Admission) {
+func (n *lane) covers(ticket Ticket) bool {
+	for _, key := range []rangeKey{{group: ticket.Group}, {ticket.Group, true, ticket.resourceScope().resource}} {
+		if r := n.ranges[key]; r != nil && !ticket.Admission.Less(r.Admission) && r.rest.has(ticket.Admission) {
 			return true
 		}
 	}
@@ -220,14 +220,14 @@ func (sch *Scheduler) readFront(n *lane, r *entry, now time.Time) {
 	wanted, unread := sch.pageSize(n, r), sch.cfg.Limits.Page
 	var found []Ticket
 	var next *Ticket
-	err := sch.cfg.ReadRange(rest.key.group, r.Admission, rest.last, func(t Ticket) bool {
-		if len(found) == wanted || unread == 0 || !rest.has(t.Admission) {
-			next = new(t)
+	err := sch.cfg.ReadRange(rest.key.group, r.Admission, rest.last, func(ticket Ticket) bool {
+		if len(found) == wanted || unread == 0 || !rest.has(ticket.Admission) {
+			next = new(ticket)
 			return false
 		}
 		unread--
-		if sch.known[t.ID] == nil {
-			found = append(found, t)
+		if sch.known[ticket.ID] == nil {
+			found = append(found, ticket)
 		}
 		return true
 	})
@@ -239,8 +239,8 @@ func (sch *Scheduler) readFront(n *lane, r *entry, now time.Time) {
 	}
 	delete(n.ranges, rest.key)
 	var entries []*entry
-	for _, t := range found {
-		entries = append(entries, sch.newEntry(q, n, t))
+	for _, ticket := range found {
+		entries = append(entries, sch.newEntry(q, n, ticket))
 	}
 	if next != nil && rest.key.hasResource {
 		i, _ := slices.BinarySearchFunc(rest.admissions, next.Admission, comparePositions)
@@ -286,9 +286,9 @@ func (sch *Scheduler) loadNewest(n *lane, isSelected func(*Ticket) bool) {
 			continue
 		}
 		// After an error, the effects stay in their range.
-		_ = sch.cfg.ReadRange(key.group, laterOf(r.Admission, events.Position{Seq: last.Seq - min(last.Seq, newestEntries)}), last, func(t Ticket) bool {
-			if newest.Admission.Less(t.Admission) && sch.known[t.ID] == nil && isSelected(&t) {
-				newest = t
+		_ = sch.cfg.ReadRange(key.group, laterOf(r.Admission, events.Position{Seq: last.Seq - min(last.Seq, newestEntries)}), last, func(ticket Ticket) bool {
+			if newest.Admission.Less(ticket.Admission) && sch.known[ticket.ID] == nil && isSelected(&ticket) {
+				newest = ticket
 			}
 			return true
 		})
@@ -305,9 +305,9 @@ func (sch *Scheduler) loadFirst(r *entry, isSelected func(*Ticket) bool) (first 
 		return nil
 	}
 	// After an error, the effect stays in its range.
-	_ = sch.cfg.ReadRange(r.Group, r.Admission, r.rest.last, func(t Ticket) bool {
-		if sch.known[t.ID] == nil && isSelected(&t) {
-			first = sch.newEntry(r.queue, r.lane, t)
+	_ = sch.cfg.ReadRange(r.Group, r.Admission, r.rest.last, func(ticket Ticket) bool {
+		if sch.known[ticket.ID] == nil && isSelected(&ticket) {
+			first = sch.newEntry(r.queue, r.lane, ticket)
 			r.lane.push(first)
 		}
 		return false

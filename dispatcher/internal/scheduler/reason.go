@@ -16,27 +16,27 @@ const (
 
 // entryOf returns a ticket's entry, or nil if it is not queued. For a stand-in or an effect in a range, it returns
 // the entry that the ticket would have. The caller must hold sch.mu.
-func (sch *Scheduler) entryOf(t Ticket) *entry {
-	if e := sch.known[t.ID]; e != nil {
+func (sch *Scheduler) entryOf(ticket Ticket) *entry {
+	if e := sch.known[ticket.ID]; e != nil {
 		return e
 	}
-	q := sch.queueOf(t.Operation)
-	n := q.findLane(t.Route)
+	q := sch.queueOf(ticket.Operation)
+	n := q.findLane(ticket.Route)
 	if n == nil {
 		return nil
 	}
-	if t.ID == "" || n.covers(t) {
-		return &entry{Ticket: t, queue: q, lane: n}
+	if ticket.ID == "" || n.covers(ticket) {
+		return &entry{Ticket: ticket, queue: q, lane: n}
 	}
 	return nil
 }
 
 // WaitReason reports why an effect, or the effects of a stand-in, are waiting. The boolean result is
 // false if nothing is known to hold them.
-func (sch *Scheduler) WaitReason(t Ticket) (wire.Held, bool) {
+func (sch *Scheduler) WaitReason(ticket Ticket) (wire.Held, bool) {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
-	e := sch.entryOf(t)
+	e := sch.entryOf(ticket)
 	if e == nil {
 		return wire.Held{}, false
 	}

@@ -51,12 +51,12 @@ func (sch *Scheduler) Restore(earlier, recent []PastSend) (holds int) {
 }
 
 func (sch *Scheduler) replay(send PastSend) (*service, Pacing) {
-	t := &send.Ticket
-	q, p := sch.queueOf(t.Operation), sch.cfg.PacingOf(t.Operation, t.Route.Version)
+	ticket := &send.Ticket
+	q, p := sch.queueOf(ticket.Operation), sch.cfg.PacingOf(ticket.Operation, ticket.Route.Version)
 	s := q.serviceOf(p.ServiceID)
-	q.noteTask(t)
+	q.noteTask(ticket)
 	if !send.Result.HasFailed() || !send.Result.Claim.Less(q.holdsResumed) {
-		q.applyResult(s, t, send.Result, p.HoldAfter, send.At)
+		q.applyResult(s, ticket, send.Result, p.HoldAfter, send.At)
 	}
 	return s, p
 }

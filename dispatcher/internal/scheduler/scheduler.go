@@ -157,12 +157,12 @@ func (sch *Scheduler) AddAll(groups []Group, tickets []Ticket) {
 		sch.addGroup(q, g)
 		changed[q] = true
 	}
-	for _, t := range tickets {
-		q := sch.queueOf(t.Operation)
-		q.applyResume(t)
-		q.noteTask(&t)
-		if sch.known[t.ID] == nil {
-			sch.insert(q, t)
+	for _, ticket := range tickets {
+		q := sch.queueOf(ticket.Operation)
+		q.applyResume(ticket)
+		q.noteTask(&ticket)
+		if sch.known[ticket.ID] == nil {
+			sch.insert(q, ticket)
 		}
 		changed[q] = true
 	}
@@ -172,22 +172,22 @@ func (sch *Scheduler) AddAll(groups []Group, tickets []Ticket) {
 }
 
 // insert queues a new effect. The caller must hold sch.mu.
-func (sch *Scheduler) insert(q *operationQueue, t Ticket) {
-	n := q.laneOf(t)
-	created, isCovered := sch.putInRange(q, n, t)
+func (sch *Scheduler) insert(q *operationQueue, ticket Ticket) {
+	n := q.laneOf(ticket)
+	created, isCovered := sch.putInRange(q, n, ticket)
 	if created != nil {
 		n.push(created)
 	}
 	if !isCovered {
-		n.push(sch.newEntry(q, n, t))
+		n.push(sch.newEntry(q, n, ticket))
 	}
 }
 
 // newEntry returns the entry of an effect. The caller must put it into a queue.
-func (sch *Scheduler) newEntry(q *operationQueue, n *lane, t Ticket) *entry {
+func (sch *Scheduler) newEntry(q *operationQueue, n *lane, ticket Ticket) *entry {
 	sch.arrivals++
-	e := &entry{Ticket: t, queue: q, lane: n, arrival: sch.arrivals}
-	sch.known[t.ID] = e
+	e := &entry{Ticket: ticket, queue: q, lane: n, arrival: sch.arrivals}
+	sch.known[ticket.ID] = e
 	n.loaded++
 	return e
 }
@@ -206,21 +206,21 @@ func (q *operationQueue) findLane(r Route) *lane {
 	return nil
 }
 
-func (q *operationQueue) laneOf(t Ticket) *lane {
-	n := q.findLane(t.Route)
+func (q *operationQueue) laneOf(ticket Ticket) *lane {
+	n := q.findLane(ticket.Route)
 	if n == nil {
-		n = &lane{queue: q, Route: t.Route, Slots: t.Slots, ranges: map[rangeKey]*entry{}, aside: map[asideKey]*asideQueue{}}
+		n = &lane{queue: q, Route: ticket.Route, Slots: ticket.Slots, ranges: map[rangeKey]*entry{}, aside: map[asideKey]*asideQueue{}}
 		q.lanes = append(q.lanes, n)
 	}
 	return n
 }
 
-// applyResume ends the delays of a tenant's attempts, if t is the first to show that an operator has resumed them.
-func (q *operationQueue) applyResume(t Ticket) {
-	if !q.resumed[t.Tenant].Less(t.ResumedIn) {
+// applyResume ends the delays of a tenant's attempts, if the ticket is the first to show that an operator has resumed them.
+func (q *operationQueue) applyResume(ticket Ticket) {
+	if !q.resumed[ticket.Tenant].Less(ticket.ResumedIn) {
 		return
 	}
-	q.resumed[t.Tenant] = t.ResumedIn
+	q.resumed[ticket.Tenant] = ticket.ResumedIn
 	for _, n := range q.lanes {
 		n.endDelays(q.isResumed)
 	}
@@ -274,8 +274,8 @@ func (sch *Scheduler) refreshPacing(q *operationQueue) {
 
 // Remove frees an effect's slot and removes the effect from the scheduler. It is called when this
 // process has finished with the effect. If the effect is still waiting, the next scan queues it again.
-func (sch *Scheduler) Remove(t Ticket, isWaiting bool) {
-	sch.update(t, func(e *entry) {
+func (sch *Scheduler) Remove(ticket Ticket, isWaiting bool) {
+	sch.update(ticket, func(e *entry) {
 		e.release()
 		sch.forget(e)
 		if isWaiting {
@@ -286,8 +286,8 @@ func (sch *Scheduler) Remove(t Ticket, isWaiting bool) {
 
 // Requeue frees the slot of an effect that was not sent, and puts the effect back in the queue for
 // its route. That queue is then blocked for at least the given delay.
-func (sch *Scheduler) Requeue(t Ticket, delay time.Duration) {
-	sch.update(t, func(e *entry) {
+func (sch *Scheduler) Requeue(ticket Ticket, delay time.Duration) {
+	sch.update(ticket, func(e *entry) {
 		e.release()
 		e.lane.until = maxTime(e.lane.until, sch.cfg.Now().Add(delay))
 		e.lane.waiting.push(e)
@@ -315,8 +315,8 @@ func (e *entry) release() {
 // MarkUnreachable records that a running effect could not reach its service, and starts or extends
 // the backoff for the effect's route. It reports whether the route was considered reachable before
 // this call.
-func (sch *Scheduler) MarkUnreachable(t Ticket, cause string) (first bool) {
-	sch.update(t, func(e *entry) {
+func (sch *Scheduler) MarkUnreachable(ticket Ticket, cause string) (first bool) {
+	sch.update(ticket, func(e *entry) {
 		n, now := e.lane, sch.cfg.Now()
 		first = n.heldBy != wire.HeldByUnreachable
 		n.heldBy, n.cause = wire.HeldByUnreachable, cause
@@ -334,8 +334,8 @@ const secretCheckInterval = time.Second
 
 // MarkMissingSecret blocks the route of a running effect until its next look for the secret. It
 // reports whether the secret was not missing before.
-func (sch *Scheduler) MarkMissingSecret(t Ticket, cause string) (isFirst bool) {
-	sch.update(t, func(e *entry) {
+func (sch *Scheduler) MarkMissingSecret(ticket Ticket, cause string) (isFirst bool) {
+	sch.update(ticket, func(e *entry) {
 		// All routes look at the same time, so that the oldest effect is the first to find the secret.
 		if now := sch.cfg.Now(); !now.Before(e.queue.secretCheck) {
 			e.queue.secretCheck = now.Add(secretCheckInterval)
@@ -349,8 +349,8 @@ func (sch *Scheduler) MarkMissingSecret(t Ticket, cause string) (isFirst bool) {
 
 // MarkReachable records that a running effect has reached its service, and clears the backoff for
 // the effect's route. It returns what had blocked the route, if anything.
-func (sch *Scheduler) MarkReachable(t Ticket) (ended wire.HeldBy) {
-	sch.update(t, func(e *entry) {
+func (sch *Scheduler) MarkReachable(ticket Ticket) (ended wire.HeldBy) {
+	sch.update(ticket, func(e *entry) {
 		if n := e.lane; n.backoff > 0 {
 			ended = n.heldBy
 			n.until, n.backoff, n.heldBy, n.cause = time.Time{}, 0, "", ""
@@ -376,13 +376,13 @@ func (sch *Scheduler) DelaySends(name events.OperationName, id ServiceID, delay 
 // DelayAlone applies the delay that a response has requested to the resource or task of a running
 // effect, and reports whether that is enough. It is for a service that throttles each resource, and
 // for the test of a scope that fails alone.
-func (sch *Scheduler) DelayAlone(t Ticket, delay time.Duration) (isEnough bool) {
-	sch.update(t, func(e *entry) {
-		key := t.resourceScope()
-		isEnough = e.lane.PerResource.IsSet || t.IsTest && e.service.failsAlone(key)
+func (sch *Scheduler) DelayAlone(ticket Ticket, delay time.Duration) (isEnough bool) {
+	sch.update(ticket, func(e *entry) {
+		key := ticket.resourceScope()
+		isEnough = e.lane.PerResource.IsSet || ticket.IsTest && e.service.failsAlone(key)
 		if !isEnough {
-			key = t.taskScope()
-			isEnough = t.IsTest && e.service.failsAlone(key)
+			key = ticket.taskScope()
+			isEnough = ticket.IsTest && e.service.failsAlone(key)
 		}
 		if isEnough {
 			e.queue.delayScope(e.service, key, sch.cfg.Now(), delay)
@@ -393,14 +393,14 @@ func (sch *Scheduler) DelayAlone(t Ticket, delay time.Duration) (isEnough bool) 
 
 // IsDelayed reports whether a running effect must return its slot, because a requested delay or the
 // hold of its resource or task has begun since it got the slot.
-func (sch *Scheduler) IsDelayed(t Ticket) bool {
+func (sch *Scheduler) IsDelayed(ticket Ticket) bool {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
-	e, now := sch.known[t.ID], sch.cfg.Now()
+	e, now := sch.known[ticket.ID], sch.cfg.Now()
 	n := e.lane
-	for _, key := range t.scopes() {
+	for _, key := range ticket.scopes() {
 		h := n.service.health.records[key]
-		isNewlyHeld := n.holds(key) && !(t.IsTest && slices.Contains(e.tested, h))
+		isNewlyHeld := n.holds(key) && !(ticket.IsTest && slices.Contains(e.tested, h))
 		if isNewlyHeld || h != nil && now.Before(h.retryAfter) {
 			return true
 		}
@@ -410,24 +410,24 @@ func (sch *Scheduler) IsDelayed(t Ticket) bool {
 
 // Reserve reserves a time at which a running effect can pass the given rate-limiting stage, and
 // returns how long the effect must wait until then. The time suits both the operation and the resource.
-func (sch *Scheduler) Reserve(t Ticket, s Stage) (wait time.Duration) {
-	own := t.PerResource.Interval
-	if t.Interval == 0 && own == 0 {
+func (sch *Scheduler) Reserve(ticket Ticket, s Stage) (wait time.Duration) {
+	own := ticket.PerResource.Interval
+	if ticket.Interval == 0 && own == 0 {
 		return 0
 	}
-	sch.update(t, func(e *entry) {
+	sch.update(ticket, func(e *entry) {
 		now := sch.cfg.Now()
 		if own > 0 {
 			wait = e.pace.rate.reserve(s, now, own)
 			e.resourceClaimTurn = e.pace.rate.claims
 		}
-		if t.Interval > 0 {
+		if ticket.Interval > 0 {
 			wait += e.queue.rate.reserve(s, now.Add(wait), e.spacing)
 			e.claimTurn = e.queue.rate.claims
 		}
 		if own > 0 {
 			e.pace.rate.last[s] = now.Add(wait)
-			e.queue.review(t.resourceScope())
+			e.queue.review(ticket.resourceScope())
 		}
 		e.stage = s + 1
 	})
@@ -436,25 +436,25 @@ func (sch *Scheduler) Reserve(t Ticket, s Stage) (wait time.Duration) {
 
 // Depart reports whether an effect whose turn at StageSend has come can be sent now, and records the
 // send if so. Otherwise, the effect needs another turn.
-func (sch *Scheduler) Depart(t Ticket) (ok bool) {
-	own := t.PerResource.Interval
-	if t.Interval == 0 && own == 0 {
+func (sch *Scheduler) Depart(ticket Ticket) (ok bool) {
+	own := ticket.PerResource.Interval
+	if ticket.Interval == 0 && own == 0 {
 		return true
 	}
-	sch.update(t, func(e *entry) {
+	sch.update(ticket, func(e *entry) {
 		now := sch.cfg.Now()
-		suitsOperation := t.Interval == 0 || e.queue.rate.canDepart(now, e.spacing)
+		suitsOperation := ticket.Interval == 0 || e.queue.rate.canDepart(now, e.spacing)
 		suitsResource := own == 0 || e.pace.rate.canDepart(now, own)
 		ok = suitsOperation && suitsResource
 		if !ok {
 			return
 		}
-		if t.Interval > 0 {
+		if ticket.Interval > 0 {
 			e.queue.rate.depart(now, e.spacing)
 		}
 		if own > 0 {
 			e.pace.rate.depart(now, own)
-			e.queue.review(t.resourceScope())
+			e.queue.review(ticket.resourceScope())
 		}
 	})
 	return ok
@@ -462,10 +462,10 @@ func (sch *Scheduler) Depart(t Ticket) (ok bool) {
 
 // update applies change to a running effect's entry, and then assigns any free slots of its
 // operation to waiting effects.
-func (sch *Scheduler) update(t Ticket, change func(*entry)) {
+func (sch *Scheduler) update(ticket Ticket, change func(*entry)) {
 	sch.mu.Lock()
 	defer sch.mu.Unlock()
-	e := sch.known[t.ID]
+	e := sch.known[ticket.ID]
 	change(e)
 	sch.assignFreeSlots(e.queue)
 }

@@ -11,8 +11,8 @@
 claimed twice:
   guarantee: An admitted effect is claimed once
   file: aggregate/sending.go
-  old: "if e.State != wire.StateAdmitted || isSpent {\n\t\tt.d.Repeat = true"
-  new: "if e.State.Terminal() || isSpent {\n\t\tt.d.Repeat = true"
+  old: "if e.State != wire.StateAdmitted || isSpent {\n\t\ttx.d.Repeat = true"
+  new: "if e.State.Terminal() || isSpent {\n\t\ttx.d.Repeat = true"
   test: aggregate.TestEveryCommandInEveryState
 
 delayed attempt blocks others:
@@ -193,7 +193,7 @@ tasks take no turns:
 missing secret ends effects:
   guarantee: A missing secret holds the effects that wait for their service
   file: dispatcher/render.go
-  old: "&missing) && t.WaitsForService"
+  old: "&missing) && ticket.WaitsForService"
   new: "&missing) && false"
   test: dispatcher.TestMissingSecretHoldsEffects
 
@@ -249,7 +249,7 @@ sleeping sweep ignores deadlines:
 already sent key is requested:
   guarantee: Nothing is sent with a key that the owner
   file: aggregate/approval_lifts.go
-  old: "if t.s.isAlreadySentAt(e, t.in.At) {"
+  old: "if tx.s.isAlreadySentAt(e, tx.in.At) {"
   new: "if false {"
   test: aggregate.TestAlreadySentKeyStopsEveryWayToSend
 
@@ -298,7 +298,7 @@ already sent keys from the wrong column:
 sent step hides its business key:
   guarantee: A step that was already sent
   file: aggregate/restore_alreadysent.go
-  old: 'if key == "" || !t.s.hasSentKeys(o) {'
+  old: "if key == \"\" || !tx.s.hasSentKeys(o) {"
   new: "if true {"
   test: aggregate.TestAlreadySentStepStopsOtherStepsOfItsAction
 
@@ -361,8 +361,8 @@ loser of the claim sends:
 claim of a crashed process counts as not sent:
   guarantee: No effect reaches the service twice
   file: aggregate/unsent_sweep.go
-  old: t.markLost(e)
-  new: 't.settleWithEvidence(e, events.SystemActor, Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonNotSent, Evidence: events.Evidence{Source: "ledger", At: t.in.At}}, settleOptions{})'
+  old: "tx.markLost(e)"
+  new: "tx.settleWithEvidence(e, events.SystemActor, Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonNotSent, Evidence: events.Evidence{Source: \"ledger\", At: tx.in.At}}, settleOptions{})"
   test: embedded/internal/recoverytest.TestInvariantsHoldAtEveryCrashPoint
 
 lost request is resent:
@@ -442,8 +442,8 @@ retried claim is granted again:
 ended incarnation claims:
   guarantee: Once an incarnation of a node has ended
   file: aggregate/sending.go
-  old: if t.s.hasIncarnationEnded(c.Dispatcher) {
-  new: if false {
+  old: "if tx.s.hasIncarnationEnded(c.Dispatcher) {"
+  new: "if false {"
   test: aggregate.TestEveryCommandInEveryState
 
 collected request looks new:
@@ -544,8 +544,8 @@ guard ignores a cancellation that crosses the result:
 guard repeats an unknown call unasked:
   guarantee: A guarded write is sent only with its claim
   file: aggregate/request.go
-  old: t.checkUnreviewedCall(about); refusal != nil
-  new: t.checkUnreviewedCall(about); false
+  old: "tx.checkUnreviewedCall(about); refusal != nil"
+  new: "tx.checkUnreviewedCall(about); false"
   test: aggregate.TestPolicyPermitsNoRepeatOfAnOpenGuardedCall
 
 # Durability and proven outcomes
@@ -553,8 +553,8 @@ guard repeats an unknown call unasked:
 every lost send counts as a read:
   guarantee: An effect whose response is lost is settled as
   file: aggregate/result.go
-  old: 'case e.State == wire.StateDispatched && t.s.isReadOnly(e):'
-  new: 'case e.State == wire.StateDispatched && (t.s.isReadOnly(e) || over):'
+  old: "case e.State == wire.StateDispatched && tx.s.isReadOnly(e):"
+  new: "case e.State == wire.StateDispatched && (tx.s.isReadOnly(e) || over):"
   test: aggregate.TestEveryCommandInEveryState
 
 success needs no evidence:
@@ -611,8 +611,8 @@ not found is proof while a program runs:
 settling window ends during the query:
   guarantee: '"Not found" is proof only if'
   file: aggregate/unknown_absence.go
-  old: e.Running().StartedAt >= term.from
-  new: t.in.At >= term.from
+  old: "e.Running().StartedAt >= term.from"
+  new: "tx.in.At >= term.from"
   test: aggregate.TestNotFoundIsJudgedAtTheStartOfTheQuery
 
 absence counts at once:
@@ -632,8 +632,8 @@ absence is retried without a window:
 absence of an ended query counts:
   guarantee: An absence frees a step only
   file: aggregate/unknown.go
-  old: 'case isQuery && t.s.isLateAbsence'
-  new: 'case false && isQuery && t.s.isLateAbsence'
+  old: "case isQuery && tx.s.isLateAbsence"
+  new: "case false && isQuery && tx.s.isLateAbsence"
   test: reconciler.TestEachRuleWaitsForItsProof
 
 absence completes a job:
@@ -754,13 +754,13 @@ ledger retry extends the expiry:
   guarantee: "The ledger's own retry has the same"
   file: aggregate/retry_keeptrying.go
   old: "expires, credential"
-  new: "t.s.operatorExpiry(e, t.s.destinationOf(e).contract, t.in.At), credential"
+  new: "tx.s.operatorExpiry(e, tx.s.destinationOf(e).contract, tx.in.At), credential"
   test: aggregate.TestLedgerRetriesWithTheSameRequest
 
 ledger retry ignores the advice:
   guarantee: "The ledger never retries past an approval,"
   file: aggregate/retry_keeptrying.go
-  old: "t.s.stepAdvice(attempts, t.in.At) != wire.AdviceRetry"
+  old: "tx.s.stepAdvice(attempts, tx.in.At) != wire.AdviceRetry"
   new: "false"
   test: aggregate.TestLedgerDoesNotRetryPastAControl
 
@@ -1063,7 +1063,7 @@ attempt with an earlier key raises no doubt:
 late failure settles the replacement:
   guarantee: A result that may be a replaced attempt's
   file: aggregate/unknown_job.go
-  old: "t.s.mayBeEarlierFailure(e, r)"
+  old: "tx.s.mayBeEarlierFailure(e, r)"
   new: "false"
   test: aggregate.TestLateFailureOfAReplacedAttemptSettlesNothing
 
@@ -1233,8 +1233,8 @@ return outlives a repeated correction:
 correction over the budget stops nothing:
   guarantee: A direct correction stops the old request
   file: aggregate/request.go
-  old: "return c.stopAfterRefusal(t, known, refusal)"
-  new: "if refusal.Code == wire.BudgetExceeded { return refusal }; return c.stopAfterRefusal(t, known, refusal)"
+  old: "return c.stopAfterRefusal(tx, known, refusal)"
+  new: "if refusal.Code == wire.BudgetExceeded { return refusal }; return c.stopAfterRefusal(tx, known, refusal)"
   test: aggregate/internal/explorer.TestEveryPlainHistory
 
 malformed direct correction stops nothing:
@@ -1268,7 +1268,7 @@ earlier waiting correction wins:
 pause refuses a direct correction:
   guarantee: A pause holds a correction
   file: aggregate/replacement.go
-  old: "c.Queued != 0 || t.s.Format() >= formatWithStops"
+  old: "c.Queued != 0 || tx.s.Format() >= formatWithStops"
   new: "c.Queued != 0"
   test: aggregate.TestPauseHoldsACorrection
 
@@ -1431,7 +1431,7 @@ claim fused in a delayed batch:
 fused claim appended too late:
   guarantee: A claim shares its admission's entry only
   file: aggregate/ledger/writer.go
-  old: " || t.isTooLateForClaims(now)"
+  old: " || b.isTooLateForClaims(now)"
   new: ""
   test: aggregate/ledger.TestClaimIsFusedOnlyIfNothingIsInItsWay
 
@@ -1494,8 +1494,8 @@ search frees an abandoned call:
 search counts from its report:
   guarantee: Finding nothing frees a key only
   file: aggregate/call_finish.go
-  old: "t.s.CallCheck(c.Caller, e, c.SearchedAt)"
-  new: "t.s.CallCheck(c.Caller, e, t.in.At)"
+  old: "tx.s.CallCheck(c.Caller, e, c.SearchedAt)"
+  new: "tx.s.CallCheck(c.Caller, e, tx.in.At)"
   test: aggregate/internal/explorer.TestEveryShortHistoryOfCalls
 
 window counts from the deadline:
@@ -1566,8 +1566,8 @@ naming one holder is enough:
 key is not checked at admission:
   guarantee: While an effect holds a business key
   file: aggregate/admission.go
-  old: if t.s.isUnapprovedDuplicate(e, t.in.At) {
-  new: if false {
+  old: "if tx.s.isUnapprovedDuplicate(e, tx.in.At) {"
+  new: "if false {"
   test: aggregate.TestBusinessKeyAllowsOnlyOneEffect
 
 failure with a cost releases the key:
@@ -1622,7 +1622,7 @@ return with a fee is ignored:
 twin waits for approval:
   guarantee: Two equal requests do not wait for approval together
   file: aggregate/approval_lifts.go
-  old: "t.s.hasRival(e, forRequest, t.in.At)"
+  old: "tx.s.hasRival(e, forRequest, tx.in.At)"
   new: "false"
   test: aggregate.TestTwinOfWaitingEffectIsRefused
 
@@ -1745,8 +1745,8 @@ stale amendment is applied:
 amendment revives an expired task:
   guarantee: An amendment never revives
   file: aggregate/task.go
-  old: t.checkTaskOpen(chain, "task_id"); refusal != nil
-  new: t.checkTaskOpen(chain, "task_id"); refusal != nil && refusal.Code != wire.Expired
+  old: "tx.checkTaskOpen(chain, \"task_id\"); refusal != nil"
+  new: "tx.checkTaskOpen(chain, \"task_id\"); refusal != nil && refusal.Code != wire.Expired"
   test: aggregate.TestAmendExpiry
 
 unknown effect releases its reservation:
@@ -1850,8 +1850,8 @@ subject is not sealed:
 payload refers to a hidden effect:
   guarantee: A payload can refer to another effect
   file: aggregate/request_reference.go
-  old: '!t.s.MaySee(c.Caller, named)'
-  new: named == nil
+  old: "!tx.s.MaySee(c.Caller, named)"
+  new: "named == nil"
   test: aggregate.TestPayloadCanReferOnlyToVisibleEffects
 
 effect is sent after its reference was revised:
@@ -1864,8 +1864,8 @@ effect is sent after its reference was revised:
 claim skips the authorization:
   guarantee: An effect is not sent if its authorization ends
   file: aggregate/sending.go
-  old: t.s.endReason(e, t.in.At)
-  new: t.s.lapseReason(e, t.in.At)
+  old: "tx.s.endReason(e, tx.in.At)"
+  new: "tx.s.lapseReason(e, tx.in.At)"
   test: aggregate.TestRemovingApproverRevokesApprovals
 
 full quota refuses work that is admitted at once:
@@ -1878,7 +1878,7 @@ full quota refuses work that is admitted at once:
 full quota refuses a replacement:
   guarantee: Work is not refused, lost or held
   file: aggregate/budget.go
-  old: "case t.displaced.isBeforeAdmission():"
+  old: "case tx.displaced.isBeforeAdmission():"
   new: "case false:"
   test: aggregate.TestFullQuotaLetsStepsContinue
 
@@ -1906,8 +1906,8 @@ paused task stops the queue:
 paused copy stops the queue:
   guarantee: Work is not refused, lost or held
   file: aggregate/request.go
-  old: "c.refusingPause(t.s, e.Operation(), e.Prepared.Binding.OperationVersion, e.TaskID())"
-  new: "t.s.PauseOf(e)"
+  old: "c.refusingPause(tx.s, e.Operation(), e.Prepared.Binding.OperationVersion, e.TaskID())"
+  new: "tx.s.PauseOf(e)"
   test: aggregate.TestNarrowPauseDoesNotKeepARefusedRequestQueued
 
 direct request passes a pause:
@@ -1927,8 +1927,8 @@ wider pause does not stop the queue:
 claim ignores a pause:
   guarantee: After a pause is acknowledged
   file: aggregate/sending.go
-  old: pausedError(t.s.PauseOf(e))
-  new: pausedError(nil)
+  old: "pausedError(tx.s.PauseOf(e))"
+  new: "pausedError(nil)"
   test: aggregate.TestPauseAndQuorumInvariantsHold
 
 resubmission ignores a pause:
