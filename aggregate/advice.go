@@ -7,6 +7,32 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Advice and verdicts
+//
+// An effect's state does not tell a reader what to do next. That also depends on the step's other
+// attempts, its rivals and later evidence. This chapter derives the answer in one place, so that
+// all interfaces agree.
+//
+// For example, a refund is settled as no_effect because the connection was refused, and its advice
+// is `retry`. Once another step has refunded the same order under the same business key, the advice
+// is `stop`.
+//
+// A [standing] has the facts about an attempt, from which [standing.advice] chooses the advice for
+// the producer. A verdict describes the whole step: its fate, such as done or underway, the
+// remedies that somebody can apply, and the obstacles to the others.
+//
+// No remedy in a verdict is refused because of its step's state (A35). The advice is neither
+// `retry` nor `new_step` once a rival may have done the work (A19, A21), or a key is recorded as
+// already sent (A22).
+//
+// advice_remedies.go lists the remedies. See "Advice" and "The verdict" in specification section 6.
+//
+// Replay: Apply reaches [standing.advice] and the functions that compute a standing, for example
+// when a collection records a step that is not done. An edit there can change how existing logs are
+// replayed. The advice also decides retries and replacements, so check the rules in
+// aggregate/audit's retry.go and replace.go, although the audit computes no advice. Verdicts and
+// remedies only build views, and the audit does not recheck them.
+
 // A standing contains the facts about an attempt that determine the advice for its step.
 type standing struct {
 	Ending
@@ -169,8 +195,9 @@ func (s *State) mayBeOvertakenUnseen(e *Effect, at events.Instant) bool {
 	return within > 0 && at >= e.CreatedAt.Add(within) && s.newestKey(e) == ""
 }
 
-// This file describes a step as a whole (invariant A35). advice_remedies.go lists who can do what next. Nothing
-// here is stored, and no decision depends on it.
+// The rest of this file describes a step as a whole (invariant A35). advice_remedies.go lists who
+// can do what next. Nothing here is stored, and no decision reads a verdict. However, [Revoke] uses
+// [State.findAttempt], [State.stoppedCollected] and [fateOfAdvice].
 
 // Conditions are the facts about an admitted effect that only a running node knows. The zero value knows none.
 type Conditions struct {

@@ -10,6 +10,35 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Approvals
+//
+// The policy, a soft limit or a business key can make an effect wait for a person. That consent
+// must cover exactly what will be sent, so an approver signs a statement with the digest of the
+// effect's binding. Nobody can approve or deny their own effect.
+//
+// For example, the policy requires two approvers from finance for a refund of USD 1,400. The first
+// [Approve] is only recorded, and the second issues the permit. A [Deny] by any eligible approver
+// would refuse the effect instead.
+//
+// A quorum is a number of approvers from a group. A [ballot] has an effect's quorums and the
+// approvals that still count. A lift is a soft limit or a duplicate check that the signed statement
+// overrides.
+//
+// An effect gets at most one permit (A2). Its quorums must be met when it is permitted, admitted
+// and claimed (A15), so removing an approver can still stop it. Only a lift admits a duplicate
+// (A11) or exceeds a soft limit (A12).
+//
+// approval_lifts.go has the lifts, approval_toolcall.go the rules for repeated and failed tool
+// calls, and approval_view.go what an approver sees. Package policy verifies the signatures. See
+// "Approvals" and "Several approvers" in specification section 11.
+//
+// Replay: Apply reaches [Effect.addApproval], [State.computeAdmitError], [State.ballot] with its
+// quorums and required lifts, [State.lacksQuorum], [State.openSameCalls], the handling of tool
+// errors, and [exposedFields]. An edit there can change how existing logs are replayed. [Approve],
+// [Deny], [draft.applyControls] and [draft.checkLifts] only decide new commands. aggregate/audit
+// rechecks approvals in its permit.go and quorum.go, and tool errors in its toolerror.go, which
+// need the same change. [State.Pending] only builds a view.
+
 // decide records an approval of a waiting effect, and issues the permit once all required approvals
 // are present. The signature must cover exactly the effect's binding.
 func (c Approve) decide(tx *draft) *wire.Error {

@@ -11,6 +11,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file checks a new effect and its approval against soft limits and business keys.
+
 // Some of the controls that the ledger's owner configures, such as soft limits and business keys,
 // make an effect wait for approval even if the policy allows the effect. The approver's signed
 // statement lists the controls that the approval lifts (overrides), and the permit records the same

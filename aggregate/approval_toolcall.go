@@ -19,6 +19,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file has the rules for the calls of guarded and wrapped tools: which earlier calls an
+// approver sees, when a repeated call needs a person, and how a tool's error counts.
+
 const (
 	// maxEarlierCalls and earlierCallWindow limit the earlier calls that an approver sees.
 	maxEarlierCalls   = 3

@@ -12,6 +12,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file builds an approver's view of a pending effect, with the reasons why it needs approval.
+
 // Pending returns an approver's view of an effect at the given ledger time. The view includes the
 // statements that the approver signs to approve or deny the effect. Pending returns nil unless the
 // effect is waiting for approval and the caller is eligible to approve it.
@@ -129,7 +131,7 @@ func (s *State) budgetChange(e *Effect) map[events.Unit]wire.BudgetChange {
 	return out
 }
 
-// This file shows an approver the other requests for the work of a pending effect.
+// The rest of this file shows an approver the other requests for the work of a pending effect.
 
 // replacedRequest describes the attempt that the request of the pending effect e has replaced, or nil.
 func (s *State) replacedRequest(c Caller, e *Effect, at events.Instant) *wire.OtherRequest {

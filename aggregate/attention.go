@@ -9,8 +9,32 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file decides what needs attention (invariant A29): everything that is not done, underway or
-// decided. The causes only put a name to it.
+// # Attention
+//
+// Work can come to nothing without anybody noticing, for example after its producer has exited. So
+// everything that is not done, underway or decided needs attention, also after it has been
+// collected (A29). [State.attentionFrom] applies that rule, and a cause only puts a name to the
+// result.
+//
+// For example, a payout expires while it waits for approval. Nobody has said no, so it needs
+// attention until, for instance, it is retried or an operator dismisses it. Had an approver denied
+// it, it would be decided.
+//
+// Work is done if its action happened and still stands. It is underway while it follows its normal
+// course, or has left it for less than a grace period. It is decided if a person or a rule has said
+// no, or has accepted how it stands. A [Concern] describes work that needs attention. Another step
+// takes it over by performing the same action, or by being denied.
+//
+// attention_notdone.go has the [NotDone] record of a step that ended without its action, and
+// attention_dismiss.go has dismissals. collection.go keeps the concerns about collected effects.
+// See "What needs attention" and "Steps that are not done" in specification section 6.
+//
+// Replay: Apply reaches most of this chapter, because a collection stores an effect's concern and
+// its [NotDone] record. That includes [State.attentionFrom] with its grace periods, the causes,
+// [State.notDoneOf], [State.foldEnding] and [endsDismissal]. An edit there can change how existing
+// logs are replayed. [State.IsTakenOver], [State.quietDoubtConcern], [State.isKeptForDoubt] and the
+// dismissal commands only serve new commands and views. aggregate/audit rechecks only dismissals,
+// in its dismiss.go, and does not compute what needs attention.
 
 const (
 	// AttentionGrace is how long work may wait for something that is not part of its normal course.
@@ -462,8 +486,9 @@ func (s *State) ConcernView(c *Concern, credential events.Digest, at events.Inst
 		NoRetry: s.RetryObstacle(s.Effect(id), credential, at), NoDismissal: s.dismissalObstacle(id, at)}
 }
 
-// This file reports a step that an earlier attempt's late job has put in doubt. Such a job agrees with an
-// operator's settlement, so it raises no alarm, and the step's latest attempt needs attention instead.
+// The rest of this file reports a step that an earlier attempt's late job has put in doubt. Such a
+// job agrees with an operator's settlement, so it raises no alarm, and the step's latest attempt
+// needs attention instead.
 //
 // A collection must store the same records in every release, and none has this concern. The step is therefore
 // not collected while it lasts.

@@ -9,6 +9,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file lets an operator give up work that needs attention, and decides which news ends that
+// dismissal.
+
 // Dismiss records that an operator gives up an effect that needs attention. It changes nothing else, so
 // the step's producer can still continue it.
 type Dismiss struct {

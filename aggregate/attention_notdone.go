@@ -9,6 +9,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file finds the steps that ended without their action although nobody decided that, and says
+// when such a step counts as dropped, or is no longer wanted.
+
 const (
 	// retryGrace is how long a producer has to retry a step, after the delay that the service asked
 	// for, before the step is dropped.
@@ -440,8 +443,8 @@ func (m DropMark) Max(o DropMark) DropMark {
 	return DropMark{max(m.DroppedAt, o.DroppedAt), max(m.Since, o.Since)}
 }
 
-// This file finds the effects that ended as denied or as duplicates, although nobody has said no to their
-// work. They need attention (invariant A29).
+// The rest of this file finds the effects that ended as denied or as duplicates, although nobody
+// has said no to their work. They need attention (invariant A29).
 
 // foldEnding examines an effect that the event has just ended.
 func (s *State) foldEnding(e *Effect, at events.Instant) {

@@ -10,6 +10,33 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Business keys
+//
+// An idempotency key protects one step, but a producer can request the same work under another. A
+// contract's `unique` section therefore derives a business key from the payload.
+//
+// For example, two agents refund order 1042. The first refund takes the key at its admission, and
+// the second is refused as a duplicate. If the first provably had no effect, the key is free again.
+//
+// A holder is an effect that has the key and may have happened; [keyTransitions] lists how that
+// changes. A rival is another effect that has requested the same work. Twins are rivals that an
+// approver cannot tell apart.
+//
+// An effect is admitted only if its key has no other holder, or an approver has named each one
+// (A11). It is refused while its twin waits for approval, unless duplicates are allowed (A20). Once
+// a rival may have done the work, the advice invites no further request (A21), also after an
+// operator has released the key (A19). Neither waiting nor a change of the key hides a rival (A26).
+//
+// businesskey_rivals.go decides which rivals matter, businesskey_versions.go computes the keys of
+// other versions, and businesskey_release.go handles undone actions. approval_lifts.go lets an
+// approver accept a duplicate. See "Business keys" and "Rivals" in specification section 7.
+//
+// Replay: Apply reaches nearly all of this chapter, including [keyTransitions] and [rivalRules], so
+// an edit can change how existing logs are replayed. [State.isUnapprovedDuplicate] and
+// [Effect.failedAtZeroCost] only decide new commands, and [State.pendingDuplicate] and
+// [State.earlierDenial] only build views. aggregate/audit rechecks the keys in its businesskey.go,
+// keyphase.go, rivals.go and twin.go, which need the same change.
+
 // A businessKey records which effects hold one business key within a tenant and operation
 // (invariant A11). The record is self-contained, so it remains usable after those effects have been
 // garbage-collected.

@@ -7,6 +7,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file decides what follows once an operator has released a business key: whether the step
+// counts as undone, and which advice it gets (invariant A19).
+
 // isUndone reports whether an operator has stated that e's action was undone, for example because a
 // payment was returned, and nothing has made e take its business key back since.
 func (e *Effect) isUndone() bool { return e.KeyState == keyUndone }

@@ -11,8 +11,34 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file has the rules in which the start of a call differs from that of other effects (invariant
-// A30). A call is an effect of the kind "caller", and its request is a [Prepare] with a NonceSHA256.
+// # Calls
+//
+// A call is an effect of the kind "caller", which its producer performs in its own code. The ledger
+// sees neither the send nor the response, but must still keep the action from happening twice.
+//
+// For example, a program wraps a charge in `once` with the key "order-1042". effect.begin prepares,
+// admits and claims the effect, the program charges the card, and effect.finish reports the result.
+// If the program crashes in between, the call becomes unknown at its deadline, and a repeat is not
+// allowed to charge again.
+//
+// The key is the call's step, in a run that all of a tenant's producers share for the operation.
+// The request is a [Prepare] with a NonceSHA256, the digest of a secret that identifies the holder
+// of the claim.
+//
+// Only effect.begin requests a call, and a secret claims at most one attempt of a step (A30). A
+// claimed call frees its key only by the holder's report, an operator's settlement, or certain
+// evidence after the holder has reported its end (A31).
+//
+// This file has the rules in which the start of a call differs from that of other effects, and what
+// remains after its collection. call_finish.go records the result. See "Calls" in specification
+// section 5.
+//
+// Replay: Apply reaches [Effect.IsCall], [State.callObstacle], [Effect.foldCallEnded],
+// [Effect.isDeclinedCall] and the code for collected calls, including callRetention and
+// [State.replaceableCall]. An edit there can change how existing logs are replayed.
+// [Prepare.continueCall], [callDelay] and [FinishCall] only decide new commands. aggregate/audit
+// rechecks calls in its call.go and callresult.go, which need the same change. [State.SharedView]
+// only builds a view.
 
 // IsCall reports whether e is performed by its producer.
 func (e *Effect) IsCall() bool { return e.Prepared.Binding.Adapter.Kind == operation.KindCaller }
@@ -201,7 +227,7 @@ func (s *State) callObstacle(e *Effect, st *standing) string {
 	return ""
 }
 
-// This file lets the key of a collected call be repeated and replaced.
+// The next declarations let the key of a collected call be repeated and replaced.
 
 // callRetention is how long a call is kept after it has ended. Its task may be open for years.
 const callRetention = 30 * 24 * time.Hour
@@ -288,7 +314,8 @@ func (s *State) markCallReplaced(id events.EffectID) {
 	}
 }
 
-// This file has what a view adds about a call after a restore. No decision depends on it.
+// The rest of this file has what a view or an error adds about a call after a restore. No decision
+// depends on it.
 
 // isListedCall reports whether the owner has listed the key of a call that the log does not show as done or
 // underway. Its next attempt would be refused as already sent.

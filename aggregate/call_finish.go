@@ -198,7 +198,8 @@ func (e *Effect) cannotEndCall(r Result) bool {
 	return r.Outcome == events.OutcomeNoEffect
 }
 
-// This file has the rules for a call that ends without a proven outcome (invariant A31).
+// The rest of this file has the rules for a call that ends without a proven outcome (invariant
+// A31).
 
 // mayBeRunning reports whether e is a call without an outcome whose work may still be going on.
 func (e *Effect) mayBeRunning() bool {

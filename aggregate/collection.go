@@ -10,6 +10,35 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Collection
+//
+// The log only grows, but the live state has limits. A collection removes the records of finished
+// effects from the state, and keeps enough to answer a late request safely. Eviction, in
+// storage_snapshot.go, is different: an evicted record can be read back.
+//
+// For example, a refund succeeded last year, and its task has expired. When the ledger becomes
+// crowded, [Collect] removes the effect. A producer that repeats the request still learns the
+// outcome from the step's [Causal] record, and nothing is sent.
+//
+// An effect's horizon is the time after which it can be collected; see [State.retentionHorizon].
+// The ledger is crowded when three quarters of its record limit or byte limit are used. Besides the
+// [Causal] record, the record of the business key remains, and a [NotDone] record if the step is
+// not done or needs attention.
+//
+// A step's name is never reused (A4). An effect with an open contradiction is not collected (A17),
+// and work that needs attention still does afterward (A29).
+//
+// The chapter has no other file. This one also has the lookups and the revocation of collected
+// steps, and [RecordArchived]. [State.collect] in core_apply.go removes the records. See
+// "Retention" in specification section 14, and "Archive" in section 16.
+//
+// Replay: Apply reaches [State.retentionHorizon], the functions that store and update [NotDone]
+// records, such as [State.keepConcern], and their readers [State.collectedNotDone] and
+// [State.collectedConcern]. An edit there can change how existing logs are replayed. [Collect],
+// [State.jobRetention] and [RecordArchived] only decide new commands, and [State.Crowded] only
+// triggers them. aggregate/audit rechecks horizons in its collect.go and segments in its
+// archive.go, which need the same change.
+
 // MaxCollected is the maximum number of records that one decision removes. The limit keeps the
 // decision fast and the resulting event small.
 const MaxCollected = 256

@@ -10,6 +10,36 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
+// # Later evidence
+//
+// An effect is settled at most once (A3), but webhooks, late responses and queries can arrive
+// afterward, and can disagree. The ledger must keep such evidence without counting a redelivery
+// twice.
+//
+// For example, an operator settles a payout as no_effect, and a webhook then reports that it was
+// paid. The ledger records a contradiction and charges the cost. The payout takes its business key
+// back, and an unclaimed next attempt of its step is ended.
+//
+// A contradiction differs from earlier evidence in the outcome, the provider reference or the cost.
+// It raises an alarm until an operator closes it. A corroboration agrees, and adds something. A
+// late job is one that is reported after the settlement. Here, a correction is an operator's signed
+// change of the cost, which can also release the business key.
+//
+// Differing evidence is recorded, its effect is not collected while the alarm is open, and only a
+// completion or a correction lowers a cost (A17). While a step is in doubt, none of its attempts is
+// claimed (A10).
+//
+// evidence_correct.go has corrections. evidence_step.go attributes evidence to an attempt, and
+// warns about evidence that cannot be applied. See "Contradictions" and "Corrections" in
+// specification section 9.
+//
+// Replay: Apply reaches [Effect.isDisputed], [Effect.OpenContradictions], the tracking of late
+// jobs, and [State.foldUnapplied] with the lookups of its warnings. An edit there can change how
+// existing logs are replayed. [State.differences], [State.isNews], [State.evidenceOwner] and
+// [Correct] only decide new commands. aggregate/audit rechecks the resulting events in its
+// contradiction.go, correct.go and alarm.go, and tracks doubts and late jobs in its doubt.go and
+// latejob.go. Those need the same change.
+
 // A testimony is what one piece of evidence states about an effect.
 type testimony struct {
 	outcome     events.Outcome

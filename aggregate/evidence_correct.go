@@ -11,6 +11,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file lets an operator correct the cost of a settled effect, release its business key, or
+// state that its late jobs have finished (invariant A17).
+
 // Correct is the command with which an operator changes the cost of a settled effect, for example
 // after a payment was returned. Evidence is as in [SettleByOperator].
 type Correct struct {

@@ -8,7 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file decides which attempt of a step a piece of evidence is about.
+// This file decides which attempt of a step a piece of evidence is about, and keeps a warning about
+// evidence that cannot be applied to its effect.
 
 // ClaimedWithKey returns the claimed attempts that have the idempotency key of the attempt c, latest first.
 func (s *State) ClaimedWithKey(c *Causal) (claimed []events.EffectID) {

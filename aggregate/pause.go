@@ -11,6 +11,33 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Pauses and holds
+//
+// When something goes wrong, sending must stop without losing the admitted work. A pause covers a
+// tenant, or one of its operations, tasks or producers, until an operator resumes it. An operator
+// begins it, or the ledger does after `pause_after_unknown` unknown outcomes in a row. A hold
+// begins after `hold_after` failed sends in a row, applies to one version of an operation in all
+// tenants, and can end by itself.
+//
+// For example, a bank goes down while 500 payouts are admitted. With `hold_after: 3`, three sends
+// fail and the other payouts wait. The ledger then grants a claim, called a probe, after a growing
+// delay. When a probe succeeds, the hold ends.
+//
+// While a pause covers an effect, the effect is not claimed or resubmitted, and new effects are
+// refused, with the exceptions that A14 lists. A hold refuses only claims.
+//
+// This file has the pauses, and pause_hold.go the holds and their probes. pause_failures.go counts
+// failed sends and measures progress, for reports. See "Holds" and "Pauses" in specification
+// section 8.
+//
+// Replay: Apply reaches the code that folds pauses and resumes, [State.findApplicablePause], the
+// count of unknown outcomes, the tracking of failures and progress, and everything that begins or
+// ends a hold or sets the delay of a probe. An edit there can change how existing logs are
+// replayed. [Pause], [Resume], [State.PauseOfQueue], [draft.pauseAfterUnknown] and
+// [State.holdRefusal] only decide new commands. aggregate/audit rechecks those rules in its
+// pause.go and hold.go, which need the same change. [State.PausesSeenBy] and [State.HoldDetail]
+// only build views.
+
 // MaxPauses is the maximum number of pauses in a tenant. The limit applies only when pausing a task
 // or a principal, so an operation or the whole tenant can always be paused.
 const MaxPauses = 256

@@ -12,6 +12,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file tracks each operation's consecutive failed sends and the progress of its backlog, for
+// reports. pause_hold.go has its own count of the failures that begin a hold.
+
 // Failing describes an operation's current run of consecutive failed sends. The run ends when the
 // service returns an expected response.
 type Failing struct {

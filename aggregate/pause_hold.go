@@ -16,6 +16,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file begins and ends the hold of a failing service (`hold_after`), and times its probes.
+
 // maxFailedResources limits [Hold.Resources], because the head is stored with every entry.
 const maxFailedResources = 16
 
@@ -300,8 +302,9 @@ func (h *Head) setHold(name events.OperationName, hold Hold) {
 	h.Holds = holds
 }
 
-// This file times the probes of a hold. Since log format 8, the resources that have not failed have a schedule
-// of their own, so that the probes of a broken resource do not prolong their wait.
+// The next declarations time the probes of a hold. Since log format 8, the resources that have not
+// failed have a schedule of their own, so that the probes of a broken resource do not prolong their
+// wait.
 
 // The delay before a probe starts at firstProbeDelay, and doubles up to maxProbeDelay.
 const (

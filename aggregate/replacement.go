@@ -10,7 +10,30 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file corrects a step in place (invariant A25).
+// # Replacements
+//
+// A producer that has requested the wrong thing must be able to correct it, without the risk that
+// both requests are performed. A correction is a request for the same step that names an attempt in
+// `replaces`. If it is accepted, it becomes the step's next attempt, the replacement.
+//
+// For example, a refund of USD 500 waits for approval, and should have been USD 50. One entry
+// withdraws it and prepares the replacement. If the refund is already being sent, the correction
+// cannot be applied, but it stops the request, so that USD 500 is never sent again.
+//
+// An attempt is replaced only if it is its step's latest, and was never claimed, provably did not
+// happen, or was undone. The idempotency key changes only after a failure or an undoing (A25). A
+// stopped request, also called superseded, stays stopped unless its producer returns to that
+// payload (A32). An obstacle is the text that explains why an attempt cannot be replaced.
+//
+// The chapter has no other file. An operator's correction of a cost is in evidence_correct.go. See
+// "Replacements" and "Corrections that cannot be applied at once" in specification section 5.
+//
+// Replay: Apply reaches [State.replaceObstacle] with all its parts and texts, [State.hasSpentKey],
+// [State.howToStartOver], [Effect.foldStepEnded] and the methods of [Effect] that read a stop. An
+// edit there can change how existing logs are replayed. [Prepare.replace], [Supersede] and the
+// rules for which correction stops a request only decide new commands. aggregate/audit rechecks
+// replacements in its replace.go and stops in its stepended.go, which need the same change. It
+// cannot check a stop against its correction, which is not in the log.
 
 const olderThanGap = "it is older than a gap in the ledger's history, in which it may have been performed"
 
@@ -292,7 +315,7 @@ func (s *State) addReplacement(e *Effect, v *wire.Effect, attempts step, st *sta
 	}
 }
 
-// This file stops a request whose correction cannot be applied at once (invariant A32).
+// The rest of this file stops a request whose correction cannot be applied at once (invariant A32).
 
 // Supersede stops the request that a correction names, without deciding the correction. It does
 // nothing for any other request. Like [Prepare], it can ask for the digests of a protected payload.

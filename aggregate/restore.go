@@ -12,6 +12,33 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Restores and gaps
+//
+// After a restore or a move, the log can lack entries that were lost, or that another copy of the
+// ledger wrote. Such a period is a [Gap], in which anything may have been sent.
+//
+// For example, the owner restores Monday's backup on Wednesday. A payout that was waiting on Monday
+// may have been paid since, so [LoseTrack] makes it unknown. Tuesday's payouts are not in the log
+// at all, so a repeat of one looks new. An operation that writes therefore accepts new effects only
+// while its service would recognize the repeat ([State.Recognized]), or once the owner has allowed
+// it.
+//
+// The owner confirms the ledger's place before it resumes, and can record the keys under which a
+// service has already acted. An effect with such a key is not permitted, admitted, claimed or
+// resubmitted, and its advice invites no further request (A22). An effect is astray if it was open
+// at the gap and has not been made unknown yet.
+//
+// restore_alreadysent.go has those keys. [State.precedesGap] in retry.go keeps an older step from
+// being retried or replaced. See "Location", "Missing history" and "Keys that were already sent" in
+// specification section 16.
+//
+// Replay: Apply reaches [State.applyRecovered], [State.newGap], [State.applyAlreadySent] and the
+// lookups of recorded keys, such as [State.isAlreadySent]. An edit there can change how existing
+// logs are replayed. The rest only serves new commands and views. aggregate/audit rechecks astray
+// effects in its gap.go and recorded keys in its alreadysent.go, which need the same change. It
+// calls [State.Recognized] itself, so a stricter rule there can make `effectd verify` reject an
+// existing log.
+
 // Gap describes a period of history that is missing from the log, either because another copy of
 // the ledger may have kept running or because part of the log was lost.
 type Gap struct {

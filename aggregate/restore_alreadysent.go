@@ -12,6 +12,9 @@ import (
 	"github.com/effectd/effectd/events/workers"
 )
 
+// This file records and looks up the keys that were already sent, and lists the keys that the log
+// has, so that they can be compared with a service's records.
+
 // The owner can record the keys of actions that a service performed during a gap (invariant A22).
 // Each is stored as a [businessKey] record without a tenant, because a service's list names none.
 // A request with a recorded idempotency key reveals a business key, which is recorded for its tenant.

@@ -11,6 +11,32 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Retries
+//
+// An effect is claimed only once, so trying again takes a new effect. A step is the list of these
+// attempts. It is retried only if its previous attempt provably had no effect, with the same
+// request and idempotency key, and no attempt is claimed while evidence puts the step in doubt
+// (A10).
+//
+// For example, the service refuses the connection for the step "refund", which settles as
+// no_effect. Its retry has the causal ID "refund#2", and must pass the policy and the budget again.
+// After a timeout there would be no retry, because the outcome is unknown.
+//
+// This file has steps, the producer's retry, and the predicates that say whether an action
+// happened. retry_keeptrying.go has the ledger's own retries and their delays, which never ask for
+// an approval (A27). retry_operator.go has an operator's retry, which is decided as the producer's
+// (A28). retry_reissue.go has the reissue, with which an operator requests a replaceable step again
+// with the same payload (A33). See "Retries" and the next two headings in specification section 5.
+//
+// Replay: Apply reaches most of this file, including [State.hasRetryableOutcome],
+// [State.canHaveNextAttempt] and [State.putsInDoubt]. In the other files, it reaches helpers such
+// as [State.NotBefore], [State.withNewestVersion], [State.wasDeadEnd] and [State.recordUnadmitted].
+// An edit there can change how existing logs are replayed. [State.attemptToRetry],
+// [draft.keepTrying], [State.retryDelay], [State.retryObstacle] and [State.reissueObstacle] only
+// serve new commands and views. aggregate/audit rechecks attempts and delays in its retry.go,
+// keeptrying.go, operatorretry.go and reissue.go, which need the same change. It does not recheck
+// maxAttemptsAfterAbsence or [State.laterStepObstacle].
+
 // A step is the list of attempts that were requested under one causal ID, oldest first (invariant
 // A10).
 //
@@ -213,8 +239,9 @@ func (tx *draft) stopStepIfInDoubt(c *Causal) {
 	}
 }
 
-// This file has the predicates that say whether an action happened. The fold stores results that depend on
-// each of them, so they cannot be merged. Interfaces use [State.Verdict] instead.
+// The next predicates say whether an action happened. The fold stores results that depend on each
+// of them except hasComeToNothing, so they cannot be merged. Interfaces use [State.Verdict]
+// instead.
 //
 //	                     reads the     reads         reads later   reads the step's
 //	                     completion    corrections   evidence      other attempts

@@ -10,6 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file lets an operator retry a step without its producer (invariant A28). It also builds the
+// next attempt for a reissue and for the ledger's own retry; see [retryPlan].
+
 // RetryByOperator continues a step without its producer (invariant A28). It makes the next attempt
 // where the advice is retry, and admits a submitted effect whose advice is repeat. An admitted effect whose
 // secrets have changed is ended and retried in one entry.

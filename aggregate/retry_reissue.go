@@ -310,8 +310,8 @@ func (s *State) lacksBusinessKey(e *Effect) bool {
 	})
 }
 
-// This file keeps an operator from sending a request that its producer has since made again under another
-// step, perhaps with another amount (invariant A33).
+// The rest of this file keeps an operator from sending a request that its producer has since made
+// again under another step, perhaps with another amount (invariant A33).
 
 // laterStepObstacle explains that another step has requested the business key of e after e, or returns "".
 // e is the latest attempt of its step.

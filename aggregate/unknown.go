@@ -12,6 +12,33 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Unknown outcomes
+//
+// A send without a proven outcome may have happened. Its effect is unknown, and keeps its whole
+// reservation (A6) until typed evidence settles it (A7). Reconciliation looks for that evidence.
+//
+// For example, a payment times out. An automatic query finds it at the bank, and settles it as
+// succeeded. Finding nothing would prove less, because the request might still arrive.
+//
+// In this chapter, an attempt is one query or one resubmission, which sends the same request with
+// the same idempotency key. An absence is an answer that does not show the action. It counts only
+// if the query began a settling window after every send had ended (A38). A resubmission passes the
+// checks of a claim, with listed differences (A16). A job is an action that the service has
+// accepted and finishes later.
+//
+// This file starts, ends and schedules attempts. unknown_absence.go judges absences,
+// unknown_resubmit.go authorizes resubmissions, unknown_operator.go has an operator's settlement
+// and acknowledgement, and unknown_job.go has jobs, polls and webhooks. evidence.go handles
+// evidence that disputes a settlement. See specification section 9.
+//
+// Replay: Apply reaches [State.nextAutoAttemptTime] with its delays and [MaxAttempts]. In
+// unknown_job.go, it reaches the polling schedule, [State.endAttempt] and predicates such as
+// [Effect.countedAttempts] and [Effect.finalOutcome]. An edit there can change how existing logs
+// are replayed. The rest only decides or schedules new commands, or builds views. aggregate/audit
+// rechecks attempts, settlements and jobs in its settle.go, complete.go and webhook.go, which need
+// the same change. Of the conditions for an absence, its evidence.go rechecks only some, and only
+// for a conclusive "not found".
+
 // Limits on reconciliation (specification section 9).
 const (
 	MaxAttempts            = 8

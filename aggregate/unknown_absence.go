@@ -349,8 +349,9 @@ func (r Result) withoutProof(why string) Result {
 	return Result{Reason: events.ReasonUnclassified, Evidence: r.Evidence}
 }
 
-// This file tells why queries have not settled an unknown effect, and when another one can. Nothing here is
-// stored.
+// The rest of this file tells why queries have not settled an unknown effect, and when another one
+// can. Nothing here is stored, but [State.autoQueryTime] uses it to postpone the node's automatic
+// queries.
 
 // lastQuery returns the latest query about e that has ended and satisfies the predicate, or nil.
 func (e *Effect) lastQuery(matches func(*Attempt) bool) *Attempt {

@@ -10,6 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file completes and polls the jobs that a service has accepted, and records the results that
+// webhooks report.
+
 // Completion is the final result of a job that the service had accepted, with the time at which it
 // was logged.
 type Completion struct {

@@ -10,6 +10,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file lets an operator settle an unknown effect or an accepted job, or acknowledge a risk or
+// an alarm. It also enforces the evidence that a contract requires for a success.
+
 // decide settles an effect with the outcome and evidence that an operator provides.
 func (c SettleByOperator) decide(tx *draft) *wire.Error {
 	user, refusal := tx.requireUser(c.Caller, events.RoleOperator)

@@ -9,6 +9,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file decides whether, and until when, an unknown effect may be sent again with the same
+// idempotency key, and whether a running attempt is still authorized.
+
 // checkResubmitAuthority checks that the effect is still authorized and that the operator may
 // resubmit it. It runs when the resubmission is authorized, and again just before it is sent.
 func (s *State) checkResubmitAuthority(e *Effect, operator events.User, at events.Instant) *wire.Error {

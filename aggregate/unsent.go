@@ -10,6 +10,34 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// # Effects that end unsent
+//
+// Until an effect is claimed, nothing has been sent, so the ledger can end it with certainty. Its
+// producer can withdraw it, an operator can revoke it, it can expire, or it can lose its authority.
+// [draft.terminateEffect] refuses such an effect or, if it was admitted, settles it as no_effect,
+// which releases its reservation.
+//
+// For example, an operator revokes a refund that waits in a backlog, and it is never sent. Had a
+// dispatcher claimed it first, the reply would be `too_late`, but the step would still be closed.
+//
+// A step is closed if nobody can send its request again. A sweep is the command that records
+// expiries and, after a change to the rules, rechecks the open effects. sending.go decides whether
+// an effect has lost its authority, and this file explains why.
+//
+// A revoked step gets no further attempt and no resubmission, whichever attempt was named (A34).
+// The policy's denial closes only a step without a business key (A33). A claimed effect keeps its
+// reservation until it is settled, whatever expires (A6).
+//
+// unsent_sweep.go has the sweep, which also ends overdue claims and reconciliation attempts. See
+// "Revoking a step" in specification section 5.
+//
+// Replay: Apply reaches only the functions that read how an effect ended, such as
+// [Effect.isRevoked] and [Effect.hasExpired], and the rules for a policy's denial, such as
+// [State.survivesPolicyDenial]. An edit there can change how existing logs are replayed.
+// [Withdraw], [Revoke], [State.isClosed], the sweep and the explanations only serve new commands.
+// aggregate/audit rechecks the reason for each ending in its permit.go and stepended.go, and which
+// steps are closed in its replace.go, which need the same change.
+
 // decide withdraws one of the caller's own effects, provided that it has not been claimed yet.
 func (c Withdraw) decide(tx *draft) *wire.Error {
 	if _, refusal := tx.requireUser(c.Caller, events.RoleProducer); refusal != nil {
@@ -160,7 +188,7 @@ func nonSystemActor(a events.Actor) events.Actor {
 	return a
 }
 
-// This file closes a step permanently (invariant A34).
+// The next functions close a step permanently (invariant A34).
 
 // decide revokes a step in the caller's tenant.
 func (c Revoke) decide(tx *draft) *wire.Error {
@@ -270,7 +298,8 @@ func (e *Effect) loggedReason() events.Reason {
 	return ""
 }
 
-// This file decides which denials close a step, and which leave it open for a later policy (invariant A33).
+// The next functions decide which denials close a step, and which leave it open for a later policy
+// (invariant A33).
 
 // isClosed reports whether e has ended in a way after which nobody can send its request.
 func (s *State) isClosed(e *Effect) bool {
@@ -327,9 +356,9 @@ func (s *State) denialObstacle(e *Effect, st *standing) string {
 	return "another effect with its business key may have performed its action, or was denied by an approver"
 }
 
-// This file explains why an effect that the ledger had accepted is no longer authorized. The text is
-// for every reader of the effect, so it names only the effect's own producer, approvers and groups,
-// and the policies that a refusal of the same request would name.
+// The rest of this file explains why an effect that the ledger had accepted is no longer
+// authorized. The text is for every reader of the effect, so it names only the effect's own
+// producer, approvers and groups, and the policies that a refusal of the same request would name.
 
 // explainEnd returns the cause of ending an accepted effect for the given reason, or "" if the reason
 // needs no explanation. Log formats before 5 record none.

@@ -7,6 +7,9 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file finds and ends the effects, claims and reconciliation attempts that are overdue, have
+// lost their authority, or belong to a process that has exited.
+
 // NextDue returns the earliest time at which a sweep is due, or zero if none is.
 func (s *State) NextDue() events.Instant {
 	for key := range s.mergeIndex(s.due, waitingByDue, "", afterAllKeys) {
@@ -152,8 +155,8 @@ func (ReadBarrier) decide(tx *draft) *wire.Error {
 	return nil
 }
 
-// This file finds the work for a [Sweep] with Recheck, so that the writer does not have to read a backlog in which
-// nothing has changed.
+// The rest of this file finds the work for a [Sweep] with Recheck, so that the writer does not have
+// to read a backlog in which nothing has changed.
 
 // revocableFrom returns the first `most` effects from the given ID on that a change to the rules can end.
 func (s *State) revocableFrom(from events.EffectID, most int) (ids []events.EffectID) {
