@@ -52,7 +52,8 @@ func (d *Dispatcher) Grant(ctx context.Context, o ledger.Outcome, secret string)
 }
 
 // confirmGrant verifies the admission of a claimed call, anchors the claim, and waits until the consumer has
-// delivered the admission (invariant D1). It returns the obstacle to the grant, or "".
+// delivered the admission (invariant D1). It returns the obstacle to the grant, or "". It ignores cancellation, as
+// by a stop, which would leave the call claimed and not granted.
 func (d *Dispatcher) confirmGrant(ctx context.Context, s *aggregate.State, e *aggregate.Effect) (obstacle string) {
 	if err := verifyAdmission(s, e); err != nil {
 		d.ledger.Distrust(err.Error())
@@ -62,7 +63,7 @@ func (d *Dispatcher) confirmGrant(ctx context.Context, s *aggregate.State, e *ag
 		d.cfg.Logger.Error("cannot write the anchor; the claim was not granted", "effect_id", e.ID, "error", err)
 		return "the node cannot write it to the anchor"
 	}
-	if !d.delivered.await(ctx, e.Admission.Position.Seq, deliveryTimeout) {
+	if !d.delivered.await(context.WithoutCancel(ctx), e.Admission.Position.Seq, deliveryTimeout) {
 		return "the node's dispatcher has not received its admission"
 	}
 	return ""
@@ -91,9 +92,10 @@ func (d *Dispatcher) awaitFusedClaims(ctx context.Context, deliveries eventlog.D
 	}
 }
 
-// claimCall claims a call once the consumer has delivered its admission.
+// claimCall claims a call once the consumer has delivered its admission. Cancellation does not abandon a claim that
+// it has requested.
 func (d *Dispatcher) claimCall(ctx context.Context, s *aggregate.State, e *aggregate.Effect, secret string) (ledger.Outcome, error) {
-	if !d.delivered.await(ctx, e.Admission.Position.Seq, deliveryTimeout) || !d.Active() {
+	if !d.delivered.await(ctx, e.Admission.Position.Seq, deliveryTimeout) || !d.Active() || ctx.Err() != nil {
 		return ledger.Outcome{}, wire.NewError(wire.LedgerUnavailable, "the effect is admitted, but the node is not claiming effects; retry the same request")
 	}
 	if why := d.cfg.Held(); why != "" {
@@ -104,7 +106,7 @@ func (d *Dispatcher) claimCall(ctx context.Context, s *aggregate.State, e *aggre
 		return ledger.Outcome{}, wire.NewError(wire.LedgerUntrusted, err.Error())
 	}
 	_, span := ledger.StartSpan(ctx, d.cfg.Tracer, "claim", e, d.cfg.Now())
-	o, err := d.claim(ctx, e, secret, renderedSend{contract: contractOfCall(s, e), process: api.Process(ctx)})
+	o, err := d.claim(context.WithoutCancel(ctx), e, secret, renderedSend{contract: contractOfCall(s, e), process: api.Process(ctx)})
 	if err != nil {
 		return o, wire.NewError(wire.CommitUnknown, "the effect is admitted, but its claim has not been acknowledged; retry the same request")
 	}

@@ -52,6 +52,8 @@ type callHarness struct {
 	dispatcher *Dispatcher
 	begin      api.Serve
 	stop       func()
+	requests   context.Context // canceled by a stop, as in a node
+	latest     *wire.Effect    // the last reply
 	stalled    atomic.Pointer[chan struct{}]
 }
 
@@ -68,7 +70,7 @@ func newCallHarness(t *testing.T, configure func(*harness)) *callHarness {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { _ = h.dispatcher.Run(ctx, h) })
-	h.stop = cancel
+	h.stop, h.requests = cancel, ctx
 	h.onCleanup(func() { cancel(); running.Wait() })
 	synctest.Wait()
 	return h
@@ -96,8 +98,13 @@ func (h *callHarness) Next(ctx context.Context) (eventlog.Delivery, error) {
 func (h *callHarness) wantReply(key string, code wire.Code, state wire.State) *aggregate.Effect {
 	h.Helper()
 	body := events.CanonicalOf(wire.BeginRequest{Operation: "note", Key: key, TaskID: "t", Payload: events.Raw("{}"), Claim: string(events.DigestOf(key))})
-	reply, refusal := h.begin(h.Context(), api.Request{Caller: api.Caller(rehearsal.Producer), Verb: wire.EffectBegin, Body: body})
-	if v, _ := reply.(*wire.Effect); code == "" && (v == nil || !v.Granted) || code != "" && (refusal == nil || refusal.Code != code) {
+	reply, refusal := h.begin(h.requests, api.Request{Caller: api.Caller(rehearsal.Producer), Verb: wire.EffectBegin, Body: body})
+	h.latest, _ = reply.(*wire.Effect)
+	isAsWanted := refusal != nil && refusal.Code == code
+	if code == "" {
+		isAsWanted = h.latest != nil && h.latest.Granted
+	}
+	if !isAsWanted {
 		h.Errorf("%s: reply = %+v, %v, want %s", key, reply, refusal, cmp.Or(code, "a grant"))
 	}
 	synctest.Wait()
@@ -148,6 +155,37 @@ func TestStopGrantsAFusedCall(t *testing.T) {
 		time.AfterFunc(deliveryTimeout/2, resume)
 		h.wantReply("fused", "", wire.StateDispatched)
 		h.wantReply("later", wire.LedgerUnavailable, wire.StateAdmitted)
+	})
+}
+
+func TestStopGrantsACallWhoseClaimIsInFlight(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
+		h := newCallHarness(t, func(*harness) {})
+		begin := rehearsal.Submit(rehearsal.Producer, "note", "{}", wire.CallerRun("note"), "key")
+		begin.NonceSHA256 = aggregate.DigestNonce("secret")
+		admitted := h.do(begin.Actor(), begin)
+		h.log.Before = func(events.Stored) error {
+			h.stop()
+			time.Sleep(time.Second)
+			return nil
+		}
+		if o, err := h.dispatcher.Grant(h.requests, admitted, "secret"); !o.Claimed {
+			t.Errorf("granted = false with the error %v, want true", err)
+		}
+	})
+}
+
+// A function that starts late sends its first sign of life before the deadline.
+func TestLateGrantAsksForEarlierSigns(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
+		h := newCallHarness(t, func(*harness) {})
+		for _, c := range []struct{ wait, want time.Duration }{{0, 30 * time.Second}, {15 * time.Second, 30 * time.Second}, {42 * time.Second, 2 * time.Second}} {
+			h.advance(c.wait)
+			h.wantReply("key", "", wire.StateDispatched)
+			if got := h.latest.AliveAfterMS; got != c.want.Milliseconds() {
+				t.Errorf("after another %v, alive_after_ms = %d, want %d", c.wait, got, c.want.Milliseconds())
+			}
+		}
 	})
 }
 

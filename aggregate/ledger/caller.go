@@ -76,7 +76,7 @@ func (e callerEndpoints) begin(ctx context.Context, c aggregate.Caller, r wire.B
 	v.Alive = isAlive
 	switch call := o.State.Effect(v.EffectID); {
 	case o.Claimed:
-		v.Granted, v.AliveAfterMS = true, max(1, call.Claim.DeadlineMS/2)
+		v.Granted, v.AliveAfterMS = true, e.firstSignDelay(call).Milliseconds()
 	case call != nil && call.State == wire.StateUnknown:
 		v.Alive, v.Check = isAlive || o.At < firstHearingEnd(o.State, call), o.State.CallCheck(c, call, o.At)
 	}

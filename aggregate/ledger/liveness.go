@@ -81,6 +81,15 @@ func (s *signsOfLife) newest(key callKey) (newest events.Instant) {
 	return newest
 }
 
+// firstSignDelay returns how long after its grant a function begins to send signs. That is half of the timeout,
+// unless the grant is so late that the call could become unknown before the first sign.
+func (e *Endpoints) firstSignDelay(call *aggregate.Effect) time.Duration {
+	now, _ := e.ledger.Now()
+	timeout := time.Duration(call.Claim.DeadlineMS) * time.Millisecond
+	left := timeout - now.Sub(call.Claim.At)
+	return max(time.Millisecond, min(timeout/2, left/3*2))
+}
+
 // hearSign records a sign of life.
 func (e *Endpoints) hearSign(c aggregate.Caller, r wire.FinishRequest) (any, *wire.Error) {
 	s := e.ledger.State().Reading()
