@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -27,7 +28,7 @@ func TestBenchMeasuresAChildProcessThatEndsWithIt(t *testing.T) {
 		{"--duration 2s --queue", syscall.SIGTERM},
 		{"--duration 1m --service https --keep-alive", syscall.SIGTERM},
 		{"--effects 1000000", syscall.SIGINT},
-		{"--effects 1000000 --controls", syscall.SIGTERM},
+		{"--effects 1000000 --controls", syscall.SIGHUP},
 		{"--effects 1000000 --archive", syscall.SIGTERM},
 	} {
 		t.Run(c.flags, func(t *testing.T) {
@@ -35,6 +36,11 @@ func TestBenchMeasuresAChildProcessThatEndsWithIt(t *testing.T) {
 			bench := exec.CommandContext(t.Context(), os.Args[0], append([]string{"bench", "--in-flight", "2", "--dir", dir}, strings.Fields(c.flags)...)...)
 			bench.Env = append(os.Environ(), "GOMEMLIMIT=300MiB")
 			bench.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+			var stderr strings.Builder
+			bench.Stderr = &stderr
+			if c.signal == syscall.SIGHUP && signal.Ignored(c.signal) { // under nohup, bench inherits that setting
+				c.signal = syscall.SIGTERM
+			}
 			if err := bench.Start(); err != nil {
 				t.Fatal(err)
 			}
@@ -61,6 +67,9 @@ func TestBenchMeasuresAChildProcessThatEndsWithIt(t *testing.T) {
 			if c.signal == syscall.SIGKILL {
 				eventually(t, "the end of the node", func() bool { return len(readProcessList(node.pid, "cmdline")) < 2 })
 				return
+			}
+			if !strings.Contains(stderr.String(), "interrupted") {
+				t.Errorf("the error is %q, want \"interrupted\"", stderr.String())
 			}
 			if err := syscall.Kill(-bench.Process.Pid, 0); err == nil {
 				t.Error("a process of the group is left, want none")

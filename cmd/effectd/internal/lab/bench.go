@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"strconv"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/vbauerster/mpb/v8"
@@ -19,8 +21,8 @@ import (
 
 // BenchCmd runs benchmarks in temporary directories.
 type BenchCmd struct {
-	InFlight    []int         `name:"in-flight" default:"1,64,512" placeholder:"N" help:"Concurrency levels to measure. Each level produces one row (default: ${default})."`
-	Duration    time.Duration `default:"5s" placeholder:"5s" help:"How long to run effectd and the baseline at each concurrency level (default: ${default})."`
+	InFlight    []int         `name:"in-flight" default:"1,64,512" placeholder:"N" help:"Concurrency levels to measure. Each level produces one row (default: ${default}). With --effects or --controls, give one level (default: 256)."`
+	Duration    time.Duration `default:"5s" placeholder:"5s" help:"How long to run effectd and the baseline at each concurrency level (default: ${default}). It does not apply to --effects or --controls."`
 	Effects     int           `placeholder:"N" help:"Fill one ledger with N settled effects instead of comparing with a baseline. Throughput, memory use and disk use are reported at every 10% of progress."`
 	Compression string        `enum:"none,s2" default:"none" placeholder:"none|s2" help:"With --effects: compression algorithm for the log (default: ${default})."`
 	Archive     bool          `help:"With --effects: archive the log while it grows, and compare with an unarchived ledger."`
@@ -34,6 +36,19 @@ type BenchCmd struct {
 
 // Run implements the command.
 func (c *BenchCmd) Run(e *cli.Env) error {
+	if !signal.Ignored(syscall.SIGHUP) { // a closed terminal must not leave the scratch directory
+		ctx, stop := signal.NotifyContext(e.Ctx, syscall.SIGHUP)
+		defer stop()
+		e.Ctx = ctx
+	}
+	err := c.run(e)
+	if err != nil && e.Ctx.Err() != nil {
+		return e.Ctx.Err() // the load's own error would report an outage
+	}
+	return err
+}
+
+func (c *BenchCmd) run(e *cli.Env) error {
 	switch {
 	case c.Service != "" && c.Service != "http" && c.Service != "https":
 		return clierr.Usage("--service must be http or https", "effectd bench --service https")
@@ -107,8 +122,10 @@ func (c *BenchCmd) runQueueBench(e *cli.Env, o bench.Options) error {
 				fmt.Sprintf("%.2f", row.RawRatio), fmt.Sprintf("%.3f", row.EntriesPerEffect))
 		}
 		p.Line("")
-		p.Line("Sequential durable publishes: " + formatRate(result.RawPublishPerS) + "/s. The other rates count settled effects.")
-		p.Line(fmt.Sprintf("A lone request is settled in %s through the queue, and in %s directly (medians).",
+		p.Line("Sequential durable publishes: " + formatRate(result.RawPublishPerS) + "/s. The other rates count settled effects. " +
+			"For the queue, IN FLIGHT limits only the publishes, so more effects can be underway.")
+		p.Line(fmt.Sprintf("A producer that follows its changes sees a lone request settled after %s through the queue, and after %s "+
+			"directly (medians). That includes the delay of effect.changes.",
 			formatMilliseconds(result.LoneQueuedMS.P50), formatMilliseconds(result.LoneDirectMS.P50)))
 	})
 	return nil
@@ -191,7 +208,7 @@ func (c *BenchCmd) runControlsBench(e *cli.Env) error {
 			p.Row([]string{"none", "keys and limits"}[i], formatRate(r.EffectsPerS), formatMilliseconds(r.SettledMS.P50), formatMilliseconds(r.SettledMS.P99), display.Size(r.PeakResidentBytes))
 		}
 		p.Line("")
-		p.Line(fmt.Sprintf("Throughput ratio: %.2f. Each ledger settled %d effects, with %d in flight at a time. Every "+
+		p.Line(fmt.Sprintf("Throughput ratio: %.2f. Each ledger settled %d effects, with up to %d in flight. Every "+
 			"effect used a different invoice and account.",
 			result.Ratio, result.Effects, result.InFlight))
 	})
@@ -221,7 +238,7 @@ func (c *BenchCmd) runGrowthBench(e *cli.Env) error {
 	}
 	e.Show(result, func(p *cli.Page) {
 		printGrowthRows(p, result.Tenths)
-		p.Line(fmt.Sprintf("Measured with %d in flight. After being killed, the node restarts in %.0f ms; a bare NATS server "+
+		p.Line(fmt.Sprintf("Measured with up to %d in flight. After being killed, the node restarts in %.0f ms; a bare NATS server "+
 			"starts in %.0f ms on the same store. Verifying the log takes %.1f s.",
 			result.InFlight, result.StartMS, result.BareStartMS, result.VerifyMS/1000))
 		p.Line(fmt.Sprintf("For comparison, an empty ledger settles %s effects per second. The node's peak memory use was "+
@@ -241,7 +258,7 @@ func printGrowthRows(p *cli.Page, tenths []bench.Tenth) {
 
 func printArchiveBench(p *cli.Page, r *bench.ArchiveGrowth) {
 	printGrowthRows(p, r.Tenths)
-	p.Field("rate", fmt.Sprintf("%s/s, which is %.2f times the rate without archiving (%s/s), with %d in flight", formatRate(r.EffectsPerS), r.Ratio, formatRate(r.UnarchivedPerS), r.InFlight))
+	p.Field("rate", fmt.Sprintf("%s/s, which is %.2f times the rate without archiving (%s/s), with up to %d in flight", formatRate(r.EffectsPerS), r.Ratio, formatRate(r.UnarchivedPerS), r.InFlight))
 	p.Field("largest stream", display.Size(r.MaxStreamBytes))
 	p.Field("archive", display.Size(int64(r.ArchiveBytesPerEffect))+" per effect")
 	p.Field("projection, tree", display.Size(int64(r.OtherBytesPerEffect))+" per effect")
@@ -260,6 +277,7 @@ func printBenchResult(p *cli.Page, r *bench.Result) {
 	}
 	p.Line("")
 	p.Line("Sequential durable publishes: " + formatRate(r.RawPublishPerS) + "/s. BARE is the baseline, which runs the same pipeline as effectd but without rules, digests, policy or projection.")
+	p.Line("ADMITTED is from separate rounds, in which requests wait only for their admission.")
 }
 
 func formatRate(v float64) string { return fmt.Sprintf("%.0f", v) }
