@@ -8,7 +8,7 @@
 //	go test -tags soak ./...    soak: long runs and fresh seeds
 //
 // A test that belongs to the system or soak tier must call [System] or [Soak] as its first
-// statement. The check that validates docs/verification.md relies on this to determine each
+// statement. Package guaranteetest relies on this to determine each
 // test's tier.
 package tiertest
 
