@@ -147,7 +147,8 @@ func (g *callGraph) reachedFrom(method string) []string {
 	return slices.Concat(slices.Sorted(maps.Keys(own)), slices.Sorted(maps.Keys(foreign)))
 }
 
-// targetsOf returns the declared objects that a use can mean. The method of an interface can mean any with its name.
+// targetsOf returns the declared objects that a use can mean. The method of an interface means that of each
+// type that implements it.
 func (g *callGraph) targetsOf(used types.Object) (targets []types.Object) {
 	f, isFunc := used.(*types.Func)
 	if isFunc {
@@ -159,8 +160,13 @@ func (g *callGraph) targetsOf(used types.Object) (targets []types.Object) {
 	if !isFunc || f.Pkg() != g.pkg {
 		return nil
 	}
+	wanted := f.Signature().Recv().Type().Underlying().(*types.Interface)
 	for o := range g.declarations {
-		if strings.HasSuffix(qualifiedName(o), "."+f.Name()) {
+		if !strings.HasSuffix(qualifiedName(o), "."+f.Name()) {
+			continue
+		}
+		receiver := o.Type().(*types.Signature).Recv().Type()
+		if types.Implements(receiver, wanted) || types.Implements(types.NewPointer(receiver), wanted) {
 			targets = append(targets, o)
 		}
 	}
