@@ -11,6 +11,8 @@ import (
 
 // SplitName returns the ways to split a step's name that may have the given number of columns. A name
 // that was typed, or that one cell holds, does not escape its slashes. So Nord A/S/INV-3 has several.
+//
+// A name's parts are its columns. With only one column, the text is split at its slashes.
 func SplitName(name string, columns int) [][]string {
 	columns = max(columns, 2)
 	all := splitColumns(name, -1)

@@ -131,6 +131,9 @@ func (r *row) isLateCorrection() bool {
 }
 
 // correct submits a row as a correction. If that only stops the old request, it returns that request's attempt.
+//
+// The request names the attempt that the check found, and sets `no_revert`, so that an old file
+// cannot undo a correction.
 func (p *Plan) correct(ctx context.Context, r *row, request wire.SubmitRequest) (wire.Effect, error) {
 	request.Replaces, request.NoRevert = r.found.id, true
 	x, err := connect.SubmitCorrection(ctx, p.ledger, request, cmp.Or(p.options.Patience, correctionPatience))
@@ -160,7 +163,8 @@ func (p *Plan) correct(ctx context.Context, r *row, request wire.SubmitRequest) 
 const correctionPatience = 20 * time.Second
 
 // Compare has the ledger compare a request with its step, which must exist, because replies contain no payload.
-// It returns a refusal with a mismatch, or nil. Unlike `effect.submit`, a repeated `effect.prepare` admits nothing.
+// It returns a refusal with a mismatch, or nil. Unlike `effect.submit`, a repeated `effect.prepare` admits nothing,
+// and is not listed as a denial.
 func Compare(ctx context.Context, l *client.Client, r wire.PrepareRequest) (refusal *wire.Error, err error) {
 	_, err = l.Prepare(ctx, r)
 	switch reply, isRefusal := errors.AsType[*wire.Error](err); {

@@ -162,6 +162,9 @@ func (p *Plan) describeStop(r *row) string {
 
 // revert submits a row in place of its own stopped request. The ledger would also let that request stop a newer
 // correction or revive a withdrawn step, so the step is read again just before.
+//
+// Unlike a correction, the request omits `no_revert`. A correction, withdrawal or dismissal between
+// the read and the request is not noticed.
 func (p *Plan) revert(ctx context.Context, r *row, request wire.SubmitRequest) (wire.Effect, error) {
 	x, err := p.getAttempt(ctx, wire.GetRequest{EffectID: r.found.id})
 	if err != nil {

@@ -150,6 +150,7 @@ func (f *File) addMCPMember(m hujson.ObjectMember) {
 	}
 }
 
+// isOpencodeEntry tells opencode's entries under mcp.servers from those of VS Code.
 func isOpencodeEntry(v hujson.Value) bool {
 	d := draftOf(v.Value)
 	_, isList := d.Strings("command")

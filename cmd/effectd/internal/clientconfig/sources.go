@@ -40,6 +40,8 @@ func areNested(a, b string) bool {
 
 // listSources returns the sources of sessions in the given directories and in the projects that Codex
 // trusts, and in their repositories. A client's later source overrides its earlier ones.
+//
+// The trust of a directory that it finds is ignored, because that can change later.
 func listSources(starts []string, getenv func(string) string) []source {
 	var dirs []string
 	for _, start := range append(starts, readCodexSettings(findCodexFile(getenv)).listTrusted()...) {
@@ -83,6 +85,9 @@ func searchRepository(dir, home string) (found []string) {
 	return found
 }
 
+// listCodexSources returns Codex's layers in order: the administrator's defaults, the user's file,
+// the profiles, each directory's file from the outermost, the subagents' files, and the managed
+// files. A session loads only one profile and one subagent's file.
 func listCodexSources(dirs []string, getenv func(string) string) (sources []source) {
 	add := func(dir, kind string, paths ...string) {
 		for _, path := range paths {
@@ -105,6 +110,9 @@ func listCodexSources(dirs []string, getenv func(string) string) (sources []sour
 	return sources
 }
 
+// listOpencodeSources returns opencode's layers in order: the user's files, $OPENCODE_CONFIG, each
+// directory's files from the outermost, each .opencode from the innermost, ~/.opencode,
+// $OPENCODE_CONFIG_DIR, $OPENCODE_CONFIG_CONTENT, and the administrator's files.
 func listOpencodeSources(dirs []string, getenv func(string) string) (sources []source) {
 	addFile := func(path string) { sources = append(sources, source{path: path, dialect: Opencode}) }
 	addFolder := func(folder, dir string) {

@@ -21,6 +21,8 @@ const (
 
 // isPatient reports whether the client waits for a tool call for five minutes or more, unless its user
 // has changed that.
+//
+// A Codex that reports no version counts as an earlier one.
 func (c clientInfo) isPatient() bool {
 	if c.name == "codex-mcp-client" { // earlier versions wait for one or two minutes
 		return semver.Compare("v"+c.version, "v0.141.0") >= 0
@@ -53,6 +55,8 @@ func (w *write) endHold(c *call) {
 
 // reportProgress tells the open calls that have a progress token what the write is waiting for. It runs
 // under guard.mu, and only before the write is sent, because the token is then the server's.
+//
+// The values rise in millionths. The server's own follow unchanged, even if they start at 0.
 func (w *write) reportProgress(text string) {
 	for _, c := range w.calls {
 		token := c.params.child("_meta").get("progressToken")

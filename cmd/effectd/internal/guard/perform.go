@@ -70,6 +70,10 @@ func (w *write) send(c *call, claim Claim) response {
 }
 
 // sendContinuation passes an input_required result to the client, and sends the call that answers it.
+//
+// That call must have the same step, arguments and requestState, and arrive before the claim's
+// deadline. It is sent only if the claim's check finds that the executor still has its authority,
+// and that no pause applies.
 func (w *write) sendContinuation(r response, claim Claim) response {
 	g := w.g
 	g.locked(func() {

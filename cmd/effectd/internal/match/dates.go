@@ -13,6 +13,8 @@ import (
 )
 
 // A span holds the earliest and the latest time that a date can mean. It is zero without a date.
+//
+// A day counts in every time zone, and a time with a zone counts to within [clockTolerance].
 type span struct{ earliest, latest events.Instant }
 
 const (

@@ -18,4 +18,7 @@
 //	T8  A charged effect's row that seems pending or incoming may agree, but then a warning names it.
 //	T9  Two payments with one cost, whose steps or keys differ only in their spelling, may agree, but then a
 //	    warning names them. Only a person can tell whether they are one invoice.
+//
+// By business key, T1 also counts an effect with the same amount whose key is missing or does not
+// fit the current template.
 package match

@@ -61,6 +61,9 @@ func (s *Statement) findLabels(rows []*Row) (traits []trait) {
 }
 
 // findDoubtfulColumn returns the column that speaks against a payment, or -1.
+//
+// That is a column with a known word, or with a rare value where most agreeing rows share another.
+// Parties, purposes and kinds of transfer are not compared.
 func (r *Result) findDoubtfulColumn(row *Row, traits []trait) int {
 	switch {
 	case row.isMarked:

@@ -93,6 +93,9 @@ func (t *trait) count(examples []*Row) {
 
 // holdsLabels reports whether a few values recur in the column. Payees can do that too, and only the
 // column's name tells them from statuses.
+//
+// The column needs at least twice as many rows as values. One that is named like a party or a
+// purpose, such as Payee, IBAN or Description, never holds labels.
 func (t *trait) holdsLabels(name string) bool {
 	if isDetail(name) {
 		return false
@@ -115,6 +118,11 @@ func (s *Statement) describeDifference(row *Row, traits []trait) string {
 }
 
 // compareCell returns why a cell may not be that of a payment, or "".
+//
+// Dates and amounts are not compared, but a row must not lack one that all agreeing rows have,
+// except a fee. A value of --paid-status is always accepted. If the agreeing rows are mixed, the
+// value must be a known status of a payment, or occur in at least two of them and in at least a
+// quarter.
 func (s *Statement) compareCell(cell string, t *trait) string {
 	switch value := t.valueOf(cell); {
 	case value == anyAmount, s.declaredPaid[normalize(cell)]:

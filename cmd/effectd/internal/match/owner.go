@@ -18,6 +18,13 @@ const (
 
 // checkOwner looks for a sign that a row is another payment with the same step or business key
 // (invariant T5).
+//
+// The row resolves nothing in these cases:
+//   - It is dated before the send or more than [maxBookingDelay] after it.
+//   - An effect of another operation has that key and amount.
+//   - The step was sent with several idempotency keys, because an attempt was replaced.
+//   - A request with that key was stopped by --already-sent.
+//   - The effect was sent after a restore, and no date shows that the row is newer than the restore.
 func checkOwner(e *Entry, row *Row, others []*Entry) (Class, string) {
 	switch {
 	case row.isBefore(e.At):

@@ -18,6 +18,9 @@ func isNegative(row *Row) bool { return row.amount < 0 }
 // orient decides which rows are payments, and which are returns. In a statement without signs, it
 // signs the amounts by their direction. In any other, the sign is the better evidence: the type D
 // can stand for a deposit.
+//
+// Without --sign or --where, incoming rows are the payments only if most of the file is incoming,
+// including the rows of all charged effects (at least two), and none is described as a return.
 func (r *Result) orient(groups []*group, rows []*Row) {
 	s := r.statement
 	votes := map[flow]int{}

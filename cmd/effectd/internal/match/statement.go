@@ -291,7 +291,8 @@ func (r *rowReader) readAmounts(cells table.Row, row *Row) (err error) {
 	return err
 }
 
-// readDate fails for an unreadable date only if the user has named the column.
+// readDate fails for an unreadable date only if the user has named the column. Otherwise, a date that
+// cannot be read in exactly one way puts the row in doubt, so that it resolves nothing.
 func (r *rowReader) readDate(cells table.Row, row *Row) (err error) {
 	if r.date < 0 {
 		return nil

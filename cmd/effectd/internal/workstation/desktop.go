@@ -74,6 +74,8 @@ func (env Env) Browser() Browser {
 
 // BrowserFor is like [Env.Browser], but uses the desktop that is recorded in a data directory if
 // the variables of the user's session have been removed.
+//
+// Only the browser gets the recorded variables, and not the guard's server.
 func (env Env) BrowserFor(dir string) Browser {
 	own, recorded := env.Browser(), readDesktop(dir)
 	if own.opener != "" || len(recorded) == 0 || env.hasAny("SSH_CONNECTION", "XDG_SESSION_TYPE", "XDG_RUNTIME_DIR", "XDG_STATE_HOME") {

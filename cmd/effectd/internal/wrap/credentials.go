@@ -59,6 +59,10 @@ var (
 
 // isObviouslyPlain reports whether an environment variable or a header cannot be a credential.
 // Anything doubtful is a secret.
+//
+// Common settings such as NODE_ENV, switches such as true, local paths, and URLs that name only a
+// host are plain, unless the host looks like a token. So are numbers of up to five digits and words
+// such as test or postgres, unless the name suggests a credential.
 func isObviouslyPlain(name, value string) bool {
 	switch {
 	case strings.TrimSpace(value) == "" || name == "PATH":
@@ -149,6 +153,8 @@ const minScrubbedBytes = 4
 
 // canOccurByChance reports whether a secret is removed from results, although it is a short value
 // or an ordinary word.
+//
+// Such a value has four or five bytes, or up to eleven lower-case letters.
 func canOccurByChance(value string) bool {
 	isWord := len(value) < 12 && strings.Trim(value, "abcdefghijklmnopqrstuvwxyz") == ""
 	return len(value) >= minScrubbedBytes && (len(value) < 6 || isWord)

@@ -23,4 +23,14 @@
 //	    another env or other headers, unless the owner says so. The waiting calls of a server that
 //	    it leaves behind are canceled.
 //	W11 An entry does not start from another checkout than the one in which its server runs.
+//
+// An entry is recognized as an earlier server in three ways. A wrapped entry has an ID, which
+// counts in any file. An entry without one is that server only in a file where it was wrapped or
+// unwrapped before, if it has the same address, env and headers. The address is the URL, or the
+// command line with its directory, after variables are replaced. Any other entry may still seem to
+// replace a server: see [Plan.findPredecessors].
+//
+// Each write gains the argument `step`. For the filesystem, memory and everything servers, the
+// names, descriptions and input schemas grow by 14% to 21% if most tools are writes.
+// TestWrapOfficialServers, a soak test in package servicetest, prints these figures.
 package wrap

@@ -197,6 +197,8 @@ var (
 
 // hasDistinctCookies reports whether each cookie in a header can be a secret of its own, which is
 // then recognized if a server echoes only that cookie.
+//
+// The header must be a simple list of at most eight cookies with different names.
 func hasDistinctCookies(header string) bool {
 	names, pairs := map[string]bool{}, cookiePair.FindAllString(header, -1)
 	for _, pair := range pairs {

@@ -99,6 +99,9 @@ func (o *Options) withLayers(e *clientconfig.Entry, d clientconfig.Draft) []clie
 }
 
 // findLayerWarnings describes how other files affect a guarded entry.
+//
+// It also warns when a remote entry of Codex, or one of opencode that has headers, becomes a
+// command, because an override that was valid for the remote entry then no longer works.
 func (o *Options) findLayerWarnings(e *clientconfig.Entry, d clientconfig.Draft) (warnings []string) {
 	if err := o.checkLayers(e); err != nil {
 		return []string{"the client may not start it as intended, so use --undo on its files: " + err.Error()}

@@ -15,6 +15,8 @@ func asksForScope(resp *http.Response) bool {
 
 // handleMissingScope describes a request that the server did not authorize (RFC 6750, section 3.1),
 // and starts a sign-in if that can add the scope.
+//
+// The request was not performed, because a server must send that challenge before it runs the tool.
 func (s *Server) handleMissingScope(c *call, resp *http.Response) error {
 	e := &statusError{status: resp.StatusCode, lacksScope: true, advice: "the token lacks a scope"}
 	if scopes := challengeParam(resp.Header.Values("WWW-Authenticate"), "scope"); scopesPattern.MatchString(scopes) {

@@ -42,6 +42,9 @@ func (in *session) header() http.Header {
 func (in *session) hasID() bool { return in.header().Get(sessionHeader) != "" }
 
 // request sends a request and waits for its response (invariant R1).
+//
+// It repeats only initialize, server/discover, ping and the listings, after the server has refused
+// their token or session, or has redirected them with 307 or 308 within its origin.
 func (s *Server) request(ctx context.Context, c *call) (*message, error) {
 	const maxAttempts = 4 // the address, the token and the session may each be refused
 	for attempt := 1; ; attempt++ {
