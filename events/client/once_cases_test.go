@@ -25,7 +25,47 @@ import (
 //go:embed testdata/cases/once.json
 var onceCases []byte
 
-// A onceCase is described in testdata/cases/README.md.
+// A onceCase is a case of once.json, which the libraries of all languages share.
+//
+// Each case makes one call with the top-level `call`, for a function that returns a string. The
+// client must send exactly the requests in `ledger`, all with the same `claim` of 64 hexadecimal
+// digits. Every `effect.begin` must have the header `Effectd-Process`, with the value `PID@HOST`.
+// A grant without `alive_after_ms` is from a node of version 0.6.0.
+//
+// A case has these members:
+//
+//   - `function`: if absent, the function returns "re_1". With `raises`, `nothing_done` or
+//     `declined`, it fails in that way, with the text "boom". With `slow`, it returns "re_1" once
+//     the ledger has received a sign of life.
+//   - `check`: if absent, there is none. With `found`, it finds "re_0". With `not_found`, it finds
+//     nothing, which proves nothing. With `conclusive`, it returns the library's `NotFound`.
+//   - `wait_ms`: the call's `wait`. It defaults to the library's.
+//
+// An element of `ledger` has these:
+//
+//   - `begin`: expect `effect.begin` with the members of `call` and these. A request may keep an
+//     earlier `replaces`.
+//   - `finish`: expect `effect.finish` with exactly these members, and `claim` unless `found` or
+//     `not_found_at` is set. Its `error` must contain the given text. The outcome `running` is a
+//     sign of life. Answer further signs in the same way, and do not count them.
+//   - `reply`, `refuse`, `always`: as in cases.json, which testdata/cases/README.md describes.
+//     Further requests under `always` are not compared.
+//   - `lose`: close the connection without a reply.
+//
+// The `result` has these:
+//
+//   - `kind`: `value`, `raised` (the function's own error), `already_done`, `in_progress`,
+//     `outcome_unknown`, `mismatch`, `needs_approval`, `refused` or `already_sent` (both
+//     `already_done` and `refused`).
+//   - `try_later`: whether the error is also a `TryLater`. It is not compared if absent.
+//     `in_progress`, `needs_approval` and a node that does not answer always are. A refusal is if
+//     its status is 429 or 503, its code is `paused`, or it has `retry_after_ms`.
+//   - `value`, `code`, `approval_url`: the returned value, the refusal's code, and the link in the
+//     error.
+//   - `message_has`: text that the error's message must contain.
+//   - `runs`, `checks`: how often the function and `check` were called. Absent means never.
+//   - `idempotency_key`: the key that the function saw.
+//   - `warns`: whether the call warns. Absent means that it does not.
 type onceCase struct {
 	Name, Function, Check string
 	WaitMS                int64

@@ -79,6 +79,18 @@ func sendMail(t *testing.T, at string, reply int) error {
 }
 
 // Invariant C8.
+//
+// A case of once_codes.json has `listed` and `outcome`, as for a [describedError]. Its error has the
+// shape that the language's library for the protocol gives it, and may be the cause of the listed
+// error. A runner skips a protocol that its library does not read. The other members are:
+//
+//   - `grpc`: the call ends with this status code. The case's `name` ends with the code's name, for
+//     libraries such as Twirp.
+//   - `smtp`: the server sends the code `reply` `at` the `greeting`, the `login`, the `sender`, all
+//     `recipients`, the end of the `data`, or `quit`. For 0, it closes the connection.
+//   - `needs_stage`: the outcome is `unknown` if the error does not show which command was refused,
+//     as in Go.
+//   - `curl`: the transfer ends with this error number.
 func TestOnceSharedCodeCases(t *testing.T) {
 	var table struct {
 		Cases []struct {

@@ -137,6 +137,18 @@ func describeDoubt(err error, isDecline bool) string {
 }
 
 // isRejection reports whether an HTTP status shows that the service did not act. A decline must also be final.
+//
+// A status agrees with the gRPC codes that Google, Connect and Twirp map to it. These 4xx can follow
+// the action:
+//
+//	408       a timeout; Twirp's `canceled` and `deadline_exceeded`
+//	409       ALREADY_EXISTS and ABORTED
+//	424       the failure of a service behind this one, even its 5xx
+//	444, 460  a connection that nginx, or the client of an AWS load balancer, has closed
+//	499       CANCELLED
+//
+// The exception is 429. It is a refusal although RESOURCE_EXHAUSTED is not, because it is how
+// services throttle.
 func isRejection(status int, isDecline bool) bool {
 	switch status {
 	case 408, 409, 424, 444, 460, 499: // a timeout, a conflict, a failed dependency or a cancellation

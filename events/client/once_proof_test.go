@@ -24,6 +24,10 @@ import (
 var onceErrorCases []byte
 
 // A describedError is an `error` of once_errors.json, in the shape of a service library's error.
+//
+// In each case, the function throws `error` as an instance of a class that the option `listed`
+// names. The library must report `outcome`. An error may have a `name`, `code`, `type` and `status`,
+// and further errors as its `cause`, `detail` and `errors`. [isRejection] explains the statuses.
 type describedError struct {
 	Name, Code, Type string
 	Status           int

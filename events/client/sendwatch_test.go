@@ -127,6 +127,23 @@ func newSendSteps(t *testing.T) map[string]func(context.Context) error {
 }
 
 // Invariant C12.
+//
+// In each case of once_sends.json, the function takes the `steps` with an HTTP client that the
+// library observes. It discards every error but the last step's, which it throws. `listed` is
+// `not_connected`, `none`, or the option that lists that error. The library must report `outcome`,
+// with a text that begins with "TYPE+sent: " if `sent` is true, and with "TYPE: " if it is false.
+// The call throws `NotConnected` if that is listed and the outcome is `no_effect`. The steps are:
+//
+//   - `refused`, `no_host`, `bad_certificate`: fail to connect, because of a closed port, a failed
+//     name lookup or an untrusted certificate.
+//   - `answered`, `lost`: send a request, which the server answers with 200, or reads before it
+//     closes the connection.
+//   - `redirected`: send a request, and follow a redirect to a closed port.
+//   - `unobserved`: be refused at another closed port, through a transport that the library cannot
+//     observe.
+//   - `nested`: make a nested `once` call that succeeds, and send nothing else.
+//   - `wrap`, `other`: fail with an error of its own, with or without the previous error as its
+//     cause.
 func TestOnceSharedSendCases(t *testing.T) {
 	type sendCase struct {
 		Name, Listed string

@@ -1,4 +1,4 @@
-"""The cases for `once` that all clients share. The README next to once.json has the format."""
+"""The cases for `once` that all clients share. events/client/once_cases_test.go has the format."""
 
 import json
 import os

@@ -4,7 +4,7 @@ import { AlreadyDone, Declined, Found, InProgress, Mismatch, NeedsApproval, NotF
 import { captureWarnings, fakeNode, setUp } from "./fakenode.js";
 import { listing, readTable } from "./tables.js";
 
-// Runs the cases that all clients share. The README.md next to once.json describes the format.
+// Runs the cases that all clients share. The README.md next to once.json links to their formats.
 const { call, cases } = readTable("once.json");
 
 const answers = { found: new Found("re_0"), conclusive: NotFound };
