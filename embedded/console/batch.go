@@ -74,7 +74,8 @@ func (a *approval) terms() string {
 	return fmt.Sprintf("%q", parts)
 }
 
-// newBatch puts the exceptions first. Among equals, a small group precedes a large one.
+// newBatch puts the exceptions first: effects with a warning, those that would not be sent now, and
+// those above a limit. Among equals, a small group precedes a large one.
 func (v *userRequest) newBatch(items []*approval) *batch {
 	b := &batch{ExpiresAt: items[0].ExpiresAt, Validity: items[0].Validity()}
 	groups := map[string]*batchGroup{}

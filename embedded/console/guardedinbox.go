@@ -28,7 +28,8 @@ func (v *userRequest) firstGuardedCall(items []*approval) *signPage {
 	return p
 }
 
-// serveGuardedCall serves the inbox with the call x ready to sign, if it is still pending.
+// serveGuardedCall serves the inbox with the call x ready to sign, if it is still pending. That is
+// the signing page of one guarded call. Invariant C15 protects it from live updates.
 func (v *userRequest) serveGuardedCall(x *wire.Effect, p *signPage) {
 	if len(p.Items) > 0 {
 		v.showInbox(p)

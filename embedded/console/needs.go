@@ -11,7 +11,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// attentionPage lists everything that needs human attention.
+// attentionPage lists everything that needs human attention. Besides the fields below, it shows the
+// number and the maximum cost of the dropped steps. Pending approvals come first for an approver.
+//
+// Contradictions and warnings about unapplied evidence are listed while they are open. Unknown has
+// the number of unknown effects and the total that they reserve. Incidents has the operations that
+// are failing or have unknown effects, each with those effects grouped by reason and status.
 type attentionPage struct {
 	Health       Health
 	Caveat       string // what the page cannot show

@@ -34,7 +34,8 @@ type Credentials struct {
 // usePrecision is how far the saved time of a token's use may lag.
 const usePrecision = time.Hour
 
-// Observe records the users' expiries and the tokens that an entry adds.
+// Observe records the users' expiries and the tokens that an entry adds. A node passes it the entries
+// that it applies or scrubs, and saves the result.
 func (c *Credentials) Observe(e *events.Stored) {
 	for i := range e.Events {
 		switch d := e.Events[i].Data.(type) {

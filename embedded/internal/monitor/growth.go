@@ -91,6 +91,11 @@ type Forecast struct {
 // Forecast returns the earliest end that a window of the history supports, if there is one. The three
 // longest windows always count. A shorter one counts if it has used up a quarter of the room, so that
 // a runaway is noticed, but an ordinary batch is not.
+//
+// The longest window covers the history, up to [maxWindow], and each further one is half as long. The
+// shortest is an eighth of the longest, but at least [minWindow] and at most an hour. For example,
+// suppose that after three idle weeks, a batch of two hours writes 1 GiB and leaves 10 GiB. The short
+// windows give a date in 20 hours, which is more than three times their length away, so none counts.
 func (g Growth) Forecast(s Store) (f Forecast, exists bool) {
 	if len(g) == 0 || s.Room <= 0 {
 		return f, false

@@ -110,7 +110,9 @@ func (v *View) describeToken(t token, siblings []token) (string, *Finding) {
 }
 
 // replaces reports whether the program that used an older token appears to have switched to t. A
-// token from the first half of the older one's life is taken to belong to another program.
+// token from the first half of the older one's life is taken to belong to another program. The
+// program has switched if it used t last, unless it has used the older token both since t was added
+// and within [switchTime].
 func (t token) replaces(older token, life time.Duration, now events.Instant) bool {
 	isRenewal := (t.expiry == 0 || t.expiry > older.expiry) && t.issued > older.expiry.Add(-life/2)
 	return isRenewal && t.used > older.used && (older.used < t.issued || now.Sub(older.used) > switchTime)
