@@ -3,43 +3,11 @@ package e2e
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
-	"unicode/utf8"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/root"
 	"github.com/effectd/effectd/events/wire"
 )
-
-func TestBriefHelpNamesEveryCommandOnOneScreen(t *testing.T) {
-	t.Parallel()
-	parser, err := root.NewParser(&root.Commands{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	help := effectd(t, "--help").want(t, 0).out
-	lines := strings.Split(help, "\n") // the last line is left for the shell's prompt
-	if len(lines) > 24 || slices.ContainsFunc(lines, func(l string) bool { return utf8.RuneCountInString(l) > 80 }) {
-		t.Errorf("want at most 24 lines of 80 columns:\n%s", help)
-	}
-	words := strings.FieldsFunc(help, func(r rune) bool { return strings.ContainsRune(" \n,|", r) })
-	for _, command := range parser.Model.Leaves(true) {
-		for name := range strings.FieldsSeq(command.Path()) {
-			if !slices.Contains(words, name) {
-				t.Errorf("the help does not name %s", command.Path())
-			}
-		}
-	}
-	all := effectd(t, "--help", "--all").want(t, 0).wantStdout(t, "Show one effect.").out
-	for args, want := range map[string]string{"-h": help, "help": help, "--json --help": help, "help --all": all, "--all -h": all} {
-		if got := effectd(t, strings.Fields(args)...).want(t, 0).out; got != want {
-			t.Errorf("effectd %s prints\n%s\nwant\n%s", args, got, want)
-		}
-	}
-	effectd(t, "task", "--help", "--all").want(t, 0).wantStdout(t, "task amend")
-	effectd(t, "--all").want(t, 2)
-}
 
 func TestInitAddsAnExampleWithoutReplacingAFile(t *testing.T) {
 	t.Parallel()

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/node"
@@ -18,6 +19,103 @@ import (
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
 )
+
+// briefRowPattern matches a row of `effectd --help`: the group's label, the command and its summary.
+var briefRowPattern = regexp.MustCompile(`(?m)^([A-Z][a-z ]+:)?  +([a-z][a-z -]*?)(?:  +(.*))?$`)
+
+func TestBriefHelpDescribesCommonCommandsOnOneScreen(t *testing.T) {
+	t.Parallel()
+	help := effectd(t, "--help").want(t, 0).wantStdout(t, `"effectd --help --all"`).out
+	lines := strings.Split(help, "\n") // the last line is left for the shell's prompt
+	if len(lines) > 24 || slices.ContainsFunc(lines, func(l string) bool { return utf8.RuneCountInString(l) > 80 }) {
+		t.Errorf("want at most 24 lines of 80 columns:\n%s", help)
+	}
+	rows := briefRowPattern.FindAllStringSubmatch(help, -1)
+	if len(rows) < 18 {
+		t.Errorf("the help has %d commands, want about 20", len(rows))
+	}
+	var groups []string
+	for _, row := range rows {
+		label, path, summary := row[1], row[2], row[3]
+		if label != "" {
+			groups = append(groups, label+" "+path)
+		}
+		if command, _ := root.ParseCommand("effectd " + path); command == nil || command.Hidden || command.Path() != path {
+			t.Errorf("the help lists %q, want only commands that exist", path)
+		}
+		if summary == "" {
+			t.Errorf("%s has no summary, want one in briefhelp.go", path)
+		}
+	}
+	if want := []string{"Start here: demo", "Producers: submit", "Auditors: watch", "Operators: replay", "Tools: once"}; !slices.Equal(groups, want) {
+		t.Errorf("groups and their first commands = %q, want %q", groups, want)
+	}
+}
+
+func TestFullHelpDescribesAndShellCompletesEveryCommand(t *testing.T) {
+	t.Parallel()
+	parser, err := root.NewParser(&root.Commands{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	help := effectd(t, "--help", "--all").want(t, 0)
+	unwrapped := strings.Join(strings.Fields(help.out), " ")
+	for _, command := range parser.Model.Leaves(false) {
+		path := command.Path()
+		if path == "complete" || path == "launch" { // only programs run these
+			continue
+		}
+		help.wantStdout(t, "\n  "+path+" ")
+		if command.Help == "" || !strings.Contains(unwrapped, " "+path+" "+command.Help) {
+			t.Errorf("%s has the description %q, want one that --help --all shows", path, command.Help)
+		}
+		offered := root.Completions(parser.Model.Node, strings.Fields(path))
+		if !slices.ContainsFunc(offered, func(s root.Suggestion) bool { return s.Word == command.Name }) {
+			t.Errorf("completions of %q = %v, want the command", path, offered)
+		}
+	}
+}
+
+func TestWaysToAskForHelpAgree(t *testing.T) {
+	t.Parallel()
+	here := invocation{dir: t.TempDir()}
+	for usual, others := range map[string][]string{
+		"--help":           {"-h", "help", "--json --help", "help --help"},
+		"--help --all":     {"help --all", "--all --help", "--all -h", "-h --all"},
+		"task --help":      {"task --help --all", "help task"},
+		"list --help":      {"list --all --help", "list --help --all", "help list --all"},
+		"reconcile --help": {"reconcile --all -h"},
+		"guard --help":     {"guard --all --help"},
+		"once --help":      {"help once job key -- true"},
+	} {
+		want := here.run(t, strings.Fields(usual)...).want(t, 0).out
+		for _, typed := range others {
+			if got := here.run(t, strings.Fields(typed)...).want(t, 0).out; got != want {
+				t.Errorf("effectd %s prints\n%s\nwant\n%s", typed, got, want)
+			}
+		}
+	}
+	effectd(t, "list", "--all", "--help").want(t, 0).wantStdout(t, "Usage: effectd list", "Show all pages.")
+	effectd(t, "task", "--help", "--all").want(t, 0).wantStdout(t, "task amend")
+	effectd(t, "--all").want(t, 2)
+}
+
+func TestSubmitHelpOpensWithFlagsForOneRequest(t *testing.T) {
+	t.Parallel()
+	help := effectd(t, "submit", "--help").want(t, 0).out
+	var got []string
+	for _, m := range regexp.MustCompile(`(?m)^(.*[Ff]lags.*:)$|^ {2,6}(?:-., )?(--[a-z-]+)`).FindAllStringSubmatch(help, -1) {
+		got = append(got, m[1]+m[2])
+	}
+	const want = "Flags: --help --json --task --operation --run-id --step --version --precondition --max-cost --expires --require --wait --timeout --queue " +
+		"Context flags: --service --session --process --host-binding --subject " +
+		"Flags for retries and corrections: --retry --retry-of --replace --replaces " +
+		"Flags for files: --from --step-column --column --money --decimal --again --revert --dry-run --yes --out " +
+		"Connection flags: --data"
+	if got := strings.Join(got, " "); !strings.HasPrefix(got, want) {
+		t.Errorf("headings and flags = %s, want them to begin with %s", got, want)
+	}
+}
 
 var shellWordPattern = regexp.MustCompile(`'[^']*'|"[^"]*"|[^ ]+`)
 

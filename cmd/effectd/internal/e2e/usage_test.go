@@ -92,18 +92,6 @@ func TestOverviewFitsOneScreen(t *testing.T) {
 	}
 }
 
-func TestHelpListsEveryCommand(t *testing.T) {
-	t.Parallel()
-	parser, err := root.NewParser(&root.Commands{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	help := effectd(t, "--help", "--all").want(t, 0)
-	for _, command := range parser.Model.Leaves(true) {
-		help.wantStdout(t, "\n  "+command.Path()+" ")
-	}
-}
-
 func TestHelpFlagPrintsUsage(t *testing.T) {
 	t.Parallel()
 	for _, args := range [][]string{{"--help"}, {"submit", "--help"}, {"task", "open", "--help"}} {

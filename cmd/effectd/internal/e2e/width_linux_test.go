@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -117,6 +118,22 @@ func TestTerminalShowsConsequencesAndAsks(t *testing.T) {
 	} {
 		if strings.Contains(r.out+r.err, "\x1b") {
 			t.Errorf("%s: output = %q, want no colors as in %q", name, r.out+r.err, colored.out)
+		}
+	}
+}
+
+func TestBriefHelpFitsNarrowTerminal(t *testing.T) {
+	t.Parallel()
+	want := strings.Fields(effectd(t, "--help").want(t, 0).out)
+	for _, columns := range []uint16{30, 50, 79, 80} {
+		help := invocation{}.runOnTerminal(t, columns, "", "--help").want(t, 0).out
+		if got := strings.Fields(help); !slices.Equal(got, want) {
+			t.Errorf("%d columns: words = %q, want %q", columns, got, want)
+		}
+		for line := range strings.SplitSeq(help, "\r\n") {
+			if utf8.RuneCountInString(line) > int(columns) {
+				t.Errorf("line = %q, want at most %d columns", line, columns)
+			}
 		}
 	}
 }

@@ -23,11 +23,11 @@ import (
 type provenance struct {
 	RunID       string  `name:"run-id" placeholder:"ID" help:"Run that the effect belongs to (default: a generated ID)."`
 	CausalID    string  `name:"step" aliases:"causal-id" placeholder:"ID" help:"Step within the run. Requests with the same run and step refer to the same effect, so retries are safe (default: a generated ID)."`
-	Service     *string `placeholder:"NAME" help:"Name of the calling service, recorded in the effect's context."`
-	Session     *string `placeholder:"ID" help:"Session ID, recorded in the effect's context."`
-	Process     *string `placeholder:"ID" help:"Process ID, recorded in the effect's context."`
-	HostBinding *string `name:"host-binding" placeholder:"DIGEST" help:"Opaque digest that identifies the host, recorded in the effect's context."`
-	Subject     *string `placeholder:"WHO" help:"Person or system on whose behalf you request the effect. The subject is recorded in the effect's context, and is visible to the policy and approvers."`
+	Service     *string `group:"context" placeholder:"NAME" help:"Name of the calling service, recorded in the effect's context."`
+	Session     *string `group:"context" placeholder:"ID" help:"Session ID, recorded in the effect's context."`
+	Process     *string `group:"context" placeholder:"ID" help:"Process ID, recorded in the effect's context."`
+	HostBinding *string `group:"context" name:"host-binding" placeholder:"DIGEST" help:"Opaque digest that identifies the host, recorded in the effect's context."`
+	Subject     *string `group:"context" placeholder:"WHO" help:"Person or system on whose behalf you request the effect. The subject is recorded in the effect's context, and is visible to the policy and approvers."`
 }
 
 func (p *provenance) sealedContext() wire.SealedContext {
@@ -104,12 +104,12 @@ type SubmitCmd struct {
 	Wait     string        `enum:"none,admitted,terminal" default:"admitted" placeholder:"none|admitted|terminal" help:"What to wait for: \"none\" returns immediately, \"admitted\" waits until the effect is admitted, and \"terminal\" waits until it has a result."`
 	Timeout  time.Duration `placeholder:"4s" help:"How long to wait (default: 4s, or 20s with --wait terminal, and for a correction of an attempt in flight)."`
 	Queue    bool          `help:"Add the request to the durable queue, and return without waiting for a decision. If the queue is full, wait for up to --timeout."`
-	Retry    bool          `help:"Request a new attempt if the step's latest attempt provably had no effect and may be repeated. Otherwise, this flag is ignored and the request is handled like any repeated request. Requires --run-id and --step, or --from."`
-	RetryOf  string        `name:"retry-of" placeholder:"EFFECT" help:"Like --retry, but only while this effect is the step's latest attempt, so that repeating the command starts nothing. With --queue, use it instead of --retry."`
-	Replace  bool          `help:"Correct the step in place: if its latest attempt was not done or is still unsent, make this request the next attempt. If it is too late for that, still stop the old request. Never goes back to a payload that was replaced or stopped. Requires --run-id and --step, or --from."`
-	Replaces string        `placeholder:"EFFECT" help:"Like --replace, but only if you have not replaced this attempt yet. It can also go back to an earlier payload."`
-	rowFlags
-	Payload string `arg:"" optional:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input. Required without --from."`
+	Retry    bool          `group:"attempts" help:"Request a new attempt if the step's latest attempt provably had no effect and may be repeated. Otherwise, this flag is ignored and the request is handled like any repeated request. Requires --run-id and --step, or --from."`
+	RetryOf  string        `group:"attempts" name:"retry-of" placeholder:"EFFECT" help:"Like --retry, but only while this effect is the step's latest attempt, so that repeating the command starts nothing. With --queue, use it instead of --retry."`
+	Replace  bool          `group:"attempts" help:"Correct the step in place: if its latest attempt was not done or is still unsent, make this request the next attempt. If it is too late for that, still stop the old request. Never goes back to a payload that was replaced or stopped. Requires --run-id and --step, or --from."`
+	Replaces string        `group:"attempts" placeholder:"EFFECT" help:"Like --replace, but only if you have not replaced this attempt yet. It can also go back to an earlier payload."`
+	rowFlags `group:"rows"`
+	Payload  string `arg:"" optional:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input. Required without --from."`
 
 	format       int  // of the log; see [SubmitCmd.checkReplaceSupport]
 	hasSubmitted bool // a request may have reached the ledger

@@ -102,24 +102,30 @@ type Commands struct {
 	Launch   node.LaunchCmd `cmd:"" hidden:""`
 }
 
-// commandGroups lists the groups in the order of the README. `effectd --help` shows the label, and
-// the longer lists the title.
-var commandGroups = []struct{ key, label, title string }{
-	{"start", "Start here:", "Start here:"},
-	{"effects", "Produce:", "Effects:"},
-	{"log", "Audit:", "Log and audit:"},
-	{"people", "Operate:", "Approvals and administration:"},
-	{"tools", "Tools:", "Functions, agents and the console:"},
-	{"owner", "Configure:", "Operations, policy and users:"},
-	{"node", "Nodes:", "Nodes, repair and integration:"},
+// commandGroups lists the groups of `effectd --help --all` and of the manual page, in the order of the
+// README.
+var commandGroups = []kong.Group{
+	{Key: "start", Title: "Start here:"},
+	{Key: "effects", Title: "Effects:"},
+	{Key: "log", Title: "Log and audit:"},
+	{Key: "people", Title: "Approvals and administration:"},
+	{Key: "tools", Title: "Functions, agents and the console:"},
+	{Key: "owner", Title: "Operations, policy and users:"},
+	{Key: "node", Title: "Nodes, repair and integration:"},
 }
 
-func helpGroups() []kong.Group {
-	all := []kong.Group{{Key: cli.ConnectionGroup, Title: "Connection flags:"}}
-	for _, g := range commandGroups {
-		all = append(all, kong.Group{Key: g.key, Title: g.title})
-	}
-	return all
+// flagGroups lists the groups of a command's flags. Its help shows them in this order, after the flags
+// that have no group.
+var flagGroups = []kong.Group{
+	{Key: "context", Title: "Context flags:"},
+	{Key: "attempts", Title: "Flags for retries and corrections:"},
+	{Key: "rows", Title: "Flags for files:"},
+	{Key: cli.ConnectionGroup, Title: "Connection flags:"},
+}
+
+// flagGroupIndex returns the position of a flag's group in [flagGroups], or -1.
+func flagGroupIndex(flag *kong.Flag) int {
+	return slices.IndexFunc(flagGroups, func(g kong.Group) bool { return flag.Group != nil && flag.Group.Key == g.Key })
 }
 
 // NewParser returns a parser that stores the parsed arguments in c. In help output,
@@ -130,7 +136,7 @@ func NewParser(c any, options ...kong.Option) (*kong.Kong, error) {
 		kong.Description("A gateway for actions that cannot be undone. effectd authorizes each effect, sends it at most " +
 			"once, and records its outcome. An outcome that cannot be proven is recorded as unknown."),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true, WrapUpperBound: 120}),
-		kong.ExplicitGroups(helpGroups()),
+		kong.ExplicitGroups(slices.Concat(commandGroups, flagGroups)),
 		kong.Vars{"data": cli.DefaultDataDir},
 		kong.NamedMapper("location", cli.LocationMapper{}),
 		kong.NamedMapper("existinglocation", cli.LocationMapper{MustExist: true}),
@@ -145,7 +151,7 @@ func NewParser(c any, options ...kong.Option) (*kong.Kong, error) {
 	}
 	for _, command := range parser.Model.Leaves(false) {
 		for _, flag := range command.Flags {
-			if flag.Group != nil && flag.Group.Key != cli.ConnectionGroup {
+			if flagGroupIndex(flag) < 0 {
 				flag.Group = nil // drop the group that the flag inherited from its command
 			}
 		}

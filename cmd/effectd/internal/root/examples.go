@@ -165,6 +165,9 @@ func ExamplesOf(command *kong.Node) (found []HelpExample) {
 // they can be copied.
 func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	command := ctx.Selected()
+	if command != nil { // kong shows the groups in the order of their first flags
+		slices.SortStableFunc(command.Flags, func(a, b *kong.Flag) int { return flagGroupIndex(a) - flagGroupIndex(b) })
+	}
 	if err := kong.DefaultHelpPrinter(options, ctx); err != nil || command == nil || !command.Leaf() {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"os/signal"
@@ -35,7 +34,7 @@ func Main(bundled fs.FS) int {
 func Run(ctx context.Context, args []string, e *cli.Env) (code int) {
 	e.FindCommand, e.Users = ParseCommand, owner.UserAdmin{}
 	if len(args) == 0 {
-		_, _ = io.WriteString(e.Err, overview)
+		printOverview(e.Err)
 		return e.ReportError(clierr.Usage("no command specified", "to see effectd in action, run: effectd demo"))
 	}
 	exited := -1
@@ -84,7 +83,7 @@ func Run(ctx context.Context, args []string, e *cli.Env) (code int) {
 func normalizeArgs(args []string) []string {
 	switch args[0] {
 	case "help":
-		return append(slices.Clone(args[1:]), "--help")
+		return slices.Concat(ownArgs(args[1:]), []string{"--help"})
 	case "--version", "-V":
 		return append([]string{"version"}, args[1:]...)
 	}
