@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events/nodefile"
-	"github.com/effectd/effectd/events/testkit"
 )
 
 // varyingPattern matches the IDs, times and durations that differ between two runs of a command.
@@ -51,7 +50,7 @@ func TestShownOutputIsComparedWithoutIDsAndTimes(t *testing.T) {
 	}
 }
 
-// checkReadmeProducer runs the README's Go producer twice, in the directory of the README's session.
+// checkReadmeProducer repeats the request of the Go producer that the README's session has built and run.
 func checkReadmeProducer(t *testing.T, dir, readme string) {
 	t.Helper()
 	const source = repoDir + "/docs/nats/submit"
@@ -60,13 +59,10 @@ func checkReadmeProducer(t *testing.T, dir, readme string) {
 	}
 	var node nodefile.Info
 	readJSON(t, filepath.Join(dir, "effectd-data", "node.json"), &node)
-	program := testkit.Build(t, source, filepath.Join(t.TempDir(), "submit"))
-	for _, want := range []string{`"repeat":false`, `"repeat":true`} {
-		cmd := exec.CommandContext(t.Context(), program)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "NATS_URL="+node.NATSURL)
-		out, err := cmd.CombinedOutput()
-		if err != nil || !strings.Contains(string(out), `"outcome":"succeeded"`) || !strings.Contains(string(out), want) {
-			t.Errorf("the producer printed %s (%v), want a success with %s", out, err, want)
-		}
+	cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "submit"))
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "NATS_URL="+node.NATSURL)
+	out, err := cmd.CombinedOutput()
+	if err != nil || !strings.Contains(string(out), `"outcome":"succeeded"`) || !strings.Contains(string(out), `"repeat":true`) {
+		t.Errorf("the producer printed %s (%v), want a success that is a repeat", out, err)
 	}
 }
