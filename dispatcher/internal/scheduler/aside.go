@@ -53,10 +53,15 @@ type asideHeap []*asideQueue
 
 func (h *asideHeap) Len() int { return len(*h) }
 
+// Less leaves no ties, because queues are reviewed in the random order of a map.
 func (h *asideHeap) Less(i, j int) bool {
 	a, b := (*h)[i], (*h)[j]
-	return cmp.Or(cmp.Compare(a.rank, b.rank), a.at.Compare(b.at), cmp.Compare(a.key.resource, b.key.resource),
-		cmp.Compare(a.key.task, b.key.task)) < 0
+	order := cmp.Or(cmp.Compare(a.rank, b.rank), a.at.Compare(b.at), cmp.Compare(a.key.resource, b.key.resource),
+		cmp.Compare(a.key.task, b.key.task), cmp.Compare(a.key.tenant, b.key.tenant))
+	if order == 0 {
+		return !a.key.hasFailedTasks && b.key.hasFailedTasks
+	}
+	return order < 0
 }
 
 func (h *asideHeap) Swap(i, j int) {

@@ -232,3 +232,21 @@ func TestPacedBacklogIsReadInLinearTime(t *testing.T) {
 		}
 	})
 }
+
+// Otherwise the order of the sends would depend on the iteration of a map.
+func TestQueuesThatAreSetAsideHaveOneOrder(t *testing.T) {
+	var h asideHeap
+	for _, tenant := range []events.Tenant{"a", "b"} {
+		for _, name := range []string{"x", "y"} {
+			resource, task := scope{tenant: tenant, resource: name}, scope{tenant: tenant, task: events.TaskID(name), isTask: true}
+			h = append(h, &asideQueue{key: asideKey{resource, false}}, &asideQueue{key: asideKey{resource, true}}, &asideQueue{key: asideKey{task, false}})
+		}
+	}
+	for i := range h {
+		for j := range i {
+			if h.Less(i, j) == h.Less(j, i) {
+				t.Errorf("%+v and %+v are tied, want one of them first", h[i].key, h[j].key)
+			}
+		}
+	}
+}
