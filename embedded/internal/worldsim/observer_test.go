@@ -163,6 +163,7 @@ func (w *world) observeRevision(e *effect, data events.Data) {
 	case events.Corrected:
 		e.corrected += d.Charged[cents] - d.Released[cents]
 		e.isKeyReleased, e.isRevised, e.isAcknowledged = d.ReleaseKey, true, false
+		e.isJobDeclaredOver = e.isJobDeclaredOver || d.JobFinished
 		hasChangedCost := d.Charged[cents] > 0 || d.Released[cents] > 0
 		e.needsRelease = (e.needsRelease || hasChangedCost) && !d.ReleaseKey
 		e.wasClearedBeforeReopening = e.wasClearedBeforeReopening || w.format() < 7 && d.Cost[cents] == 0
@@ -179,7 +180,10 @@ func (w *world) observeRevision(e *effect, data events.Data) {
 	case events.Corroborated:
 		e.isKeyReleased = false
 		isLateJob := d.Means == events.MeansAccepted && e.reason == events.ReasonOperatorEstablished
-		if isLateJob && e.released != 0 { // it takes the key back
+		// The ledger cannot tell a delayed report of that job's success from a new one, so a second release is
+		// needed ("Corrections" in specification section 9).
+		isLateSuccess := e.isJobDeclaredOver && d.Means != events.MeansAccepted && e.outcome == events.OutcomeSucceeded
+		if (isLateJob || isLateSuccess) && e.released != 0 { // it takes the key back
 			e.released, e.needsRelease = 0, true
 		}
 	case events.EvidenceUnapplied:

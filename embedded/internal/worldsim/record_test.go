@@ -152,6 +152,7 @@ type effect struct {
 	wasResubmitted            bool // even if the resubmission never left
 	isSettledInDoubt          bool // by a late result of the original send, which says nothing about a resubmission
 	isUnfinishedJob           bool
+	isJobDeclaredOver         bool // a correction has stated that its late job is over
 	isRevised                 bool // contradicted or corrected
 	isKeyReleased             bool // by a correction, with no new evidence since
 	needsRelease              bool // it was contradicted or its cost was changed, and no correction has released its key since

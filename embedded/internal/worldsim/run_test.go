@@ -67,9 +67,19 @@ func TestASeedReproducesItsRun(t *testing.T) {
 		for _, plot := range plotsOf(first + i) {
 			a, b := simulate(t, first+i, plot), simulate(t, first+i, plot)
 			if a.head != b.head || !slices.Equal(a.story, b.story) {
-				t.Fatalf("two runs of seed %d end with the entries %s and %s, want the same log and the same story:\n%s\n\n%s",
-					first+i, a.head, b.head, strings.Join(a.story, "\n"), strings.Join(b.story, "\n"))
+				t.Fatalf("two runs of seed %d end with the entries %s and %s, want the same log and the same story:\n%s",
+					first+i, a.head, b.head, describeDivergence(a.story, b.story))
 			}
 		}
 	}
+}
+
+// describeDivergence returns the common beginning of two stories, and the next few lines of each.
+func describeDivergence(a, b []string) string {
+	n := 0
+	for n < min(len(a), len(b)) && a[n] == b[n] {
+		n++
+	}
+	next := func(story []string) string { return strings.Join(story[n:min(n+10, len(story))], "\n") }
+	return fmt.Sprintf("%s\n\nthe first run continues:\n%s\n\nthe second run continues:\n%s", strings.Join(a[:n], "\n"), next(a), next(b))
 }
