@@ -143,15 +143,18 @@ func (r *review) releaseRemedies() []wire.Remedy {
 	}
 	hasFailed := e.finalOutcome() == events.OutcomeFailed
 	isFreeWithoutKey := e.BusinessKey() == "" && e.failedWithoutCost()
+	isUnproven := e.isUnprovenAfterResubmission()
 	switch {
-	case !hasFailed && !e.isCorrectedToZero(), isFreeWithoutKey:
+	case !hasFailed && !e.isCorrectedToZero() && !isUnproven, isFreeWithoutKey:
 		return nil
 	case e.BusinessKey() == "" && !r.s.canBeReopened(e):
+		return nil
+	case r.s.checkNoResubmissionUnderway(e, r.at) != nil: // the release would be refused
 		return nil
 	}
 	release := byOperator(wire.EffectCorrect)
 	release.ReleaseKey = true
-	if !isZeroCost(e.currentCost()) {
+	if !isZeroCost(e.currentCost()) || isUnproven {
 		release.After = []wire.Prerequisite{wire.AfterProof}
 	}
 	return []wire.Remedy{release}

@@ -183,3 +183,30 @@ func (v *verdictChecker) submission(e *aggregate.Effect, r wire.Remedy) aggregat
 	}
 	return c
 }
+
+// The late result says nothing about the resubmission, so only the service's records can end the doubt.
+func TestLateResultAfterResubmissionHasTheRemedyOfARelease(t *testing.T) {
+	for _, outcome := range []events.Outcome{events.OutcomeNoEffect, events.OutcomeFailed} {
+		for _, kind := range []int64{billHoldsKeyForever, billHasNoKey} {
+			w := newBillFixture(t)
+			id := w.lose(w.mustDo(w.newBillCommand(rehearsal.Producer, kind, 5)))
+			w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
+			w.report(id, outcome, "", 0)
+			release := func() *wire.Remedy {
+				return w.State.Verdict(id, aggregate.Conditions{}, w.At).Remedy(wire.EffectCorrect, false)
+			}
+			if r := release(); r != nil {
+				t.Errorf("%s: remedy = %+v, want no release while the resubmission can arrive", outcome, r)
+			}
+			w.Tick(time.Minute)
+			hasKey := kind != billHasNoKey
+			if r := release(); (r != nil) != hasKey || hasKey && !(r.ReleaseKey && slices.Contains(r.After, wire.AfterProof)) {
+				t.Errorf("%s: remedy = %+v, want a release after proof only with a business key (has one: %t)", outcome, r, hasKey)
+			}
+			w.release(id)
+			if d := w.Do(aggregate.RetryByOperator{Caller: rehearsal.Operator, EffectID: id, Replace: true}); (d.Refusal == nil) != hasKey {
+				t.Errorf("%s: refusal = %v, want a reissue only with a business key (has one: %t)", outcome, d.Refusal, hasKey)
+			}
+		}
+	}
+}
