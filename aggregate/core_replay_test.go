@@ -21,8 +21,9 @@ var update = flag.Bool("update", false, "rewrite "+applyReachesFile)
 
 const applyReachesFile = "testdata/apply_reaches.txt"
 
-const applyReachesHeader = `# State.Apply can reach these functions and variables, so an edit to one of them can change how existing logs are
-# replayed. The last lines are its calls into the packages below aggregate/. TestApplyReachesTheListedFunctions keeps the list.
+const applyReachesHeader = `# State.Apply can reach these functions and variables, so an edit to one of them, or to a constant that it reads, can change how
+# existing logs are replayed.
+# The last lines are its calls into the packages below aggregate/. TestApplyReachesTheListedFunctions keeps the list.
 `
 
 const applyReachesAdvice = `the functions that State.Apply reaches have changed.
