@@ -1,5 +1,5 @@
 # The guarantees, the code that implements them, and the tests that fail if they are violated.
-# docs/verification.md explains the method, and ../README.md how to add a guarantee.
+# docs/verification.md explains the method, and ../doc.go how to add a guarantee.
 #
 #   guarantee  the promise, whose first words identify it in mutants.yaml
 #   code       Go files, or directories with a final slash, from the root of the repository

@@ -1,5 +1,5 @@
 # Each mutant is a small change to the source that violates a guarantee of
-# guarantees.yaml. See ../README.md.
+# guarantees.yaml. See ../doc.go.
 #
 #   guarantee  the first words of the guarantee
 #   file, old  the text to replace, which must occur exactly once in the file
