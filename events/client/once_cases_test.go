@@ -48,7 +48,7 @@ var onceCases []byte
 //   - `finish`: expect `effect.finish` with exactly these members, and `claim` unless `found` or
 //     `not_found_at` is set. Its `error` must contain the given text. The outcome `running` is a
 //     sign of life. Answer further signs in the same way, and do not count them.
-//   - `reply`, `refuse`, `always`: as in cases.json, which testdata/cases/README.md describes.
+//   - `reply`, `refuse`, `always`: as in cases.json, which casetest.Case describes.
 //     Further requests under `always` are not compared.
 //   - `lose`: close the connection without a reply.
 //

@@ -47,22 +47,59 @@ func (a *caseArgs) toRequest() client.Request {
 	return r
 }
 
-// A Case is one of the conformance test cases in cases.json.
+// A Case is one of the conformance test cases in cases.json. Its comments define that file for the
+// runners in all languages. A member without a tag has its field's name in lower case.
 type Case struct {
-	Name        string
-	Ask         *caseArgs
-	Request     events.Raw
-	WithinMS    int64 `json:"within_ms"`
+	Name string
+	// Ask has the arguments that are passed to the client. It defaults to the top-level `ask`.
+	Ask *caseArgs
+	// Request is the body of every request of the case, as JSON. It defaults to the top-level
+	// `request`. The client adds `wait` and `timeout_ms`: `wait` is `terminal`, and `timeout_ms` is
+	// a positive integer less than the caller's remaining time.
+	Request events.Raw
+	// WithinMS is the caller's timeout. It defaults to 10,000.
+	WithinMS int64 `json:"within_ms"`
+	// NobodyForMS is the delay before the ledger subscribes. Until then, NATS replies "no
+	// responders".
 	NobodyForMS int64 `json:"nobody_for_ms"`
-	Ledger      []struct {
-		Reply   events.Raw
-		Refuse  events.Raw
-		Status  int
+	// Ledger has the replies. The client must send exactly one request for each element.
+	Ledger []struct {
+		// Reply is the body with which the ledger replies.
+		Reply events.Raw
+		// Refuse makes the ledger reply with the body {"error": Refuse}, and with the headers
+		// Nats-Service-Error-Code (Status) and Nats-Service-Error (the error's `code`).
+		Refuse events.Raw
+		Status int
+		// Silence means that the ledger does not reply.
 		Silence bool
-		Times   int
-		Always  bool
+		// Times repeats Reply: the request gets that many copies of it.
+		Times int
+		// Always makes the last element apply to zero or more requests, instead of exactly one.
+		Always bool
 	}
+	// Result is the expected result. Absent members are not compared.
+	//
+	//   - `kind`: `settled`, `unknown`, `waiting`, `refused` or `underway`
+	//   - `outcome`, `means`, `provider_ref`, `cost`: the fields of a settled effect
+	//   - `advice`: the advice (docs/guides/requests.md) that the result exposes; `null` if it must
+	//     have none
+	//   - `fate`: the step's fate that the result exposes; `null` if it must have none
+	//   - `charged`: the cost that is charged now
+	//   - `contradicted`, `corrections`: the number of contradictions and corrections that the
+	//     result shows
+	//   - `reason`: the reason of a settled or unknown effect
+	//   - `until`: when an effect that awaits approval expires
+	//   - `code`, `field`: the fields of a refusal
+	//   - `again`: whether the same IDs may be used again: for the same request later, or for a
+	//     corrected one
+	//   - `next_has`: text that the advice in words must contain
+	//   - `error`: the client returns or throws an error: `unreachable` (no node decided the
+	//     request), `no_answer` (it may have been done; retry with the same ids) or `invalid`
+	//     (nothing was sent; `field` identifies the invalid value)
+	//   - `error_has`: text that the error's message must contain
 	Result map[string]any
+	// MCPHas is text that an MCP tool's result must contain. Only the MCP server's runner, in
+	// events/client/mcp/replace_test.go, reads it.
 	MCPHas string `json:"mcp_has"`
 }
 

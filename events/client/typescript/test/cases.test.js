@@ -7,7 +7,7 @@ import { InvalidRequest, NoAnswer, open, Unreachable } from "@effectd/client";
 import { connect, headers, nkeys } from "@nats-io/transport-node";
 
 // Runs the conformance cases shared by all clients, on a NATS server without authentication. The
-// README.md next to cases.json describes the format.
+// README.md next to cases.json links to the format.
 const { EFFECTD_TEST_CASES: file, EFFECTD_TEST_NATS: url } = process.env;
 
 /** The names that cases.json uses for request and result members. */
