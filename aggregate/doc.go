@@ -10,7 +10,8 @@
 //
 // A [State] is cheap to snapshot, because [State.Branch] shares all data with the original and
 // copies it on write. The writer decides a sequence of commands on a branch, and discards the
-// branch if the append fails.
+// branch if the append fails. A single command can thus prepare, permit and admit an effect as three
+// ordinary steps.
 //
 // # Chapters
 //

@@ -338,6 +338,9 @@ func (c cohort) admittedAt() events.Instant {
 }
 
 // eachCohort is [State.EachCohort] without stand-ins.
+//
+// Rules visit admitted effects with it, because it gives them only what the effects of a cohort
+// share. Reports use EachCohort.
 func (s *State) eachCohort(f func(cohort) bool) {
 	if s.EvictedBacklog() == 0 {
 		s.longestInMemory(wire.StateAdmitted, 0, func(e *Effect, _ events.Instant) bool { return f(singleCohort(e)) })

@@ -11,6 +11,9 @@ import (
 
 // A Codec encodes and decodes values of type T. It behaves like the JSON library, writing members
 // in declaration order, but is several times faster. It is safe for concurrent use.
+//
+// Every event is encoded, hashed and decoded, so a Codec accesses struct fields directly by their
+// offsets. Tests compare it with the JSON library.
 type Codec[T any] struct {
 	encode encoder
 	decode decoder

@@ -101,6 +101,9 @@ func (p *Projection) applyEntries(entries []events.Stored) ([]events.Stored, err
 // applyNext advances the state and the trace by one entry. If the writer has already computed the
 // resulting state, applyNext reuses that state. This is safe because folding the same entries
 // always produces the same state (invariant P2).
+//
+// The projection applies an entry only after the log has delivered or acknowledged it, and reuses
+// the writer's state only if the writer has folded exactly the same bytes.
 func (p *Projection) applyNext(e *events.Stored) (touched []aggregate.Key, err error) {
 	if aggregate.Follows(p.base, e) == nil {
 		if s := p.opts.Folded(e.SHA256); s != nil {

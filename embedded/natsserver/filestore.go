@@ -13,6 +13,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
+// This file changes three private settings of the server's file stores by reflection: the expiry of
+// the cache, the size of the blocks and the compression. If a new server version moves the fields,
+// the tests fail, and a node logs a warning and runs without the changes. The file also purges
+// decided requests and whole blocks of expired payloads directly from their stores, because each
+// deletion through the API costs an fsync.
+
 // blockCacheExpiry is how long a stream keeps an idle block in its cache. The server's default is
 // ten seconds, which makes every stream that has a reader cache ten seconds' worth of writes. On a
 // busy node, those caches would use more memory than everything else combined.

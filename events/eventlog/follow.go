@@ -10,6 +10,9 @@ import (
 // whose name begins with `name`. The servers neither store nor replicate that consumer, and its entries
 // need no acknowledgement. It is replaced if it is lost or stalls (invariant L8).
 //
+// Each node follows the whole log in this way, because the servers would replicate and sync a
+// shared consumer's state twice for each entry.
+//
 // The caller must call [Deliveries.Stop], which deletes the consumer.
 func (s *Stream) Follow(name string, from uint64) Deliveries {
 	ctx, cancel := context.WithCancel(context.Background())

@@ -7,6 +7,9 @@ import (
 
 // IdleInterval is how often an idle process checks the conditions that have no notification, such
 // as a jump of the clock or a full disk.
+//
+// Those checks wake together, on the whole second. On an external server, an idle node also wakes
+// on the half second, for the heartbeats and probes of a failover.
 const IdleInterval = time.Second
 
 // UntilTick returns the time until the wall clock next reaches a multiple of the period. Loops that

@@ -46,4 +46,10 @@
 //
 // Requests are delivered at least once. Redelivery is safe because a redelivered request refers to
 // the same effect as the original.
+//
+// A server allows only 1,000 consumers on a stream. Instead, the leader polls the stream, and
+// starts a goroutine for each producer with waiting requests. With an embedded server, an idle
+// leader subscribes to the next request and stops polling. On an external server, such a
+// subscription would hide a missing stream from producers. A batch is read from the stream's leader
+// with concurrent calls, in about one round trip.
 package intake

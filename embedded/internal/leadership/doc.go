@@ -53,4 +53,7 @@
 //	    again when it agrees with a leader's trusted clock.
 //	L11 A leader that distrusts its clock hands over only to a standby that has seen no jump, and
 //	    that agrees with the ledger time.
+//
+// A Member reaches its peers, the log and the clock through interfaces, so that the tests can
+// simulate crashes and partitions.
 package leadership

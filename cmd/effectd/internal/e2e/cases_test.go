@@ -19,7 +19,7 @@ import (
 )
 
 // A sharedCase is one of the conformance cases that the client libraries also run. The README next
-// to cases.json describes the format.
+// to cases.json links to the format.
 type sharedCase struct {
 	Name        string     `json:"name"`
 	Ask         events.Raw `json:"ask"`
