@@ -10,6 +10,9 @@ import (
 )
 
 // droppedTimeout limits how long a health report waits for the projection's store.
+//
+// If the count takes longer, the last one is used. If that one was zero, a warning says that the
+// node could not count, and the gauge is absent.
 const droppedTimeout = 2 * time.Second
 
 // countDropped returns the totals of the dropped steps that a user may see, or all of them if the

@@ -38,7 +38,7 @@ type replicaChecker interface {
 // compares the number of entries in each replica. It also reads every entry in these cases:
 //
 //   - The node has just started, or a periodic scrub is due.
-//   - The log is small.
+//   - The log has at most [maxStartupScrubBytes].
 //   - A replica is known to be damaged.
 type replicaWatcher struct {
 	log           replicaChecker

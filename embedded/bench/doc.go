@@ -18,7 +18,8 @@
 //
 // [RunTransport] instead compares two nodes that reach the service over different transports.
 //
-// [RunQueue] compares the request queue with direct requests.
+// [RunQueue] compares the request queue with direct requests. The producer waits while the queue is
+// full, and its round ends when every effect is settled.
 //
 // [RunControls] compares a ledger that has business keys and limits with one that has neither.
 //

@@ -25,6 +25,9 @@ func (v *View) DroppedSteps(r Reader) DroppedCount {
 
 // droppedFindings returns one warning for each tenant that has dropped steps. A reader who oversees a
 // tenant learns that there are steps which they may not read, but not their number or amounts.
+//
+// If the policy has to be evaluated for each step, at most 2,000 are counted, and the warning says
+// "at least".
 func (v *View) droppedFindings(r Reader) (all []Finding) {
 	count := v.DroppedSteps(r)
 	if count.isUnknown() { // no alert, because the gauge is absent until a count finishes

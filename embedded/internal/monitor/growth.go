@@ -96,6 +96,10 @@ type Forecast struct {
 // shortest is an eighth of the longest, but at least [minWindow] and at most an hour. For example,
 // suppose that after three idle weeks, a batch of two hours writes 1 GiB and leaves 10 GiB. The short
 // windows give a date in 20 hours, which is more than three times their length away, so none counts.
+//
+// The notice is a part of the store's life, which is the longer of two times: from an empty store
+// to the date at that growth, and from the first sample to the date. `archive_space` warns for a
+// fifth of the former, and a small disk for its last 128 MiB, up to a quarter.
 func (g Growth) Forecast(s Store) (f Forecast, exists bool) {
 	if len(g) == 0 || s.Room <= 0 {
 		return f, false

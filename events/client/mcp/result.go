@@ -18,6 +18,16 @@ import (
 
 // Result is the structured result of a tool call. It describes the state of an effect to the model.
 // The same information is also sent as text.
+//
+// The text tells the model what to do:
+//
+//   - While the effect waits for approval, it is to call `effect_status`, and not to repeat the
+//     call under another step.
+//   - For `unknown`, the text states that the effect may have happened, that its budget is held,
+//     that an operator will determine the outcome, and that the model must not achieve the action
+//     in another way. With the advice `check_first`, it allows a corrected call instead.
+//   - It is to repeat a waiting correction, and to tell its user about a late one.
+//   - After `duplicate_effect`, it must not request the action again in any way.
 type Result struct {
 	// State is omitted if there is no effect, or if the effect's state could not be read.
 	State      wire.State      `json:"state,omitzero"`

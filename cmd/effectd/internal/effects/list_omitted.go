@@ -15,6 +15,15 @@ import (
 )
 
 // This file names the commands that list the work which did not happen, but which --not-done omits.
+//
+// It reads one page of each of those lists, to decide whether that has, or may have, such work. The
+// printed commands keep the user's filters, with these exceptions:
+//
+//   - A list of settled effects omits --min-cost, which would compare the cost and not the amount
+//     requested.
+//   - `history` keeps only the operation, and a task without --subtasks.
+//   - `denials` keeps only the operation, run and user. A denial has no member for its task, but
+//     its message names the task if that has ended, or lacked room at a full quota.
 
 // A notDoneComplement is a list of effects that can have such work.
 type notDoneComplement struct {

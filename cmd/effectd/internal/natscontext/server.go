@@ -33,6 +33,8 @@ type Server struct {
 
 // FindServer returns the server of a data directory's node. If no node is running, it assumes that
 // the next one will listen on the given HOST:PORT, or on the default address if that is empty.
+//
+// An unspecified host becomes 127.0.0.1. The URL is empty if the address is unknown.
 func FindServer(data, listen string) (Server, error) {
 	h, err := home.Open(data, "")
 	if err != nil {
@@ -81,6 +83,9 @@ func FindServer(data, listen string) (Server, error) {
 
 // trust selects the file that verifies the embedded server's certificate. It returns the name by
 // which to connect, because the `nats` tool checks the certificate against the host in the URL.
+//
+// The CA is `tls.ca` if that verifies the certificate, none if the system's roots do, and otherwise
+// `tls.cert`.
 func (s *Server) trust(c home.TLSConfig, host string) (string, error) {
 	chain, err := readCertificates(c.Cert)
 	if err != nil {

@@ -40,6 +40,8 @@ func NATSContexts(e *cli.Env, h *home.Home, server natscontext.Server, users []e
 
 // NoteNATSContexts prints the commands that add the users' contexts, and commands that use
 // them, unless the output is JSON.
+//
+// URL stands for an address that is not known yet, and FILE for a key that is not in the directory.
 func NoteNATSContexts(e *cli.Env, h *home.Home, server natscontext.Server, users ...events.User) {
 	if e.JSON || len(users) == 0 {
 		return
