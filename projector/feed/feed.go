@@ -78,7 +78,7 @@ const (
 	// The feed pauses after each batch so that new events accumulate and can be published together.
 	// At rates of up to 5,000 events per second, it uses the minimum pause to keep latency low. At
 	// higher rates the pause grows to the maximum, because large batches cost about 25% less per
-	// event. A replicated feed uses the maximum at any rate, because every server syncs each batch.
+	// event.
 	minPause      = 20 * time.Millisecond
 	maxPause      = 40 * time.Millisecond
 	pausePerEvent = time.Second / 5000

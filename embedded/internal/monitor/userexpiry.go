@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// assumedLife is the life of a user or token whose entry this node has not read. It gives the
-	// longest notice.
+	// assumedLife is the life of a user or token whose entry this node has not read, for example
+	// because 0.8.0 has archived it. It gives the longest notice.
 	assumedLife = 10 * maxNotice
 	// A token is in use if it was used within a quarter of its life, within these bounds, which cover
 	// a weekly and a monthly job.
