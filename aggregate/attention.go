@@ -27,7 +27,8 @@ import (
 //
 // attention_notdone.go has the [NotDone] record of a step that ended without its action, and
 // attention_dismiss.go has dismissals. collection.go keeps the concerns about collected effects.
-// See "What needs attention" and "Steps that are not done" in specification section 6.
+// advice_remedies.go chooses the remedies, which aggregate/words and embedded/internal/attention
+// put into words. See "What needs attention" and "Steps that are not done" in specification section 6.
 //
 // Replay: Apply reaches most of this chapter, because a collection stores an effect's concern and
 // its [NotDone] record. That includes [State.attentionFrom] with its grace periods, the causes,

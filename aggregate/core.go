@@ -35,8 +35,9 @@ import (
 //
 // Replay: Apply reaches all of core_apply.go, the lookups of records, and most methods of [Effect]
 // and [Clock]. The state's digest covers the JSON of its records, so a new field can change it. Of
-// the draft, it reaches only the helpers that recompute an admission in log format 1.
-// aggregate/audit has its own state machine, clock and format numbers, which need the same change.
+// the draft, it reaches only the helpers that recompute an admission in log format 1, and
+// [draft.resolveReferences]. aggregate/audit has its own state machine, clock and format numbers,
+// which need the same change.
 
 // Input contains the external values that a decision depends on.
 type Input struct {

@@ -45,18 +45,18 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		if s.head.LedgerID != "" && s.Format() < formatWithKeysFromSteps && d.Format >= formatWithKeysFromSteps {
 			s.head.Upgraded = ev.Time
 		}
-		if s.head.LedgerID != "" && s.Format() < formatWithTokens && d.Format >= formatWithTokens {
+		if s.head.LedgerID != "" && s.Format() < format4 && d.Format >= format4 {
 			s.head.Format4From = pos
 			s.head.Retractions++ // the newest business keys now govern every version
 		}
-		if s.head.LedgerID != "" && s.Format() < formatWithRetryAfterExpiry && d.Format >= formatWithRetryAfterExpiry {
+		if s.head.LedgerID != "" && s.Format() < format5 && d.Format >= format5 {
 			s.head.Format5From = pos
 		}
-		if s.head.LedgerID != "" && s.Format() < formatWithReplacements && d.Format >= formatWithReplacements {
+		if s.head.LedgerID != "" && s.Format() < format6 && d.Format >= format6 {
 			s.head.Format6From, s.head.Format6At = pos, ev.Time
 			s.head.Retractions++ // rivals now count under the key of every version
 		}
-		if s.head.LedgerID != "" && s.Format() < formatWithReissues && d.Format >= formatWithReissues {
+		if s.head.LedgerID != "" && s.Format() < format7 && d.Format >= format7 {
 			s.head.Format7From, s.head.Format7At = pos, ev.Time
 			s.head.Retractions++ // the ledger's own attempts now need their token
 		}

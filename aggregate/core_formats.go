@@ -59,7 +59,7 @@ const (
 	formatWithEnforcedSchemaFormats = 2 // an input schema's `format` is enforced
 	formatWithLargePolicies         = 3
 	formatWithConfigRevisions       = 4
-	formatWithTrail                 = 7 // stops, shredding and the authors of changes are logged for investigators
+	formatWithTrail                 = 7 // a node's stop, shredding and the authors of changes are logged
 	formatWithHandovers             = 8 // `ledger-opened` records that the previous leader handed over
 
 	// user.go
@@ -104,13 +104,13 @@ const (
 	formatWithRevokedApprovals = 2 // an approval ends with its approver
 	formatWithQuorums          = 3 // several approvers, from groups
 	formatWithLifts            = 3 // an approval can lift a control
-	formatWithHeldToolErrors   = 6 // a tool's error that leaves the outcome unknown is counted
+	formatWithHeldToolErrors   = 6 // a guarded tool's error counts toward limits only in the window of its claim
 
 	// pause.go
 	formatWithPauses           = 3
-	formatWithHoldProgress     = 6 // the state records when an operation last moved or was resumed
+	formatWithProgress         = 6 // the state records when an operation last moved or was resumed
 	formatWithHoldResources    = 6 // a hold records the resources that have failed
-	formatWithHoldCredential   = 6 // a hold records the secrets that the service has rejected
+	formatWithHoldCredential   = 6 // a hold records the fingerprint of the last failed send's secrets
 	formatWithVersionHolds     = 7 // each version has its own hold, with the status that caused it
 	formatWithProbeSchedules   = 8 // untried resources have their own probes, and throttling is told from failure
 	formatWithQueueDuringPause = 8 // the pause of a task or an operation lets a queued `keep_trying` request be decided
@@ -135,7 +135,7 @@ const (
 	formatWithAttemptEndsWithUser = 3 // an attempt ends when its operator expires
 	formatWithOperatorValues      = 4 // an operator's settlement can state a cost and a reference
 	formatWithReleasedJobCosts    = 4 // a completion can lower a job's cost
-	formatWithJobReferences       = 4 // a result with another reference does not complete a job
+	formatWithJobReferences       = 4 // after a retry or a resubmission, a result with another reference does not complete a job
 	formatWithUnansweredPolls     = 7 // the first poll without an answer is logged, and the next one with an answer
 	formatWithExpectedJobFailures = 7 // a job's failure by an `expected` rule needs no attention
 
@@ -148,7 +148,6 @@ const (
 
 	// retry.go
 	formatWithRetries                 = 3
-	formatWithRetryAfterExpiry        = 5 // an effect that expired without a permit can be retried
 	formatWithOperatorRetries         = 6
 	formatWithLedgerRetryLimit        = 7 // the ledger leaves a step's last attempts to people
 	formatWithGrowingRetryDelays      = 7 // the delay grows with the effect's lifetime, and also after a Retry-After
@@ -168,12 +167,20 @@ const (
 	// collection.go
 	formatWithRetainedFlags    = 2 // a collected effect keeps `accepted` and `audit_incomplete`
 	formatWithArchives         = 3
-	formatWithRetainedDisputes = 4 // collection lists the effects that it keeps, and a collected one keeps its dispute
+	formatWithRetainedDisputes = 4 // `retained` postpones a job's collection, and a collected effect keeps its dispute
 
 	// restore.go
 	formatWithGaps               = 2 // a restore records the history that is missing
-	formatWithAmendmentsAfterGap = 3 // an effect beyond its task's budget may have been admitted by another copy
-	formatWithReadsAfterGap      = 4 // a gap does not block a read
+	formatWithAmendmentsAfterGap = 3 // an effect that a gap makes unknown reserves nothing if only an amendment could make it fit
+	formatWithReadsAfterGap      = 4 // a gap does not block a read without a business key
 	formatWithForgottenMarks     = 4
 	formatWithAlreadySent        = 5
+)
+
+// The fold records where a log was upgraded to one of these formats, for several rules each.
+const (
+	format4 = 4
+	format5 = 5
+	format6 = 6
+	format7 = 7
 )

@@ -287,7 +287,7 @@ func (s *State) applyResumed(ev *events.Event, d events.Resumed) {
 	s.setRules(n)
 	s.head.resetUnknownCount(ev.Tenant, ev.Operation)
 	s.resumeHolds(ev.Operation, ev.Time)
-	if s.Format() >= formatWithHoldProgress && ev.Operation != "" {
+	if s.Format() >= formatWithProgress && ev.Operation != "" {
 		s.head.Resumed = withEntry(s.head.Resumed, tenantOperationKey(ev.Tenant, ev.Operation), s.head.Last)
 	}
 }

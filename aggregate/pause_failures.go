@@ -179,7 +179,7 @@ func (s *State) SendableFrom(e *Effect) events.Instant {
 
 // trackUnpaused records the operations whose effects a pause holds that is about to be lifted.
 func (s *State) trackUnpaused(p *wire.Pause, at events.Instant) {
-	if s.Format() < formatWithHoldProgress || p == nil {
+	if s.Format() < formatWithProgress || p == nil {
 		return
 	}
 	s.eachCohort(func(c cohort) bool {
@@ -195,7 +195,7 @@ func (s *State) trackUnpaused(p *wire.Pause, at events.Instant) {
 func (s *State) trackProgress(was, e *Effect, at events.Instant) {
 	op := s.contract(&e.Prepared.Binding)
 	isDamaged := op == nil || e.Admission == nil // `verify` folds such a log too
-	if s.Format() < formatWithHoldProgress || isDamaged || was.State != wire.StateDispatched || e.isSettledAsRetryable() {
+	if s.Format() < formatWithProgress || isDamaged || was.State != wire.StateDispatched || e.isSettledAsRetryable() {
 		return
 	}
 	if s.admitted == 0 {

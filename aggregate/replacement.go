@@ -18,7 +18,9 @@ import (
 //
 // For example, a refund of USD 500 waits for approval, and should have been USD 50. One entry
 // withdraws it and prepares the replacement. If the refund is already being sent, the correction
-// cannot be applied, but it stops the request, so that USD 500 is never sent again.
+// cannot be applied unless that send provably fails. It still stops the request, so that USD 500 is
+// never sent again. A correction that was queued before its producer withdrew the attempt is
+// refused, and stops nothing.
 //
 // An attempt is replaced only if it is its step's latest, and was never claimed, provably did not
 // happen, or was undone. The idempotency key changes only after a failure or an undoing (A25). A

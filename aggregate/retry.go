@@ -336,7 +336,7 @@ func (s *State) canRetryExpiry(e *Effect) bool { return e.Permit != nil || s.isP
 
 // isPreparedInFormat5 reports whether e was prepared in log format 5 or later.
 func (s *State) isPreparedInFormat5(e *Effect) bool {
-	return s.Format() >= formatWithRetryAfterExpiry && !e.PreparedIn.Less(s.head.Format5From)
+	return s.Format() >= format5 && !e.PreparedIn.Less(s.head.Format5From)
 }
 
 // isSettledAsRetryable reports whether e's settlement leaves its step open for another attempt.

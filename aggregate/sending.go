@@ -40,7 +40,8 @@ import (
 // decide grants the exclusive right to send the effect. Only an admitted effect gets it, and no command
 // returns an effect to that state, so there is never a second claim (invariant A3).
 //
-// It repeats every admission check except the budget check, because the budget is already reserved.
+// It checks the effect's authorization again, as [State.sendRefusal] lists. It does not check the budget, which is
+// already reserved, or whether the run has finished. It checks the limits only after a confirmation of the clock.
 func (c ClaimEffect) decide(tx *draft) *wire.Error {
 	e := tx.s.Effect(c.EffectID)
 	if e == nil || e.Admission == nil || e.IntentSHA256() != c.IntentSHA256 {

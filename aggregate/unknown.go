@@ -21,10 +21,11 @@ import (
 // succeeded. Finding nothing would prove less, because the request might still arrive.
 //
 // In this chapter, an attempt is one query or one resubmission, which sends the same request with
-// the same idempotency key. An absence is an answer that does not show the action. It counts only
-// if the query began a settling window after every send had ended (A38). A resubmission passes the
-// checks of a claim, with listed differences (A16). A job is an action that the service has
-// accepted and finishes later.
+// the same idempotency key. An effect has [MaxAttempts] in all, including the automatic ones. An
+// absence is an answer that does not show the action. The settling window is how long the service
+// can take to show one. An absence counts only if its query began at least that long after every
+// send had ended (A38). A resubmission passes the checks of a claim, with listed differences (A16).
+// A job is an action that the service has accepted and finishes later.
 //
 // This file starts, ends and schedules attempts. unknown_absence.go judges absences,
 // unknown_resubmit.go authorizes resubmissions, unknown_operator.go has an operator's settlement
@@ -36,8 +37,9 @@ import (
 // [Effect.countedAttempts] and [Effect.finalOutcome]. An edit there can change how existing logs
 // are replayed. The rest only decides or schedules new commands, or builds views. aggregate/audit
 // rechecks attempts, settlements and jobs in its settle.go, complete.go and webhook.go, which need
-// the same change. Of the conditions for an absence, its evidence.go rechecks only some, and only
-// for a conclusive "not found".
+// the same change. It imports the limits of attempts, so lowering one can make `verify` reject an
+// existing log. Of the conditions for an absence, its evidence.go rechecks only some, and only for a
+// conclusive "not found".
 
 // Limits on reconciliation (specification section 9).
 const (

@@ -32,7 +32,7 @@ import (
 // effect. See specification section 12, and "Passkeys" in section 11.
 //
 // Replay: Apply reaches the methods of [rules], [State.Owned], [State.Holds], [State.isOwnerSince],
-// [State.identityPosition] and the code for removed tokens. The commands, the validation of a user
+// [State.identityPosition], their helpers, and the lookups of tokens. The commands, the validation of a user
 // list and the other predicates only decide new commands or serve reads. aggregate/audit rechecks
 // these rules in its users.go, rules.go, passkeys.go, tokens.go and accounts.go, which need the
 // same change.
