@@ -22,7 +22,7 @@ import (
 // session. Their values are recorded in the effect's sealed context.
 type provenance struct {
 	RunID       string  `name:"run-id" placeholder:"ID" help:"Run that the effect belongs to (default: a generated ID)."`
-	CausalID    string  `name:"step" aliases:"causal-id" placeholder:"ID" help:"Step within the run. Requests with the same run and step refer to the same effect, so retries are safe (default: a generated ID)."`
+	CausalID    string  `name:"step" aliases:"causal-id" placeholder:"ID" help:"Step within the run. Requests with the same run and step refer to the same effect. Give both, or repeating the command sends again (default: a generated ID)."`
 	Service     *string `group:"context" placeholder:"NAME" help:"Name of the calling service, recorded in the effect's context."`
 	Session     *string `group:"context" placeholder:"ID" help:"Session ID, recorded in the effect's context."`
 	Process     *string `group:"context" placeholder:"ID" help:"Process ID, recorded in the effect's context."`

@@ -27,8 +27,8 @@ type rowFlags struct {
 	Column     map[string]string `mapsep:"none" placeholder:"FIELD=COLUMN" help:"With --from: fill a payload field from a column with another name."`
 	Money      map[string]string `mapsep:"none" placeholder:"FIELD=CURRENCY" help:"With --from: read a field's column in this currency, and fill the field in minor units."`
 	Decimal    string            `placeholder:".|," help:"With --from: decimal separator (default: decided by each column)."`
-	Again      bool              `help:"With --from: also submit rows that exist in another run or under a similar name, so that their action happens once more. With --step: replace or retry a step whose other spelling may be paid."`
-	Revert     bool              `help:"With --from and --replace: list the rows whose values a correction has stopped, and send them after all. Never undoes a correction that was applied."`
+	Again      bool              `help:"With --from: also submit rows that exist in another run or under a similar name, so that their action happens once more. With --step: replace or retry the step although one with a similar name or business key may have been paid."`
+	Revert     bool              `help:"With --from and --replace: send the rows whose values a correction has stopped, after listing them. Never undoes a correction that was applied."`
 	DryRun     bool              `help:"With --from: check the rows and show the summary, but submit nothing."`
 	Yes        bool              `short:"y" help:"With --from: do not ask for confirmation. Required without a terminal."`
 	Out        string            `placeholder:"FILE" type:"path" help:"With --from: write each row's result to this CSV file."`

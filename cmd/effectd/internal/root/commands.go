@@ -58,11 +58,11 @@ type Commands struct {
 	Dismiss     effects.DismissCmd     `cmd:"" group:"people" help:"Silence work that needs attention, by effect ID, step or --cause. For work that was done by hand, use revoke."`
 	Pending     effects.PendingCmd     `cmd:"" group:"people" help:"List effects that are waiting for approval, newest first."`
 	Approve     effects.ApproveCmd     `cmd:"" group:"people" help:"Approve a pending effect with your signature."`
-	Deny        effects.DenyCmd        `cmd:"" group:"people" help:"Deny a pending effect permanently, with your signature. Have a wrong amount corrected instead."`
+	Deny        effects.DenyCmd        `cmd:"" group:"people" help:"Deny a pending effect permanently, with your signature. If only the amount is wrong, ask the producer to correct it instead."`
 	Task        tasks.Cmd              `cmd:"" group:"people" help:"Open, show and close tasks, which hold the budgets for effects."`
 	Report      tasks.ReportCmd        `cmd:"" group:"people" users:"operator, auditor" help:"Show the total amounts spent and reserved, by day, month, task, operation or principal."`
 	Pause       effects.PauseCmd       `cmd:"" group:"people" help:"Pause new requests and sends for the whole tenant, or for one operation, task or producer."`
-	Resume      effects.ResumeCmd      `cmd:"" group:"people" help:"Lift a pause, so that waiting effects are sent. Pass the same flags that you used to pause. With --operation or --task, also end a hold (hold_after). With --operation, also end the delays of once."`
+	Resume      effects.ResumeCmd      `cmd:"" group:"people" help:"Lift a pause, so that waiting effects are sent. Pass the same flags that you used to pause. With --operation or --task, also end a hold (hold_after). With --operation, also end the delay between attempts of a once call."`
 	Revoke      effects.RevokeCmd      `cmd:"" group:"people" help:"Close any user's step permanently, and cancel its effect if that is not sent yet."`
 	Reconcile   effects.ReconcileCmd   `cmd:"" group:"people" help:"Query the service for the outcome of one unknown effect, or of all of them."`
 	Match       effects.MatchCmd       `cmd:"" group:"people" users:"without --settle: auditor" help:"Compare an operation's effects with the service's statement, and settle the unknown ones that it proves."`
