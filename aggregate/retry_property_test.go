@@ -100,7 +100,8 @@ func (s *sendChecker) markPossiblyExecuted(id events.EffectID) {
 
 // checkClaim checks that no other attempt of the step may have taken effect. The only exception is
 // evidence that a restore has lost, if the whole step was lost or an operator has reissued it. The
-// service deduplicates the step by its idempotency key, or else an operator has accepted the risk.
+// service deduplicates the step by its idempotency key, or else an operator has accepted the risk
+// ("Missing history" in specification section 16, and "Replacements" in specification section 5).
 func (s *sendChecker) checkClaim(t *rapid.T, id events.EffectID) {
 	b := s.prepared[id].Binding
 	for other := range s.possible[s.identifyStep(id)] {

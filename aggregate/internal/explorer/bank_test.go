@@ -57,6 +57,10 @@ type transfer struct {
 
 func (t transfer) stands() bool { return t.outcome == events.OutcomeSucceeded && !t.isReturned }
 
+func (m *model) hasReturn() bool {
+	return slices.ContainsFunc(m.transfers[:], func(t transfer) bool { return t.isReturned })
+}
+
 // lastSent returns the latest attempt that was sent with a key.
 func (m *model) lastSent(key int) (last int) {
 	for i, a := range m.attempts {
@@ -115,15 +119,20 @@ func (w *world) process(i int, outcome events.Outcome, isResubmission bool) even
 func (w *world) judgeSecondPayment(a attempt, key int, isResubmission bool) {
 	other := w.attempts[w.lastSent(key)]
 	switch {
+	// An operator has denied the payment ("Operator settlement" in specification section 9), or it
+	// is older than its key ("Rivals" in specification section 7).
 	case a.hidden[key]:
 		w.count("paid twice, without evidence of the first payment")
 	case a.step == other.step:
 		w.fail("one step is paid twice")
+	// Only a key relates two steps, and only for `within` ("Business keys" in specification section
+	// 7).
 	case !a.hasUnique:
 		w.count("paid twice, without a business key")
 	case a.lapsed[key]:
 		w.count("paid twice, on a request after `within`")
-	// Whoever approves the duplicate of an unknown payment does not agree to sending that one again.
+	// Whoever approves the duplicate of an unknown payment does not agree to sending that one again
+	// ("Rivals" in specification section 7).
 	case a.approved[key], other.approved[a.key] && !isResubmission:
 		w.count("paid twice, with an approval")
 	default:
@@ -147,12 +156,15 @@ func (w *world) noteReport(i int, outcome events.Outcome) {
 	}
 }
 
-// judgeAdvice checks that only a paid step is done. Without `unique`, a return cannot be recorded.
+// isReturnHidden reports whether the ledger may have been unable to record a return, because the
+// step had no business key ("Differences in formats 1 to 6" in the specification).
+func (w *world) isReturnHidden() bool { return w.unique == "" && w.State.Format() < 7 || w.wasDeadEnd }
+
+// judgeAdvice checks that only a paid step is done.
 func (w *world) judgeAdvice() {
 	var isPaid [maxAttempts]bool
 	for key, t := range w.transfers {
-		isUnrecorded := t.isReturned && !w.attempts[key].hasUnique
-		if t.stands() || isUnrecorded {
+		if t.stands() || t.isReturned && w.isReturnHidden() {
 			isPaid[w.attempts[key].step] = true
 		}
 	}

@@ -110,7 +110,9 @@ func isUnknownCallProcessed(w *world, i int) bool {
 }
 
 func isCallReturnable(w *world, i int) bool {
-	isCredited := w.lastSent(w.attempts[i].key) == i // otherwise its webhook may have settled a later attempt
+	// Otherwise its webhook may have settled a later attempt ("Retries" in specification section
+	// 5).
+	isCredited := w.lastSent(w.attempts[i].key) == i
 	return isCredited && is(wire.StateSettled)(w, i) && isPaid(w, i) && isReported(w, i) && !isRunning(w, i)
 }
 

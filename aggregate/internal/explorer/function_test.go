@@ -72,7 +72,9 @@ func (w *world) noteGrant(i int, r call) {
 	w.secrets++
 }
 
-// startObstacle explains why no function may start for a step, or returns "".
+// startObstacle explains why no function may start for a step, or returns "". The ledger has to
+// believe a program ("Calls" in specification section 5), and an operator ("Operator settlement" in
+// specification section 9).
 func (w *world) startObstacle(step int, countsOtherSteps bool) string {
 	if w.hasLostCall {
 		return "one has started in the lost history"

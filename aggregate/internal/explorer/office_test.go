@@ -112,7 +112,8 @@ func (w *world) isEndedByPolicy() bool {
 	return e != nil && w.State.View(e, w.At).Reason == events.ReasonPolicyDenied
 }
 
-// isPromised reports whether the guarantees of log format 7 apply.
+// isPromised reports whether the guarantees of log format 7 apply ("Differences in formats 1 to 6"
+// in the specification).
 func (w *world) isPromised() bool { return w.State.Format() >= 7 || w.staysInFormat }
 
 // noteReply records that a later request of the producer has created the latest attempt.
@@ -120,7 +121,8 @@ func (w *world) noteReply() {
 	w.isKnown[w.latest()], w.isOnlyPrepared, w.usesToken = true, false, false
 }
 
-// noteRead records that the ledger has read order n, which then counts unless the ledger cannot act on it.
+// noteRead records that the ledger has read order n, which then counts unless the ledger cannot act
+// on it ("Corrections that cannot be applied at once" in specification section 5).
 func (w *world) noteRead(n int) {
 	o, i := w.orders[n], w.latest()
 	if !w.isPromised() || o.counts || w.isCopy(o) || w.effect(i) == nil {
@@ -145,8 +147,10 @@ func (w *world) isCopy(o order) bool {
 	})
 }
 
-// noteOvertaken records that the outdated order n has stopped the latest attempt, if the ledger could not know that
-// it was old: it had corrected nothing at the time, or the attempt that it had stopped has been collected.
+// noteOvertaken records that the outdated order n has stopped the latest attempt, if the ledger
+// could not know that it was old: it had corrected nothing at the time, or the attempt that it had
+// stopped has been collected ("Corrections that cannot be applied at once" in specification section
+// 5).
 func (w *world) noteOvertaken(n int) {
 	o, i := w.orders[n], w.latest()
 	hasNoTrace := o.amount == w.attempts[o.replaces].amount || w.effect(o.replaces) == nil
@@ -159,7 +163,8 @@ func (w *world) noteOvertaken(n int) {
 func (w *world) noteRefusal(n int, refusal *wire.Error) {
 	o := w.orders[n]
 	isHidden := refusal.Mismatch != nil && refusal.Mismatch.Superseded // such a denial needs no attention
-	// A client may still repeat a correction that a return has withdrawn, so it stays refused.
+	// A client may still repeat a correction that a return has withdrawn, so it stays refused
+	// ("Corrections that cannot be applied at once" in specification section 5).
 	isWithdrawn := isHidden && n == 3 && !o.isQueued && o.amount == w.orders[1].amount
 	if isWithdrawn && w.paidAmount() != 0 && !w.isOutcomeOpen() {
 		return
@@ -208,11 +213,10 @@ func judgeStep(w *world) {
 // judgeFate compares the step's fate with the bank's books, under each ID that the producer has.
 func (w *world) judgeFate(v *wire.StepVerdict) {
 	isInDoubt := v.Fate == wire.FateUnknown || w.isOutcomeOpen()
-	isReturnHidden := w.State.Format() < 7 || w.wasDeadEnd // only format 7 records a return without `unique`
 	switch isPaid := w.paidAmount() != 0; {
 	case isPaid && v.Fate != wire.FateDone && !isInDoubt:
 		w.fail("the fate is `" + string(v.Fate) + "`, but the step is paid")
-	case !isPaid && v.Fate == wire.FateDone && !isReturnHidden:
+	case !isPaid && v.Fate == wire.FateDone && !w.isReturnHidden():
 		w.fail("the fate is `done`, but the step is not paid")
 	}
 	for i := 1; i < w.used.attempts; i++ {
@@ -228,6 +232,17 @@ func (w *world) isCalledOff() bool {
 	return w.isTaskClosed && (e == nil || e.TaskID() != "long")
 }
 
+// isDecided reports whether the closing of its task has ended the latest attempt ("What needs
+// attention" in specification section 6), or a policy did so before the upgrade ("Differences in
+// formats 1 to 6" in the specification).
+func (w *world) isDecided() bool {
+	e := w.effect(w.latest())
+	if e == nil {
+		return w.isCalledOff() || w.wasDeadEnd
+	}
+	return w.State.View(e, w.At).Reason == events.ReasonTaskClosed || w.wasDeadEnd && w.isEndedByPolicy()
+}
+
 // judgeReport checks that somebody is told unless the wanted amount is paid or on its way.
 func (w *world) judgeReport() {
 	isUnderway := is(wire.StatePrepared, wire.StateAdmitted, wire.StateDispatched)(w, w.latest())
@@ -237,7 +252,7 @@ func (w *world) judgeReport() {
 	}
 	v := w.verdict(w.latest(), w.At.Add(2*aggregate.AttentionGrace))
 	switch paid := w.paidAmount(); {
-	case paid == 0 && v.Attention == "" && !w.wasDeadEnd && !w.isCalledOff():
+	case paid == 0 && v.Attention == "" && !w.isDecided():
 		w.fail("the invoice is unpaid, and nobody is told")
 	case paid == 0:
 	case v.Attention == "" || v.Superseded == nil:

@@ -41,7 +41,9 @@ func (w *world) meet(p wire.Prerequisite) {
 		resume(w, 0)
 	case p == wire.AfterPolicy && w.policy != "":
 		restorePolicy(w, 0)
-	case p == wire.AfterCorrection && w.policy != "": // no verdict can foresee the policy's answer to another payload
+	case p == wire.AfterCorrection && w.policy != "":
+		// No verdict can foresee the policy's answer to another payload ("The verdict" in
+		// specification section 6).
 		restorePolicy(w, 0)
 	case p == wire.AfterRoom && w.attempts[w.latest()].amount == overBudget:
 		w.raiseBudget()
@@ -139,7 +141,9 @@ func (w *world) submissionFor(r wire.Remedy) aggregate.Prepare {
 
 // tryToClose checks that an operator can close a step that did not happen, under the producer's first ID.
 func (w *world) tryToClose() {
-	if w.isOutcomeOpen() || w.paidAmount() != 0 || w.wasDeadEnd {
+	// Without a business key, a returned payment was not undone ("Differences in formats 1 to 6" in
+	// the specification).
+	if w.isOutcomeOpen() || w.paidAmount() != 0 || w.wasDeadEnd && w.hasReturn() {
 		return
 	}
 	trial := *w
@@ -169,7 +173,9 @@ func (w *world) tryToReturn(v *wire.StepVerdict) {
 	}
 }
 
-// isLeftToProducer lists every reason for which an operator alone may be unable to have an unpaid step sent.
+// isLeftToProducer lists every reason for which an operator alone may be unable to have an unpaid
+// step sent ("Retries by an operator" in specification section 5, and "Differences in formats 1 to
+// 6" in the specification).
 func (w *world) isLeftToProducer() bool {
 	latest := w.attempts[w.latest()]
 	switch {

@@ -478,9 +478,8 @@ func openSecondTask(w *world, _ int) {
 func collectStep(w *world, _ int) { w.must(aggregate.Collect{Limit: maxAttempts}) }
 
 func upgrade(w *world, _ int) {
-	wasReturned := slices.ContainsFunc(w.transfers[:], func(t transfer) bool { return t.isReturned })
 	wasCutOff := w.hasGap && !w.isOutcomeOpen()
-	w.wasDeadEnd = w.unique == "" && (wasReturned || w.isEndedByPolicy() || wasCutOff)
+	w.wasDeadEnd = w.unique == "" && (w.hasReturn() || w.isEndedByPolicy() || wasCutOff)
 	w.must(aggregate.OpenLedger{LedgerID: rehearsal.LedgerID, Writer: w.Life, Node: rehearsal.Node, Program: "explorer",
 		Fingerprint: rehearsal.Fingerprint, Upgrade: true})
 }

@@ -419,8 +419,9 @@ func (w *simWorld) evidence(stopped *deployedNode) map[string]bool {
 	return union(all...)
 }
 
-// repeatRequests repeats every request, and fails if one is sent again although there is evidence of
-// its first send. A request that was sent again undetectably is not repeated any more.
+// repeatRequests repeats every request, and fails if one is sent again although there is evidence
+// of its first send. A request that was sent again undetectably is not repeated any more ("What
+// remains undetectable" in specification section 16).
 func (w *simWorld) repeatRequests() {
 	evidence := w.evidence(nil)
 	if w.server != nil && w.protected == nil && slices.ContainsFunc(w.requests, func(r string) bool { return evidence[r] && !w.stream.sends[r] }) {

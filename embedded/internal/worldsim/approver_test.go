@@ -104,7 +104,7 @@ func (w *world) waitingTwins(e *effect) []*effect {
 }
 
 // checkTwins checks that a new effect does not wait for approval beside an equal one (invariant
-// X14).
+// X14). Before log format 5, it could ("Differences in formats 1 to 4" in the specification).
 func (w *world) checkTwins(e *effect) {
 	if u := w.termsOf(e).unique; w.format() < 5 || !u.isDeclared || u.isApprovable {
 		return

@@ -21,7 +21,7 @@ var (
 
 // checkAttention compares the reports with the world, and returns them.
 func (w *world) checkAttention() []report {
-	if w.format() < 6 {
+	if w.format() < 6 { // see "Differences in formats 1 to 5" in the specification
 		return nil
 	}
 	reports, isReported := w.readAttention(), map[*invoice]bool{}
@@ -60,7 +60,8 @@ func (w *world) checkAttention() []report {
 	return reports
 }
 
-// isOwed reports whether the node has taken on a step, and nobody has said no to it.
+// isOwed reports whether the node has taken on a step, and nobody has said no to it. The other
+// steps are decided ("What needs attention" in specification section 6).
 func (w *world) isOwed(s *step) bool {
 	if !s.isAccepted() { // a direct request has got its refusal as a reply
 		return slices.ContainsFunc(w.denials, func(d *denial) bool { return d.step == s && d.isOwed })
@@ -74,13 +75,16 @@ func (w *world) isOwed(s *step) bool {
 		return false
 	case e.hasLostTask(), s.task.hasBeenClosed(), s.producer.isGone:
 		return e.ended != 0 && e.reason != events.ReasonTaskClosed && !e.hasEndedBeforeUpgrade()
-	case e.hasEndedBeforeUpgrade(): // the upgrade keeps the reports of its time, and adds none
+	case e.hasEndedBeforeUpgrade():
+		// The upgrade keeps the reports of its time, and adds none ("Differences in formats 1 to 5"
+		// in the specification).
 		return e.reason == events.ReasonExpired && !e.isForgotten && !e.isRevised && len(w.rivalsOf(e)) == 0 && e.prepared > w.rules.gapDeclared
 	}
 	return true
 }
 
-// isDeniedLater reports whether a new policy has ended a permitted attempt, since log format 7.
+// isDeniedLater reports whether a new policy has ended a permitted attempt, since log format 7
+// ("Differences in formats 1 to 6" in the specification).
 func (e *effect) isDeniedLater() bool {
 	return e.reason == events.ReasonPolicyDenied && e.endedIn >= 7 && e.wasPermitted && !e.step.producer.isGone
 }
@@ -99,7 +103,8 @@ func (w *world) covers(s *step) bool {
 	return w.isUnderway(s.latest()) || isGivenUp || slices.ContainsFunc(s.attempts, (*effect).isVouchedFor)
 }
 
-// isUnderway reports whether e is moving, or waits for an approver, its turn or the webhook of a job.
+// isUnderway reports whether e is moving, or waits for an approver, its turn or the webhook of a
+// job ("What needs attention" in specification section 6).
 func (w *world) isUnderway(e *effect) bool {
 	switch {
 	case w.now().Sub(e.changedAt) < patience:
@@ -112,7 +117,9 @@ func (w *world) isUnderway(e *effect) bool {
 	return false
 }
 
-// isVouchedFor reports whether the last word from the service or an operator was that e needs nothing more.
+// isVouchedFor reports whether the last word from the service or an operator was that e needs
+// nothing more. The ledger has to believe both (specification section 18, and "Operator settlement"
+// in specification section 9).
 func (e *effect) isVouchedFor() bool {
 	isStatedAsPaid := e.lowestStated != nil && e.booked > 0
 	if e.isAcknowledged || isStatedAsPaid {

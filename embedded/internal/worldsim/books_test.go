@@ -44,8 +44,9 @@ func (s *step) differs() bool {
 	if s.differsInOutcome() && !s.isReviewed {
 		return true
 	}
-	// Evidence is never compared with a correction, because it may be a redelivery. A difference that
-	// consists of the corrections alone is therefore the operators' own.
+	// Evidence is never compared with a correction, because it may be a redelivery. A difference
+	// that consists of the corrections alone is therefore the operators' own. Nor is a cost
+	// compared unless both sides state it ("Contradictions" in specification section 9).
 	agrees := func(booked int64) bool { return booked == s.taken() || booked > s.taken() && s.isDefaulted }
 	return !s.isTolerated && !s.isUnderstated && !agrees(s.booked()) && !agrees(s.booked()-s.corrected())
 }
@@ -55,7 +56,8 @@ func (s *step) hasSeveralAmounts() bool {
 }
 
 // checkCollection checks that the books do not become final while a job may still fail (invariant
-// X4).
+// X4). The job is kept only for as long as its task lasts ("Retention" in specification section
+// 14).
 func (w *world) checkCollection(e *effect) {
 	w.tell("  log: %v collected", e)
 	if e.isUnfinishedJob && w.now().Before(e.step.task.expires) && !w.isInFormat3() {
@@ -66,7 +68,9 @@ func (w *world) checkCollection(e *effect) {
 // checkBooks compares the books with the world for the steps that have new evidence (invariant X3).
 // It waits until the node has logged the responses that it has received.
 func (w *world) checkBooks() {
-	if w.node.waiting > 0 || w.traits.contract.isByCaller { // the evidence for a key can reach any of its steps
+	// The evidence for the key of a call can reach any of its attempts ("Retries" in specification
+	// section 5).
+	if w.node.waiting > 0 || w.traits.contract.isByCaller {
 		return
 	}
 	for _, f := range w.node.unrecorded {
@@ -79,15 +83,23 @@ func (w *world) checkBooks() {
 		}
 		s.hasNewEvidence = false
 		switch {
-		case s.isOld, !s.differs(), !s.withoutInventions().differs(), slices.ContainsFunc(s.charges, func(c *charge) bool { return c.told != c.status }):
+		case !s.differs(), slices.ContainsFunc(s.charges, func(c *charge) bool { return c.told != c.status }):
+		case s.isOld:
+			// Only outcomes were compared ("Differences in formats 1 to 3" in the specification).
+		case !s.withoutInventions().differs():
+			// The ledger has to believe an operator ("Operator settlement" in specification section
+			// 9).
 		case s.hasPendingCharge() && slices.ContainsFunc(s.attempts, func(e *effect) bool { return e.lowestStated != nil }):
-			// An acceptance may be older than the operator's information. The job's result will tell.
+			// An acceptance may be older than the operator's information. The job's result will
+			// tell ("Contradictions" in specification section 9, and "Webhooks" there).
 		case s.isPromiseBroken && !w.traits.contract.statesCost && !s.differsInOutcome() && s.hasSeveralAmounts():
-			// A replacement was credited with the charge of a rejected request, whose amount no rule reads.
+			// A replacement was credited with the charge of a rejected request, whose amount no
+			// rule reads ("Replacements" in specification section 5).
 		case s.hasWrittenOffCharge() && !w.traits.contract.statesCost && !s.differsInOutcome() && s.hasSeveralAmounts():
 			// The same, for a request that an operator has wrongly settled as having had no effect.
 		case s.taken() == 0 && s.latest().isUnfinishedJob && s.hasWrittenOffAttemptWithKey():
-			// A failure that overtook the job's acceptance may have been that attempt's, and was not applied.
+			// A failure that overtook the job's acceptance may have been that attempt's, and was
+			// not applied ("Replacements" in specification section 5).
 		case slices.ContainsFunc(s.attempts, w.hasAlarm):
 			w.count(differenceAlarmed)
 		default:
@@ -147,7 +159,7 @@ func (w *world) checkTotals() {
 		if slices.ContainsFunc(s.attempts, w.hasAlarm) {
 			w.violate("X4", "the operator could not close the alarm for %v", s)
 		}
-		// The cost of a collected effect is final.
+		// The cost of a collected effect is final ("Retention" in specification section 14).
 		if s.booked() != s.taken() && !slices.ContainsFunc(s.attempts, w.isCollected) {
 			w.violate("X4", "the operator could not bring %v from %d to %d", s, s.booked(), s.taken())
 		}
@@ -163,7 +175,8 @@ func (w *world) checkTotals() {
 	}
 }
 
-// checkUnpaidInvoices checks that every invoice for which no money has left can still be paid.
+// checkUnpaidInvoices checks that every invoice for which no money has left can still be paid. A
+// collected effect may hold its key forever ("Retention" in specification section 14).
 func (w *world) checkUnpaidInvoices() {
 	w.openTask()
 	t := w.tasks[len(w.tasks)-1]

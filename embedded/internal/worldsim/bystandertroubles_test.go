@@ -218,6 +218,7 @@ func shortages() []neighborTrouble {
 		s.queueMany(shopQuota+50, members{"vendor": "troubled"})
 	}
 	cancelRun := func(s *shop) { s.askAsProducer(wire.RunCancel, members{"run_id": neighborRun}) }
+	// See "Quotas" in specification section 12.
 	fullQuota := listedException{name: "a full quota", reportedAs: `queued: .*(task "?(campaign|shop)|customer/(troubled|c0))`, relieve: cancelRun}
 	setRecords := func(s *shop, records int64) {
 		limits := shopConfig().LedgerLimits()
@@ -243,6 +244,7 @@ func shortages() []neighborTrouble {
 		refusalTrouble(wire.QuotaExceeded, anyNeighbor, looping(large)).named("for approvals").except(fullQuota),
 		refusalTrouble(wire.QuotaExceeded, otherTask, lacking(shopQuota+1, "budgets", oneCent)).named("for a budget").except(fullQuota),
 		refusalTrouble(wire.QuotaExceeded, otherTask, lacking(shopQuota+1, "limits", dailyCent)).named("for a limit").except(fullQuota),
+		// See "Reservations" in specification section 10.
 		refusalTrouble(wire.BudgetExceeded, otherResource, lacking(11, "budgets", members{"usd_cents": 1000})).named("shared").
 			except(listedException{name: "a shared budget", reportedAs: "budget", relieve: func(s *shop) {
 				s.amend("budgets", members{"usd_cents": 1e9})
@@ -252,6 +254,7 @@ func shortages() []neighborTrouble {
 					}
 				}
 			}}),
+		// See "Capacity" in specification section 14.
 		refusalTrouble(wire.CapacityExhausted, anyNeighbor, func(s *shop) {
 			setRecords(s, 10)
 			s.queueMany(11, large)
@@ -274,6 +277,7 @@ func pauseTroubles() []neighborTrouble {
 	return []neighborTrouble{
 		holdTrouble(wire.HeldByPause, otherScope, pause),
 		refusalTrouble(wire.Paused, otherScope, pause),
+		// See "Pauses" in specification section 8.
 		refusalTrouble(wire.Paused, otherScope, pause).named("without keep_trying").with("keep_trying: false").except(listedException{
 			name: "a pause that stops the queue", reportedAs: "(task campaign|operation mail) is paused", relieve: func(s *shop) { s.operate(wire.LedgerResume, scope(s)) }}),
 	}
@@ -298,7 +302,8 @@ func sendingTroubles() []neighborTrouble {
 			}
 		}
 	}
-	// Without per_resource, or with hold_after resources, the first failures cannot be told from an outage.
+	// Without per_resource, or with hold_after resources, the first failures cannot be told from an
+	// outage ("Holds" in specification section 8).
 	versionHold := func(send time.Duration) listedException {
 		return listedException{name: "the version's hold until its first test", delay: send + firstTest}
 	}
@@ -314,6 +319,7 @@ func sendingTroubles() []neighborTrouble {
 			s.queueMany(1, members{"vendor": fmt.Sprint("reader", i)})
 		}
 	}
+	// See "Corrections that cannot be applied at once" in specification section 5.
 	correction := refusalTrouble(wire.WaitTimeout, anyNeighbor, func(s *shop) {
 		s.answerNeighborWith(noReply)
 		s.queueMany(1, firstStep, members{"amount": 90, "replaces": s.submitFirst().EffectID})
@@ -331,15 +337,18 @@ func sendingTroubles() []neighborTrouble {
 		}).with(httpAdapter),
 
 		holdTrouble(wire.HeldByConcurrency, otherScope, mailing).named("mailing"),
+		// See "Waiting for a service" in specification section 8.
 		holdTrouble(wire.HeldByConcurrency, otherResource, mailing).named("mailing").
 			except(listedException{name: "the order within a task", delay: mailingSize / 16 * serviceLatency}),
 		holdTrouble(wire.HeldByConcurrency, sameOperation, answering(200)).named("per_resource").with(separate),
 
 		holdTrouble(wire.HeldByRate, otherScope, looping(nil)).with("rate: 4/s"),
+		// See "Pacing" in specification section 8.
 		holdTrouble(wire.HeldByRate, otherResource, looping(nil)).with("rate: 4/s").except(listedException{name: "a shared rate", delay: (shopQuota + 5) * time.Second / 4}),
 		holdTrouble(wire.HeldByRate, sameOperation, answering(200)).named("per_resource").with("per_resource: {rate: 1/s}"),
 
 		holdTrouble(wire.HeldByRetryAfter, otherOperation, throttledOnce),
+		// See "Pacing" in specification section 8.
 		holdTrouble(wire.HeldByRetryAfter, sameOperation, throttledOnce).except(listedException{name: "a shared rate", delay: requestedDelay}),
 		holdTrouble(wire.HeldByRetryAfter, sameOperation, throttledOnce).named("per_resource").with(separate),
 		holdTrouble(wire.HeldByRetryAfter, sameOperation, answering(429)).named("always per_resource").with(separate),
@@ -348,8 +357,10 @@ func sendingTroubles() []neighborTrouble {
 		holdTrouble(wire.HeldByFailing, otherResource, severalFailing(4)).named("four customers per_resource").with(separate),
 		holdTrouble(wire.HeldByFailing, otherResource, severalFailing(8)).named("eight customers").except(versionHold(serviceLatency)),
 		holdTrouble(wire.HeldByFailing, otherResource, severalFailing(8)).named("eight customers per_resource").with(separate).except(versionHold(serviceLatency)),
+		// See "Finding work" in specification section 8.
 		holdTrouble(wire.HeldByFailing, otherResource, answering(noReply)).named("hanging with only a rate").with("per_resource: {rate: 10/s}").
 			except(listedException{name: "shared send slots", delay: serviceTimeout}),
+		// See "Pauses" in specification section 8.
 		holdTrouble(wire.HeldByPause, otherResource, answering(500)).named("automatically").with(separate + "\npause_after_unknown: 5").
 			except(listedException{name: "pause_after_unknown", reportedAs: "pause", relieve: func(s *shop) {
 				s.answerNeighborWith(200)

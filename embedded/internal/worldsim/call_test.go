@@ -150,7 +150,9 @@ func (w *world) checkGrant(p *program, e *effect) {
 	}
 }
 
-// checkStart checks that the function of e may start (invariant X21).
+// checkStart checks that the function of e may start (invariant X21). The ledger has to believe a
+// program ("Calls" in specification section 5), and an operator ("Operator settlement" in
+// specification section 9).
 func (w *world) checkStart(k *callKey, e *effect) {
 	w.tell("the function of %v starts", e)
 	w.countIf(len(e.signatures) > 0, calledAfterApproval)
@@ -199,6 +201,7 @@ func (w *world) finishKeys() {
 	w.openTask()
 	for _, k := range w.keys {
 		hasRival := slices.ContainsFunc(w.keys, func(other *callKey) bool { return other != k && other.invoice == k.invoice })
+		// A call cannot continue these keys ("Calls" in specification section 5).
 		needsPerson := slices.ContainsFunc(k.attempts, func(e *effect) bool {
 			isBookedAsDone := e.booked > 0 || e.outcome == events.OutcomeSucceeded || e.outcome == events.OutcomePartial
 			isFinal := isBookedAsDone && w.isCollected(e)

@@ -92,8 +92,9 @@ func (c *crowd) allHeldAt() (last time.Time) {
 	return last
 }
 
-// stopsQueue reports a listed exception: a crash has left sends of the loop unknown, so its budget is
-// reserved and not spent, and its requests wait for an operator.
+// stopsQueue reports a listed exception: a crash has left sends of the loop unknown, so its budget
+// is reserved and not spent, and its requests wait for an operator ("Quotas" in specification
+// section 12).
 func (c *crowd) stopsQueue() bool {
 	wasCutOff := func(at time.Time) bool { return c.wasCutOff(at, serviceLatency) }
 	return c.loopsPast == "budgets" && slices.ContainsFunc(c.requestsOf(only(loopingCustomer)), wasCutOff)
@@ -155,8 +156,9 @@ func (c *crowd) hasLostSharedProbe() bool {
 	return c.tasks == 1 && c.holdAtStop.Probe != "" && c.holdAtStop.Untried.Probe == ""
 }
 
-// lostProbeCost returns how much a crash during a probe prolongs the version's hold. The log treats the
-// probe like one that has failed, and another node must first wait for its deadline.
+// lostProbeCost returns how much a crash during a probe prolongs the version's hold. The log treats
+// the probe like one that has failed, and another node must first wait for its deadline ("Holds" in
+// specification section 8).
 func (c *crowd) lostProbeCost() time.Duration {
 	if !c.hasLostProbe() {
 		return 0
@@ -172,8 +174,9 @@ func (c *crowd) lostProbeCost() time.Duration {
 	return cost
 }
 
-// judgeHealthyWork checks invariant B2. The first failures look like an outage, and can hold the version
-// twice. A test of the version can also meet a customer who has not failed yet, but not many in a row.
+// judgeHealthyWork checks invariant B2. The first failures look like an outage, and can hold the
+// version twice. A test of the version can also meet a customer who has not failed yet, but not
+// many in a row ("Holds" in specification section 8).
 func (c *crowd) judgeHealthyWork() {
 	backlog := time.Duration(0)
 	if c.isBusy {
@@ -207,7 +210,8 @@ func (c *crowd) judgeHealthyWork() {
 	}
 }
 
-// judgeFailingCustomers checks invariant B3.
+// judgeFailingCustomers checks invariant B3. A new leader can repeat a test ("Holds of resources
+// and tasks" in specification section 8).
 func (c *crowd) judgeFailingCustomers() {
 	allHeld, end := c.allHeldAt(), time.Now()
 	mostAtFirst, mostTests := mostUnknowns, 1+int(math.Log2(float64(end.Sub(allHeld))/float64(2*firstTestDelay)+1))

@@ -271,6 +271,8 @@ func (w *world) checkAbsence(e *effect, d events.Settled, at time.Time) {
 	}
 	w.countIf(e.isOrphaned, absentAfterFailover)
 	switch {
+	// If a gap has made the effect unknown, its expiry takes the place of the end of its send
+	// ("Queries" in specification section 9).
 	case e.awaitedHost != nil && e.prepared > w.rules.gapDeclared:
 		w.violate("X25", "a query has settled %v, want it unknown until %s has started again", e, e.awaitedHost.name)
 	case !e.isAbsent:
@@ -344,7 +346,8 @@ func (w *world) checkRetried(e *effect, at time.Time) {
 	}
 }
 
-// obstacleToRetry returns the stated limit or the decision that prevents the node's retry of e, or "".
+// obstacleToRetry returns the stated limit or the decision that prevents the node's retry of e, or
+// "" ("Retries by the ledger" in specification section 5).
 func (w *world) obstacleToRetry(e *effect, at time.Time) string {
 	s, p := e.step, w.rules.policy
 	hasRival := slices.ContainsFunc(w.effects, func(other *effect) bool { return other.step != s && other.step.invoice == s.invoice })
@@ -392,7 +395,8 @@ func (w *world) mayLackRoom(e *effect) bool {
 	return w.rules.capacity > 0 && int64(len(w.effects)) >= w.rules.capacity
 }
 
-// isProvable reports whether an automatic query can still prove that the unknown effect e is absent.
+// isProvable reports whether an automatic query can still prove that the unknown effect e is absent
+// ("Queries" in specification section 9, and "Automatic queries" there).
 func (w *world) isProvable(e *effect) bool {
 	return !e.wasResubmitted && e.awaitedHost == nil && !e.hadWrongClock && e.prepared > w.rules.gapDeclared && e.autoQueries < maxAutoQueries &&
 		e.prepared > w.rules.secretChanged && (e.keyExpires.IsZero() || w.now().Before(e.keyExpires))

@@ -23,15 +23,20 @@ func (w *world) checkDuplicates(c *charge) {
 			first, second = second, first
 		}
 		switch {
+		// The ledger has to believe an operator ("Operator settlement" in specification section 9),
+		// and the service (specification section 18).
 		case first.effect.isWrittenOff, first.effect.step.isPromiseBroken && !first.wasProvenBefore(second.departure):
 		case first.effect.step == second.effect.step:
 			w.violate("X1", "one step was charged twice: %v and %v", first, second)
 		case first.effect.step.origin == second.effect.step.origin && !first.effect.step.isPromiseBroken:
 			w.violate("X11", "following the advice paid %s twice: %v and %v", c.effect.step.invoice.id, first, second)
+		// A key protects only what was sent under it, and only for `within` ("Business keys" in
+		// specification section 7).
 		case !first.terms.unique.isDeclared || !second.terms.unique.isDeclared || w.hasOutlivedKey(first, second.at):
+		// Each version had its own `unique` ("Differences in formats 1 to 3" in the specification).
 		case first.effect.predatesUpgrade && second.effect.predatesUpgrade && !second.isResubmission:
-		// The approver of a duplicate accepts that the original is still on its way, but not that it
-		// is sent again.
+		// The approver of a duplicate accepts that the original is still on its way, but not that
+		// it is sent again ("Rivals" in specification section 7).
 		case second.isApprovedBeside(first.effect), !second.isResubmission && first.isApprovedBeside(second.effect):
 			w.count(duplicateApproved)
 		default:
@@ -62,7 +67,9 @@ func (d *departure) isApprovedBeside(e *effect) bool {
 	return !wasRefusable && d.terms.unique.lifters.isMetBy(naming)
 }
 
-// accountable returns the part of a charge that the ledger had the means to count.
+// accountable returns the part of a charge that the ledger had the means to count. It has to
+// believe the service (specification section 18), and an operator ("Operator settlement" in
+// specification section 9).
 func (c *charge) accountable(u events.Unit) int64 {
 	amount := c.taken()
 	if c.effect.step.isPromiseBroken {
@@ -93,7 +100,8 @@ func (w *world) checkBudgets(c *charge) {
 }
 
 // checkLimits checks every window that contains a new charge (invariant X2). Limits change, so each
-// payment is held to the limit at its admission, together with the payments admitted before it.
+// payment is held to the limit at its admission, together with the payments admitted before it
+// ("Limits over time" in specification section 10).
 func (w *world) checkLimits(c *charge) {
 	for _, last := range w.service.charges {
 		if last.moment < c.moment {
@@ -162,7 +170,8 @@ func (w *world) hasPauseFor(s *step) bool {
 	})
 }
 
-// checkAuthority checks that a request may leave (invariant X6).
+// checkAuthority checks that a request may leave (invariant X6). Nothing stops a request after its
+// claim ("May this be sent?" in specification section 5).
 func (w *world) checkAuthority(d *departure) {
 	e, s, p := d.effect, d.effect.step, w.rules.policy
 	wasClaimedInTime := !d.isResubmission && e.wasTaskOpenAtClaim // a paced request leaves a moment later
@@ -194,15 +203,17 @@ func (w *world) checkAuthority(d *departure) {
 	e.wasSent = true
 }
 
-// checkManager checks the authority of a user who has amended or closed a task (invariant X6).
+// checkManager checks the authority of a user who has amended or closed a task (invariant X6). Log
+// format 3 did not require the parent ("Differences in formats 1 to 3" in the specification).
 func (w *world) checkManager(t *task, by *person) {
 	if by.role == events.RoleProducer && !t.parent.isHeldBy(by) && !w.isInFormat3() {
 		w.violate("X6", "%s changed %s, although it no longer held the parent", by.name, t.id)
 	}
 }
 
-// checkOutcome checks that a charged attempt is not recorded as having had no effect (invariant X7).
-// A result of the original send proves nothing about a resubmission, and the step is then in doubt.
+// checkOutcome checks that a charged attempt is not recorded as having had no effect (invariant
+// X7). A result of the original send proves nothing about a resubmission, and the step is then in
+// doubt ("Retries" in specification section 5).
 func (w *world) checkOutcome(e *effect) {
 	if e.isProvenUnsent && e.taken() > 0 && !e.step.isPromiseBroken && (w.isCollected(e) || !w.view(e).StepInDoubt) {
 		w.violate("X7", "%v is recorded as no_effect, although the service took %d", e, e.taken())
@@ -235,6 +246,7 @@ func (w *world) checkOffers() {
 }
 
 // checkUnpaid checks that a step which gets an invitation to pay has not been paid (invariant X7).
+// It has the same exceptions for false statements as [charge.accountable].
 func (w *world) checkUnpaid(s *step, invitation string) {
 	if s.isPromiseBroken {
 		return

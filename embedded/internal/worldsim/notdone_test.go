@@ -40,13 +40,16 @@ func (w *world) checkNotDone() map[*invoice]bool {
 	return w.compare(expected, w.list(wire.EffectFilter{NotDone: true}))
 }
 
-// isNotDone applies the manual's definition to the latest attempt of a step.
+// isNotDone applies the definition to the latest attempt of a step ("Steps that are not done" in
+// specification section 6).
 func (w *world) isNotDone(e *effect) answer {
 	switch {
 	case e.isProvablyUndone() && e.wasClaimed && e.prepared < w.rules.gapDeclared && w.format() >= 6:
 		return open // it is listed with a warning if it was settled after the gap
 	case e.outcome == events.OutcomeNoEffect && e.format < 4 && e.booked > 0 && e.step.booked() == e.booked && !e.isRevised:
-		return open // in those formats, a job that had no effect stays charged
+		// A job that had no effect stayed charged ("Differences in formats 1 to 3" in the
+		// specification).
+		return open
 	case !e.isProvablyUndone(), e.step.booked() > 0, w.mayHaveBeenRepeated(e), e.isForgotten:
 		return no
 	case e.wasCollectedInDoubt, e.waitsForRelease(): // it may have left no record, and the earlier attempt then needs attention instead
@@ -99,6 +102,7 @@ func (e *effect) waitsForRelease() bool {
 }
 
 // mayHaveBeenRepeated reports whether a gap in the history may contain a retry or a repayment of e.
+// Such a step is not listed ("Steps that are not done" in specification section 6).
 func (w *world) mayHaveBeenRepeated(e *effect) bool {
 	return e.prepared < w.rules.gapDeclared && w.isCollected(e) // before that, the advice reports it
 }
@@ -182,13 +186,15 @@ func (w *world) listUnaccounted() {
 }
 
 // isAccountedFor reports whether a step is paid, was refused by a person or a rule, or waits for a
-// person.
+// person. The list omits all of those ("Steps that are not done" in specification section 6), and
+// the steps that were collected before log format 5 ("Differences in formats 1 to 4" in the
+// specification).
 func (w *world) isAccountedFor(s *step) bool {
 	e := s.latest()
 	isBelievedPaid := e.outcome == events.OutcomeSucceeded && e.released == 0 // the ledger has not heard otherwise
 	isCharged := s.booked() > 0                                               // perhaps by an operator's mistake, and for an earlier attempt
 	isOpen := w.isIn(wire.StatePrepared)(e) || w.isIn(wire.StatePermitted)(e)
-	// Such a duplicate has taken the key, so the specification lists neither it nor the earlier steps.
+	// Such a duplicate has taken the key, so neither it nor an earlier step is listed.
 	hasTakenKey := slices.ContainsFunc(s.attempts, func(a *effect) bool { return a.admitted != 0 })
 	isStoppedDuplicate := hasTakenKey && e.reason == events.ReasonDuplicate
 	isDecided := e.isRefused() || e.isCorrected || w.isCalledOff(e) || isStoppedDuplicate

@@ -75,6 +75,8 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		if e.isCorrected {
 			w.violate("X23", "%v is claimed, want it stopped by its correction", e)
 		}
+		// Older attempts were made in spite of that ("Differences in formats 1 to 6" in the
+		// specification).
 		if w.hasLostToken(e) && w.format() >= 7 && e.step.attempts[0].format >= 7 {
 			w.violate("X6", "the ledger's own attempt %v is claimed although its token was removed", e)
 		}

@@ -62,7 +62,8 @@ func (r *rules) pacingOf(e *effect) (perMinute, holdAfter int) {
 }
 
 // checkRate compares a departure with the one before it. A slow node can delay the earlier one
-// until its timeout, and can hold a payment that got its turn before the rate changed.
+// until its timeout, and can hold a payment that got its turn before the rate changed ("Pacing" in
+// specification section 8).
 func (w *world) checkRate(d *departure) {
 	perMinute, _ := w.rules.pacingOf(d.effect)
 	if perMinute == 0 || d.isResubmission {
@@ -95,7 +96,8 @@ func (w *world) noteResult(e *effect, isFailure bool) {
 
 func (p *pacing) endHold() { p.holds = nil }
 
-// checkHold checks that the claims slow down while the sends keep failing.
+// checkHold checks that the claims slow down while the sends keep failing. Untried resources have
+// their own schedule ("Holds" in specification section 8).
 func (w *world) checkHold(e *effect, at time.Time) {
 	p := w.holdOf(int(e.version))
 	if _, holdAfter := w.rules.pacingOf(e); holdAfter == 0 || p.failures < holdAfter {

@@ -61,7 +61,8 @@ type denial struct {
 
 func (w *world) recordDenial(r *published, refusal *wire.Error) {
 	s := r.step
-	isRefused := s.task.hasBeenClosed() || w.hasRunEnded(s) || s.wasSentElsewhere() || s.lostTask > 0 || s.producer.isGone
+	// These denials are decisions ("What needs attention" in specification section 6).
+	isRefused := w.endedRuns[*s.request.RunID] == events.RunOutcomeCancelled || s.wasSentElsewhere() || s.producer.isGone
 	w.denials = append(w.denials, &denial{step: s, isOwed: !isRefused && w.format() >= 6, Denial: wire.Denial{
 		Time: events.InstantOf(w.now()), QueuedAt: r.Since, Tenant: tenant, Principal: s.producer.name, Operation: s.request.Operation,
 		RunID: *s.request.RunID, CausalID: *s.request.CausalID, Code: refusal.Code, Field: refusal.Field}})
@@ -174,7 +175,8 @@ func (w *world) serve(q *queue) {
 	}
 }
 
-// isDecidedUnderPauses reports whether the current pauses let the queue decide a `keep_trying` request for s.
+// isDecidedUnderPauses reports whether the current pauses let the queue decide a `keep_trying`
+// request for s ("Pauses" in specification section 8).
 func (w *world) isDecidedUnderPauses(s *step) bool {
 	isWide := slices.Contains(w.rules.pauses, wire.PauseScope{}) || slices.Contains(w.rules.pauses, wire.PauseScope{Principal: s.producer.name})
 	return w.format() >= 8 && !isWide

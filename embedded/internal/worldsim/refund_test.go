@@ -129,12 +129,14 @@ func (w *world) checkLeavingRefund(d *departure) {
 	if p.isRevised {
 		w.violate("X8", "%v left although its payment %v had been contradicted or corrected", d, p)
 	}
-	// The ledger has to believe an operator, and the former format kept the estimate of a job's cost.
+	// The ledger has to believe an operator ("Operator settlement" in specification section 9), and
+	// a job kept its estimated cost ("Differences in formats 1 to 3" in the specification).
 	if p.lowestStated != nil || p.predatesUpgrade {
 		return
 	}
-	// A replacement shares its key with an attempt that the service denied having performed. Without a
-	// stated cost, nothing shows which of the two a success belongs to.
+	// A replacement shares its key with an attempt that the service denied having performed.
+	// Without a stated cost, nothing shows which of the two a success belongs to ("Replacements" in
+	// specification section 5).
 	denied := filter(p.step.charges, func(c *charge) bool { return c.effect != p && c.effect.key == p.key && c.effect.isProvenUnsent })
 	if len(denied) > 0 && !w.traits.contract.statesCost {
 		return

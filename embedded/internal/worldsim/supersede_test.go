@@ -106,7 +106,9 @@ func (w *world) queueCorrection() {
 	w.enqueue(published{step: s, correctedAmount: amount, QueuedRequest: ledger.QueuedRequest{Request: s.correction(w.namedAttempt(s), amount)}})
 }
 
-// logStops does what the intake does with the requests that it has read, and has not applied.
+// logStops does what the intake does with the requests that it has read, and has not applied. Of
+// several corrections, only the last has to stop the step ("Corrections that cannot be applied at
+// once" in specification section 5).
 func (w *world) logStops(read []*published) {
 	for _, r := range filter(read, (*published).isCorrection) {
 		e := r.step.latest()

@@ -98,9 +98,22 @@ func (w *world) followRemedy(item report, v *wire.Effect) {
 		if !e.step.hasPendingCharge() && e.backlogged == 0 { // the operator looks it up on the service's dashboard
 			w.repair(e)
 		}
+	case item.Cause == wire.AttentionInDoubt && e.isSettledInDoubt && v.Verdict.Remedy(wire.EffectCorrect, false) != nil:
+		if !e.step.hasPendingCharge() && e.backlogged == 0 {
+			w.releaseUnlessPaid(e)
+		}
 	case v.Verdict.Remedy(wire.EffectRetry, false) != nil && w.retryAsOperator(e):
 	case v.Verdict.Remedy(wire.EffectRetry, true) != nil && w.reissueListed(e):
 	case v.Attention.NoDismissal == "" && !w.strays(0.7):
+		w.dismiss(e)
+	}
+}
+
+// releaseUnlessPaid ends the doubt about a resubmission with the service's records.
+func (w *world) releaseUnlessPaid(e *effect) {
+	if e.taken() == 0 {
+		w.correctTruthfully(e)
+	} else {
 		w.dismiss(e)
 	}
 }
@@ -146,12 +159,17 @@ func (w *world) dismiss(e *effect) {
 		latest.isStandInDismissed = true
 	}
 	w.countIf(w.isCollected(e), collectedDismissed)
-	if w.hasAmpleRoom && w.isStillGood(e) && !e.isSettledInDoubt {
+	// Only the release of a business key ends the doubt about a resubmission ("Retries" in
+	// specification section 5).
+	staysInDoubt := e.isSettledInDoubt && !e.hasKey
+	if w.hasAmpleRoom && w.isStillGood(e) && !staysInDoubt {
 		w.violate("X20", "%v (%s) had to be given up, want a remedy that pays it", e, e.reason)
 	}
 }
 
-// isStillGood reports whether e is the only request for its invoice, and nothing but bad luck has stopped it.
+// isStillGood reports whether e is the only request for its invoice, and nothing but bad luck has
+// stopped it. An operator may be unable to continue any other step ("Retries by an operator" in
+// specification section 5).
 func (w *world) isStillGood(e *effect) bool {
 	s := e.step
 	hasRival := slices.ContainsFunc(w.steps, func(other *step) bool { return other != s && other.invoice == s.invoice })

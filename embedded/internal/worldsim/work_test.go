@@ -38,7 +38,9 @@ func (w *world) confirmsReason(e *effect, at time.Time) bool {
 	case events.ReasonReissued:
 		return e.wasReissued
 	case events.ReasonTokenRemoved:
-		hasLeftWithUser := e.format < 7 && e.token != "" && s.producer.isGone // for an older effect, any missing token counts
+		// For an older effect, any missing token counts ("Differences in formats 1 to 6" in the
+		// specification).
+		hasLeftWithUser := e.format < 7 && e.token != "" && s.producer.isGone
 		return w.hasLostToken(e) || hasLeftWithUser
 	case events.ReasonTaskClosed:
 		return e.hasLostTask() || s.producer.isGone || s.task.hasBeenClosed()
@@ -59,7 +61,7 @@ func (w *world) confirmsReason(e *effect, at time.Time) bool {
 			bound--
 		}
 		return !hasSecret || w.rules.secretChanged > s.attempts[bound].prepared || s.isShredded
-	case events.ReasonLimitExceeded:
+	case events.ReasonLimitExceeded: // see "Clock offset" in specification section 4
 		return w.setBack.Load() != 0
 	case events.ReasonConditionUnmet:
 		return s.invoice.isRefund() && s.invoice.payment.isRevised
@@ -123,8 +125,9 @@ func (w *world) finishWork() {
 	}
 }
 
-// settleRefusedKeys lets an operator settle a replacement as failed, so that the next one has a new key, if
-// the service remembers a failed or returned attempt that was wrongly settled as having had no effect.
+// settleRefusedKeys lets an operator settle a replacement as failed, so that the next one has a new
+// key, if the service remembers a failed or returned attempt that was wrongly settled as having had
+// no effect ("Replacements" in specification section 5).
 func (w *world) settleRefusedKeys() {
 	for _, e := range filter(w.effects, w.isIn(wire.StateUnknown)) {
 		if slices.ContainsFunc(e.step.charges, func(c *charge) bool {
@@ -152,7 +155,8 @@ func (s *step) isWanted() bool {
 	return !s.invoice.isRefund() && !s.isReplaced && !s.isStopped && !s.producer.isGone
 }
 
-// isPayable reports whether the advice for a step has to lead to a payment.
+// isPayable reports whether the advice for a step has to lead to a payment. It need not after a
+// decision, a later rival or a collection ("Advice" in specification section 6).
 func (w *world) isPayable(s *step) bool {
 	if !s.isWanted() || s.wasSentElsewhere() || w.hasRunEnded(s) || w.hasCollected(s.invoice) {
 		return false
@@ -163,14 +167,21 @@ func (w *world) isPayable(s *step) bool {
 	switch e := s.latest(); {
 	case e.reason == events.ReasonPolicyDenied, e.reason == events.ReasonDuplicate, w.isDeniedSince(e):
 		return false
-	case w.hasReportedStep(s.invoice): // the invoice is paid, and a repeat of that step reveals its business key
+	case w.hasReportedStep(s.invoice):
+		// The invoice is paid, and a repeat of that step reveals its business key ("Keys that were
+		// already sent" in specification section 16).
 		return false
-	case e.prepared < w.rules.gapDeclared: // the missing history may have paid the invoice
+	case e.prepared < w.rules.gapDeclared:
+		// The missing history may have paid the invoice ("Retries" in specification section 5).
 		return false
 	case e.reason == events.ReasonTaskClosed && slices.ContainsFunc(s.attempts, (*effect).wasWronglyRefused):
-		return false // somebody has decided against the retry, so the earlier attempt's release does not reopen the step
+		// Somebody has decided against the retry, so the earlier attempt's release does not reopen
+		// the step ("Corrections" in specification section 9).
+		return false
 	case slices.ContainsFunc(s.attempts, w.isRevisedWithoutKey):
-		return false // only a business key lets the ledger advise a repayment
+		// Only a business key let the ledger advise a repayment ("Differences in formats 1 to 6" in
+		// the specification).
+		return false
 	default:
 		return !slices.ContainsFunc(w.rivalsOf(e), func(other *effect) bool { return other.supersedes(e) })
 	}
@@ -188,7 +199,8 @@ func (e *effect) wasWronglyRefused() bool { return e.outcome == events.OutcomeNo
 
 func (w *world) isRevisedWithoutKey(e *effect) bool {
 	isGuarded := e.hasKey && w.rules.newest().unique.isDeclared
-	return e.isRevised && !isGuarded
+	canBeReopened := w.format() >= 7 && !e.wasClearedBeforeReopening
+	return e.isRevised && !isGuarded && !canBeReopened
 }
 
 func (w *world) isInvoicePaid(inv *invoice) bool {

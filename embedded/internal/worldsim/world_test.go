@@ -40,7 +40,8 @@
 //	X19 Every requested invoice that the service has not paid is underway, was refused by somebody,
 //	    or needs attention. Paid work needs none.
 //	X20 Without any producer, an operator who follows the remedies clears every item, and has to
-//	    give up no request that is still good, unless a resubmission has left its step in doubt.
+//	    give up no request that is still good, unless a resubmission has left a step without a
+//	    business key in doubt.
 //	X21 A producer's function starts again for a key only after it has ended, and it, an operator or
 //	    the service has stated that nothing was done. A secret wins at most one attempt.
 //	X22 Every unpaid key was refused or needs attention, and the next call pays it once that is resolved.
@@ -52,6 +53,8 @@
 //	    it also needs a window and a key that the service still has, and never ends a job.
 //	X26 With `keep_trying`, `auto`, a window and `retry`, the node finishes a lost request without a
 //	    person, in at most five further attempts.
+//
+// Each exception that a check allows is a limit of the specification, and its comment cites that.
 //
 // A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
 // The node's goroutines stop at a gate before every command and request, and the driver lets them
