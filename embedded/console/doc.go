@@ -34,4 +34,9 @@
 //	    hour. Like any session, it cannot sign a statement or register a passkey.
 //	C15 A page does not change while a passkey signs it. If a live update replaces the call that is
 //	    ready to sign, the page reports that, and briefly disables the button.
+//
+// Every list shows an effect's `charged` cost, its contradictions and whether they are open, its
+// latest correction, the amount that its completion released, `step_ended`, `unapplied` and
+// `token_id`. Every row has the effect's business key or, except for a tool call, its step. An
+// effect that ended without a charge shows its maximum cost, marked "not charged".
 package console

@@ -40,5 +40,8 @@
 // TestSearchFindsTheFaultsOfLogFormat6 and TestSearchFindsTheDeadEndsOfLogFormat7 require it to
 // find known faults.
 //
-// docs/verification.md describes the search of calls, and what the searches do not cover.
+// TestEveryShortHistoryOfCalls fails if a function can start while an earlier one runs, may have
+// paid, or has left work or a request behind.
+//
+// docs/verification.md says what the searches do not cover.
 package explorer

@@ -10,6 +10,9 @@ import (
 )
 
 // SelectTenant returns a command for the ledger's owner, whose commands otherwise act on the default tenant.
+//
+// `doctor` and notifications about a tenant's work thus add `--as TENANT/ROLE` to the commands that
+// they suggest.
 func SelectTenant(tenant events.Tenant, c hint.Command) hint.Command {
 	group, _, _ := strings.Cut(c.Name, " ")
 	needsNoUser := group == "policy" || group == "user"

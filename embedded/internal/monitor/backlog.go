@@ -99,6 +99,9 @@ const maxConcurrency = 1024
 
 // adviseOnConcurrency names the lowest value that leaves a fifth of the remaining time for making the change,
 // unless the newest version is already fast enough.
+//
+// The advice is for a backlog that is going to expire, and also names the file and the next
+// version.
 func (b *backlog) adviseOnConcurrency(s *aggregate.State, name events.OperationName, file string, now events.Instant) []adviceStep {
 	intervalWith := func(slots int) time.Duration { return b.interval * time.Duration(b.concurrency) / time.Duration(slots) }
 	if o := s.Operation(name, 0); o != nil && o.Contract.Concurrency > b.concurrency &&

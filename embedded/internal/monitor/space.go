@@ -110,6 +110,8 @@ func (v *View) describeLimitEnd(l Limit) string {
 }
 
 // adviseOnArchive returns a clause to follow the advice to raise the log's limit.
+//
+// It recommends `archive enable` only while that is estimated to fit.
 func (s Space) adviseOnArchive() string {
 	switch {
 	case s.IsArchivable:

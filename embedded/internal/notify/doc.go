@@ -20,4 +20,6 @@
 //	N8  Users' text is never interpreted as markup.
 //	N9  Steps that are dropped together produce one summary, with the total of their tenant.
 //	N10 The kind "attention" covers every item and finding that no other subscribed kind reports.
+//
+// A message of the kind `refused` or `unsent` has the step's recommended remedy.
 package notify

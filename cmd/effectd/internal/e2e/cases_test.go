@@ -19,7 +19,8 @@ import (
 )
 
 // A sharedCase is one of the conformance cases that the client libraries also run. The README next
-// to cases.json links to the format.
+// to cases.json links to the format. The runners check that the text gives the expected advice and
+// no other.
 type sharedCase struct {
 	Name        string     `json:"name"`
 	Ask         events.Raw `json:"ask"`

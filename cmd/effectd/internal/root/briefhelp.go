@@ -20,7 +20,8 @@ type briefCommand struct {
 }
 
 // briefGroups lists the commands of `effectd --help`, with the three users in the order of the
-// README. The help must fit on a screen of 24 lines, so a new command has to replace another.
+// README. The help must fit on a screen of 24 lines of 80 columns, so a new command has to replace
+// another.
 var briefGroups = []struct {
 	label    string
 	commands []briefCommand
