@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/events/tiertest"
 )
 
-// README.md states the bounds in this file, and their numbers of states.
+// doc.go states the bounds in this file, and their numbers of states.
 
 var (
 	noUnique         = configuration{name: "no unique"}

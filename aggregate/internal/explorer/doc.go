@@ -44,4 +44,59 @@
 // paid, or has left work or a request behind.
 //
 // docs/verification.md says what the searches do not cover.
+//
+// # Running and extending the searches
+//
+// Random runs miss faults that need several rare events on one invoice. The explorer therefore
+// tries every order of its moves on the real rules, up to a bound. A failure prints a shortest
+// history, and `-v` prints the numbers of states and situations.
+//
+//	go test -tags system -v ./aggregate/internal/explorer
+//
+// When the rules change:
+//
+//   - If you add a way to create, send or settle an attempt, add a row to the table in
+//     `moves_test.go`, `callmoves_test.go` or `stepmoves_test.go`. If you add a remedy or a
+//     prerequisite to the verdict, carry it out in `remedies_test.go`.
+//   - `bank_test.go` lists every reason for which a second payment is acceptable. Add one only if
+//     no evidence could have prevented the payment, and state that limit in the specification.
+//   - Likewise, `noteRead` lists when a refused correction may leave the old request in force, and
+//     `isLeftToProducer` when an operator alone may be unable to finish the work. Each exception
+//     cites its limit in the specification.
+//   - If a rule reads a new field, add the field to `fingerprint_test.go`. Otherwise the search
+//     merges states that differ.
+//
+// # Bounds of the searches
+//
+// In the search of one invoice, a "rare event" is a lost request or response, a denial, a repeated
+// webhook or a returned payment. A "change" is a new business key, the end of `within`, or a day
+// that passes with expiry and collection. Each number of states is the sum for five operations: one
+// without `unique`, two that refuse duplicates, with and without `within`, one that lets an
+// approver allow them, with `within`, and one with `keep_trying`. Retries come from the producer,
+// an operator or the ledger.
+//
+//	tier     attempts  rare events                 changes  states, about
+//	default  2         0, or 1 with `keep_trying`  0        1,700
+//	system   2         1                           1        50,000
+//	soak     2         2                           2
+//	soak     3         2                           0
+//
+// In the last row, the attempts are in at most two steps, with nothing between a claim and its
+// result.
+//
+// For `kind: caller`, the default tier has two attempts and one rare event or change. The soak tier
+// has two of each, or three attempts and one rare event.
+//
+// In the search of one step, a "rare event" is a second or unaffordable correction, a lost request
+// or response, a return, a stale list, a late revocation, or a request that is only prepared or has
+// its own expiry. A "change" is a pause, a policy that changes and changes back, a new version, a
+// removed token, an expired request, an expired or closed task with a second task and collection,
+// or a restore. No change follows a revocation.
+//
+//	tier     with keep_trying     with unique   across the upgrade  states, about
+//	default  3-0-0                2-0-0         2-0-0               1,400
+//	system   2-1-0, 2-0-1         3-0-0         3-0-0               16,000
+//	soak     2-1-1, 3-1-0, 3-0-1  2-1-0, 2-0-1  2-1-0, 2-0-1        320,000
+//
+// Each triple has the attempts, rare events and changes. The upgrade is the one from log format 6.
 package explorer

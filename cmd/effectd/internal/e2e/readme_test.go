@@ -466,7 +466,7 @@ func TestDocsHaveNoBrokenLinks(t *testing.T) {
 	t.Parallel()
 	files := listDocPages(t)
 	for _, pattern := range []string{
-		"*.md", ".github/*.md", "*/internal/*/README.md",
+		"*.md", ".github/*.md",
 		"events/client/*/README.md", "events/client/testdata/*/README.md",
 	} {
 		matches, err := filepath.Glob(filepath.Join(repoDir, pattern))
