@@ -447,7 +447,6 @@ func BenchmarkLoadOperations(b *testing.B) {
 			records[k] = v
 		}
 	})
-	w = nil
 	runtime.GC() // drop the cached contracts
 	runtime.GC()
 	var one, all time.Duration

@@ -49,8 +49,7 @@ func TestPayloadCanReferOnlyToVisibleEffects(t *testing.T) {
 	if p == nil || len(p.References) != 1 || p.References[0].Field != "charge" || p.References[0].Operation != "charge" || p.References[0].Outcome != events.OutcomeSucceeded {
 		t.Errorf("pending approval = %+v, want one reference to the succeeded charge", p)
 	}
-	var refusal *wire.Error
-	refusal = prepareRefund(rehearsal.Producer, "none", "01JZ8M6B7C8D9E0F1G2H3J4K5M").Refusal
+	refusal := prepareRefund(rehearsal.Producer, "none", "01JZ8M6B7C8D9E0F1G2H3J4K5M").Refusal
 	if refusal == nil || refusal.Field != "payload/charge" {
 		t.Errorf("refusal = %+v, want the field payload/charge", refusal)
 	}
