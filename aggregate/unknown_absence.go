@@ -325,6 +325,10 @@ func (s *State) isLateAbsence(e *Effect, r Result, isAboutJob bool) bool {
 	if kind == recordBeforeGap {
 		return e.State == wire.StateUnknown // otherwise the record may contradict the settlement
 	}
+	isOwnRecord := kind == plainAbsence && !r.showsNoRecord()
+	if isOwnRecord && e.Settled != nil && e.Settled.Evidence.Source == sourceOperator {
+		return false // it is too late to allow a retry, but it can show the operator's mistake
+	}
 	return kind != noAbsence
 }
 

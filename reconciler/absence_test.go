@@ -332,6 +332,21 @@ func TestLateAbsenceContradictsNothing(t *testing.T) {
 	}
 }
 
+// A slow query has found the attempt's own record, and an operator has since misread it as a payment.
+func TestLateFindingContradictsAnOperator(t *testing.T) {
+	for _, record := range []string{`"busy": true`, `"declined": true`, `"failed": true`} {
+		s := newLostRequest(t)
+		s.timeOut()
+		end := s.start(events.MethodQuery, respond(200, `{"id": "p1", `+record+`}`))
+		s.must(s.world.Settle(rehearsal.Operator, s.first, events.OutcomeSucceeded))
+		s.must(end)
+		if got := s.latest().OpenContradictions(); got != 1 {
+			t.Errorf("%s: %d open contradictions, want 1", record, got)
+		}
+		s.wantAttempts(1, wire.StateSettled)
+	}
+}
+
 func TestVerdictRecommendsOnlyWhatCanHelp(t *testing.T) {
 	const (
 		retried  = "outcome: no_effect, retry: true}\n"

@@ -100,6 +100,9 @@ func (w *world) checkBooks() {
 		case s.taken() == 0 && s.latest().isUnfinishedJob && s.hasWrittenOffAttemptWithKey():
 			// A failure that overtook the job's acceptance may have been that attempt's, and was
 			// not applied ("Replacements" in specification section 5).
+		case s.hasAmbiguousDecline():
+			// A query that an operator's settlement has overtaken may have found an earlier
+			// attempt's decline ("Queries" in specification section 9).
 		case slices.ContainsFunc(s.attempts, w.hasAlarm):
 			w.count(differenceAlarmed)
 		default:
@@ -206,6 +209,16 @@ func (w *world) checkUnpaidInvoices() {
 func (s *step) hasWrittenOffCharge() bool {
 	return slices.ContainsFunc(s.charges, func(c *charge) bool {
 		return c.status == statusPaid && c.effect.isWrittenOff && c.effect.outcome == events.OutcomeNoEffect
+	})
+}
+
+// hasAmbiguousDecline reports whether an operator has settled a declined attempt whose key had been
+// sent before.
+func (s *step) hasAmbiguousDecline() bool {
+	return slices.ContainsFunc(s.charges, func(c *charge) bool {
+		earlier := s.attempts[:slices.Index(s.attempts, c.effect)]
+		isShared := slices.ContainsFunc(earlier, func(e *effect) bool { return e.wasSent && e.key == c.effect.key })
+		return c.status == statusDeclined && c.effect.reason == events.ReasonOperatorEstablished && isShared
 	})
 }
 
