@@ -178,6 +178,13 @@ func (e *effect) isUndone() bool {
 	return e.released != 0 && e.releasedIn >= 5 && e.outcome == events.OutcomeSucceeded
 }
 
+// staysInDoubt reports whether nothing can end the doubt about a resubmission, because the attempt
+// holds no business key that an operator could release ("Retries" in specification section 5). In
+// log format 3, the late result had freed it ("Differences in formats 1 to 3" in the specification).
+func (e *effect) staysInDoubt() bool {
+	return e.isSettledInDoubt && e.outcome != events.OutcomeSucceeded && (!e.hasKey || e.endedIn < 4)
+}
+
 // taken returns the amount that the service has really taken for this attempt.
 func (e *effect) taken() (sum int64) {
 	for _, c := range e.step.charges {

@@ -159,10 +159,7 @@ func (w *world) dismiss(e *effect) {
 		latest.isStandInDismissed = true
 	}
 	w.countIf(w.isCollected(e), collectedDismissed)
-	// Only the release of a business key ends the doubt about a resubmission ("Retries" in
-	// specification section 5).
-	staysInDoubt := e.isSettledInDoubt && !e.hasKey
-	if w.hasAmpleRoom && w.isStillGood(e) && !staysInDoubt {
+	if w.hasAmpleRoom && w.isStillGood(e) && !e.staysInDoubt() {
 		w.violate("X20", "%v (%s) had to be given up, want a remedy that pays it", e, e.reason)
 	}
 }

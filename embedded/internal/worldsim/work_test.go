@@ -165,7 +165,7 @@ func (w *world) isPayable(s *step) bool {
 		return true
 	}
 	switch e := s.latest(); {
-	case e.reason == events.ReasonPolicyDenied, e.reason == events.ReasonDuplicate, w.isDeniedSince(e):
+	case e.reason == events.ReasonPolicyDenied, e.reason == events.ReasonDuplicate, w.isDeniedSince(e), e.staysInDoubt():
 		return false
 	case w.hasReportedStep(s.invoice):
 		// The invoice is paid, and a repeat of that step reveals its business key ("Keys that were
