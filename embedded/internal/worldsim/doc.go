@@ -54,8 +54,6 @@
 //	X26 With `keep_trying`, `auto`, a window and `retry`, the node finishes a lost request without a
 //	    person, in at most five further attempts.
 //
-// Each exception that a check allows is a limit of the specification, and its comment cites that.
-//
 // A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
 // The node's goroutines stop at a gate before every command and request, and the driver lets them
 // through one at a time.
