@@ -1,4 +1,4 @@
-"""The conformance cases that all clients share. The README next to cases.json links to the format."""
+"""The conformance cases that all clients share. The README beside them links to the format."""
 
 import json
 from datetime import datetime
