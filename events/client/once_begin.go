@@ -22,7 +22,7 @@ func (o *onceCall) begin(ctx context.Context, seen beginHistory) error {
 	for pause := minBackoff; ctx.Err() == nil; pause = min(2*pause, maxPollInterval) {
 		refusal, err := o.exchange(ctx, wire.EffectBegin, &o.request)
 		if errors.Is(err, ErrNoAnswer) {
-			return fmt.Errorf("nothing was run, but the key may have been claimed; try again with the same key: %w", err)
+			return fmt.Errorf("nothing was run, but the key may have been claimed; try again with the same key; the last try failed with: %w", err)
 		}
 		if err != nil {
 			return err

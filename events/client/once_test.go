@@ -193,6 +193,21 @@ func TestOnceWithoutNode(t *testing.T) {
 			t.Errorf("error = %v, want ErrNoAnswer", err)
 		}
 	})
+	t.Run("refused after a try that may have claimed the key", func(t *testing.T) {
+		tiertest.Bubble(t, func(t *testing.T) {
+			code := wire.CommitUnknown
+			refusing := newFakeClient(0, func(*nats.Msg) []*nats.Msg {
+				reply := fmt.Sprintf(`{"error":{"code":%q,"message":"nothing was written"}}`, code)
+				code = wire.LedgerUnavailable
+				return newReplyMessages(reply)
+			})
+			_, err := Once(t.Context(), "mail", "k", nil, valueOf(1), func(o *onceCall) { o.client = refusing })
+			ofCall, ofLastTry, _ := strings.Cut(fmt.Sprint(err), "the last try")
+			if !errors.Is(err, ErrNoAnswer) || !strings.Contains(ofCall, "may have been claimed") || !strings.Contains(ofLastTry, "nothing was written") {
+				t.Errorf("error = %v, want ErrNoAnswer, which says only of the last try that nothing was written", err)
+			}
+		})
+	})
 	for isExpected, patience := range map[bool]time.Duration{false: absencePatience, true: outagePatience} {
 		tiertest.Bubble(t, func(t *testing.T) {
 			start, node := time.Now(), &discoveredNode{client: newFakeClient(time.Hour, nil)}

@@ -297,7 +297,7 @@ func (sc *stepCall) classifyFailure(err error) error {
 		return fmt.Errorf("%s: %w", sc.describeStep(), wrapWithSentinel(ErrUnreachable, err))
 	case sc.maybeProcessed || errors.Is(err, ErrNoAnswer):
 		return fmt.Errorf("%s: the action may have been done; retry with the same run and step, and do not change "+
-			"the request: %w", sc.describeStep(), wrapWithSentinel(ErrNoAnswer, err))
+			"the request; the last try failed with: %w", sc.describeStep(), wrapWithSentinel(ErrNoAnswer, err))
 	case errors.Is(err, ErrDenied):
 		return fmt.Errorf("%s: this call had no effect: %w", sc.describeStep(), err)
 	}

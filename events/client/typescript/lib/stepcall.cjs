@@ -197,7 +197,7 @@ class StepCall {
   #fail(cause = this.#lastError ?? this.#until.signal.reason) {
     const why = cause instanceof Error ? cause.message : String(cause);
     if (!this.#submits) throw new NoAnswer(`cannot read the state of the effect: ${why}`, { cause });
-    if (this.#served) throw new NoAnswer(`no result was received, so the action may have been done; retry with the same run and step, and do not change the request (${why})`, { cause });
+    if (this.#served) throw new NoAnswer(`no result was received, so the action may have been done; retry with the same run and step, and do not change the request; the last try failed with: ${why}`, { cause });
     throw new Unreachable(`nothing was done, because no node processed the request: ${why}`, { cause });
   }
 }

@@ -239,7 +239,7 @@ class _StepCall:
             retry = f"get a new token (effectd user token NAME), then {retry}"
         if self.maybe_processed:
             return NoAnswer(
-                f"{label}: the action may have been done; {retry}, never with different ones: "
-                f"{cause}"
+                f"{label}: the action may have been done; {retry}, never with different ones; "
+                f"the last try failed with: {cause}"
             )
         return kind(f"{label}: this call had no effect; {retry}: {cause}")

@@ -121,7 +121,7 @@ class Begin {
    */
   #noDecision(cause, mayBeGranted) {
     const { label } = this.#call;
-    if (mayBeGranted) return new NoAnswer(`${label} was not run by this call, but its key may be claimed; call again later with the same key (${cause.message})`, { cause });
+    if (mayBeGranted) return new NoAnswer(`${label} was not run by this call, but its key may be claimed; call again later with the same key; the last try failed with: ${cause.message}`, { cause });
     return new Unreachable(`${label} was not run: ${cause.message}. ${this.#isReached ? "Call again later with the same key" : startNode}`, { cause });
   }
 

@@ -180,12 +180,13 @@ class Claim:
         deadline = outage if is_patient else absent
         if is_transient(error) and deadline.left() > 0:
             return self._pause(deadline)
-        problem = f"{self._label}: this call did not run the function: {error}"
+        not_run = f"{self._label}: this call did not run the function"
         if self._was_lost:
             raise NoAnswer(
-                f"{problem}; the key may have been claimed, and would then become unknown. "
-                "Call again with the same key"
+                f"{not_run}, but the key may have been claimed, and would then become unknown. "
+                f"Call again with the same key; the last try failed with: {error}"
             )
+        problem = f"{not_run}: {error}"
         if isinstance(error, Denied):
             raise Denied(problem)
         if is_expected:
