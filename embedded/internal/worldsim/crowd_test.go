@@ -33,6 +33,8 @@ const (
 	crowdSize    = 100
 	crowdDay     = 150 * time.Second
 	allowedLoops = 10
+	// sendsPerResource is the concurrency of each resource, in a plot that limits it.
+	sendsPerResource = 4
 	// A busy day begins with a backlog of healthy work, whose answers keep the version from being held.
 	busyCustomers, busyBacklog = 4, 40
 	// coveringCrowds is the number of consecutive seeds in which every situation occurs.
@@ -181,7 +183,7 @@ type message struct {
 func runCrowd(t *testing.T, p crowdPlot, day func(*crowd)) {
 	settings := shopSettings{stopsCleanly: p.stopsCleanly, pay: fmt.Sprintln("concurrency:", p.slots)}
 	if p.perResource {
-		settings.pay += "per_resource: {concurrency: 4}"
+		settings.pay += fmt.Sprintf("per_resource: {concurrency: %d}", sendsPerResource)
 	}
 	runShop(t, settings, neighbor{}, func(s *shop) {
 		c := &crowd{shop: s, crowdPlot: p}

@@ -174,6 +174,24 @@ func (c *crowd) lostProbeCost() time.Duration {
 	return cost
 }
 
+// loopCost returns how long the loop can hold up the queue, beyond the one send in noticeableDelay. Its
+// oldest request is tried again within a second, and is denied only once the budget is spent ("Quotas"
+// in specification section 12).
+func (c *crowd) loopCost() time.Duration {
+	switch c.loopsPast {
+	case "":
+		return 0
+	case "limits":
+		return time.Second
+	}
+	atOnce := c.slots
+	if c.perResource {
+		atOnce = sendsPerResource
+	}
+	laterRounds := (allowedLoops - 1) / atOnce
+	return time.Duration(laterRounds)*serviceLatency + time.Second
+}
+
 // judgeHealthyWork checks invariant B2. The first failures look like an outage, and can hold the
 // version twice. A test of the version can also meet a customer who has not failed yet, but not
 // many in a row ("Holds" in specification section 8).
@@ -187,10 +205,7 @@ func (c *crowd) judgeHealthyWork() {
 		firstHolds += 6*firstTestDelay + 2*c.failureTakes()
 	}
 	calmAt := c.allHeldAt().Add(c.failureTakes() + backlog + noticeableDelay)
-	whileHeld := noticeableDelay
-	if c.loopsPast != "" {
-		whileHeld += time.Second // until the intake tries the loop's request again, and sees the one behind it
-	}
+	whileHeld := noticeableDelay + c.loopCost()
 	late := map[string][]time.Duration{}
 	for _, m := range c.messages {
 		phase, allowed := "before the failing customers were held", firstHolds
