@@ -45,6 +45,7 @@ type agingSite struct {
 
 	backup, archive string
 	backupEvery     time.Duration
+	archiveKeep     time.Duration
 	payloadBytes    string
 	limitSettings   string
 	settings        string // further lines of effectd.yaml
@@ -246,7 +247,7 @@ func (s *agingSite) configureNode(payloadKeep time.Duration, flags ...string) []
 tls: {cert: %s, key: %s}
 backup: %s
 limits: {%s}
-archive: {dir: %q, keep: 0s}
+archive: {dir: %q, keep: %s}
 notify: {url: %q}
 backup_every: %s
 payload_keep: %s
@@ -258,7 +259,8 @@ response_bytes: 4MiB
 feed_bytes: 1MiB
 denial_bytes: 1MiB
 spool_bytes: 1MiB
-%s`, s.path("tls/server.pem"), s.path("tls/server.key"), s.backup, s.limitSettings, s.archive, s.receiver.URL, s.backupEvery, payloadKeep, s.payloadBytes, s.settings))
+%s`, s.path("tls/server.pem"), s.path("tls/server.key"), s.backup, s.limitSettings, s.archive, s.archiveKeep,
+		s.receiver.URL, s.backupEvery, payloadKeep, s.payloadBytes, s.settings))
 	if !slices.Contains(flags, "--nats") {
 		flags = append([]string{"--listen", "127.0.0.1:0"}, flags...)
 	}

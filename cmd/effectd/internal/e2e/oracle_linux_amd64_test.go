@@ -158,7 +158,7 @@ func (o *restoreOracle) workAndCrash() {
 	if o.storeURL == "" {
 		o.check(os.Chtimes(filepath.Join(o.backup, ".pruned"), o.now(), o.now()))
 	}
-	o.serveWithBackupEvery(oneDay)
+	o.serveWithoutBackups()
 	o.lost = append(o.lost, o.perform(6)...)
 	o.node.signalAndWait(o.T, syscall.SIGKILL)
 }
@@ -177,6 +177,14 @@ func (o *restoreOracle) serveWithBackupEvery(interval time.Duration) {
 	defer func(before time.Duration) { o.backupEvery = before }(o.backupEvery)
 	o.backupEvery = interval
 	o.serve(time.Hour)
+}
+
+// serveWithoutBackups starts a node that leaves its backup as it is. No entry may be due for archiving,
+// because the archiver first updates the backup.
+func (o *restoreOracle) serveWithoutBackups() {
+	defer func(before time.Duration) { o.archiveKeep = before }(o.archiveKeep)
+	o.archiveKeep = 3650 * oneDay
+	o.serveWithBackupEvery(oneDay)
 }
 
 func (o *restoreOracle) queuePayments() {
@@ -239,7 +247,7 @@ func (o *restoreOracle) finishInto(data string) {
 func (o *restoreOracle) replaceRunningOriginal(program, data string) {
 	original, api := o.data, o.api
 	o.program = program
-	o.serveWithBackupEvery(oneDay)
+	o.serveWithoutBackups()
 	o.lost = append(o.lost, o.perform(3)...)
 	node := o.node
 
