@@ -69,11 +69,11 @@ func (s *State) mayBeEarlierFailure(e *Effect, r Result) bool {
 	})
 }
 
-// mayBeAboutEarlierKey reports whether the result of a query for the unknown effect e may describe an
+// mayBeAboutEarlierKey reports whether the result of a query for the effect e may describe an
 // attempt that has failed or was undone, because the query cannot tell the attempts apart.
 func (s *State) mayBeAboutEarlierKey(e *Effect, r Result) bool {
 	own := e.causalRecord()
-	if own.keyChanges() == 0 || e.Settled != nil || r.Outcome == events.OutcomeUnknown {
+	if own.keyChanges() == 0 || r.Outcome == events.OutcomeUnknown {
 		return false
 	}
 	if s.contract(&e.Prepared.Binding).Contract.Reconcile.IdentifiesAttempt() {
@@ -92,9 +92,10 @@ func (s *State) mayBeAboutEarlierKey(e *Effect, r Result) bool {
 	})
 }
 
-// withoutEarlierResult makes the result of a query inconclusive if it may be about another attempt.
+// withoutEarlierResult makes the result of a query for an unsettled effect inconclusive if it may be
+// about another attempt.
 func (s *State) withoutEarlierResult(e *Effect, c EndAttempt) Result {
-	if c.endsResubmission(e) || !s.mayBeAboutEarlierKey(e, c.Result) {
+	if e.Settled != nil || c.endsResubmission(e) || !s.mayBeAboutEarlierKey(e, c.Result) {
 		return c.Result
 	}
 	return c.Result.withoutProof("the result may be that of an earlier attempt of the step, because the query does not use the idempotency key")

@@ -330,12 +330,7 @@ func TestKeyIsHeldUntilEveryJobHasAResult(t *testing.T) {
 // The resubmission was declined, but the first request started a job.
 func TestJobOfFirstRequestContradictsDeclinedResubmission(t *testing.T) {
 	w := retryFixture{rehearsal.New(), t}
-	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.RetryingCharge().Text + `secrets: [HOOK]
-webhook:
-  verify: {scheme: stripe, secret: HOOK}
-  key: request.json.key
-  rules: [{when: request.json.pending, outcome: succeeded, means: accepted}]
-`)})
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.RetryingCharge().Text + acceptanceWebhook)})
 	id := w.lose(w.submit())
 	w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
 	declined := w.End(id, events.OutcomeFailed, false)

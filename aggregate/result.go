@@ -54,6 +54,8 @@ func (c Report) decide(tx *draft) *wire.Error {
 	passing := tx.s.trimInconclusive(c.Result).Evidence
 	known := e.hasEvidence(c.Result.Evidence) || e.hasEvidence(passing)
 	switch {
+	case c.Result.Outcome != events.OutcomeUnknown && e.State == wire.StateSettled:
+		tx.recordOvertakenResult(e, events.SystemActor, c.Result)
 	case c.Result.Outcome != events.OutcomeUnknown:
 		tx.settleWithEvidence(e, events.SystemActor, c.Result, settleOptions{late: e.State == wire.StateUnknown, auditIncomplete: c.AuditIncomplete})
 	case e.State == wire.StateDispatched && tx.s.isReadOnly(e):
@@ -159,6 +161,7 @@ func (e *Effect) hasEvidence(evidence events.Evidence) bool {
 	switch {
 	case e.Unknown != nil && e.Unknown.Evidence != nil && isSameEvidence(*e.Unknown.Evidence, evidence),
 		e.Settled != nil && isSameEvidence(e.Settled.Evidence, evidence),
+		e.Completion != nil && isSameEvidence(e.Completion.Evidence, evidence),
 		e.Corroborated != nil && isSameEvidence(e.Corroborated.Evidence, evidence):
 		return true
 	}

@@ -210,7 +210,7 @@ func (tx *draft) recordLateResult(e *Effect, c EndAttempt) {
 	case completing && tx.s.isCompletable(e) && c.Result.isFinal():
 		tx.complete(e, actor, c.Result, settleOptions{})
 	case e.State == wire.StateSettled:
-		tx.recordContradiction(e, actor, c.Result)
+		tx.recordOvertakenResult(e, actor, c.Result)
 	case e.State == wire.StateUnknown:
 		tx.settleWithEvidence(e, actor, c.Result, settleOptions{late: true})
 	case e.State == wire.StateDispatched && e.ID != c.EffectID:

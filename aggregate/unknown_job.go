@@ -70,6 +70,33 @@ func (tx *draft) complete(e *Effect, actor events.Actor, r Result, as settleOpti
 	tx.hasAdvanced = true
 }
 
+// recordOvertakenResult records the result of a send or an attempt, which other evidence has overtaken
+// by settling e. A success that agrees with an accepted job completes it, because the service may
+// never report that again. Any other result is only compared, because it may be older than the
+// acceptance.
+func (tx *draft) recordOvertakenResult(e *Effect, actor events.Actor, r Result) {
+	isSettledBySend := e.Settled.Reason == events.ReasonClassified && !e.Settled.Late // before any attempt
+	if isSettledBySend || !tx.s.isSuccessOfJob(e, r) {
+		tx.recordContradiction(e, actor, r)
+		return
+	}
+	r.Reason = events.ReasonReconciled // the only reason that a completion by the service can have
+	tx.complete(e, actor, r, settleOptions{})
+}
+
+// isSuccessOfJob reports whether r is a final success that agrees with e's accepted job. If the step
+// may have started several jobs, r must have a reference that only this job can have.
+func (s *State) isSuccessOfJob(e *Effect, r Result) bool {
+	if !e.Accepted() || !r.isFinal() || r.Outcome != events.OutcomeSucceeded || s.Format() < formatWithComparedValues {
+		return false
+	}
+	if e.hasEarlierRequest() && !isSameReference(r.ProviderRef, e.ProviderRef()) || s.mayBeAboutEarlierKey(e, r) {
+		return false
+	}
+	now := testimony{outcome: r.Outcome, providerRef: r.ProviderRef, stated: s.statedCost(r)}
+	return len(s.earlierTestimony(e, r).valueDifferences(now, e.hasEarlierRequest())) == 0
+}
+
 // additionalCost returns how much more a completed job costs than has already been charged for it.
 // Units that were not measured add nothing. If the measurement is invalid, the effect's maximum
 // cost is used instead.

@@ -2,6 +2,7 @@ package aggregate_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -142,5 +143,92 @@ func TestWebhookWithUndeclaredOutcomeIsRejected(t *testing.T) {
 	}
 	if first := a.Report().First; first == nil || first.Code != audit.ContractMismatch {
 		t.Errorf("the audit finds %v", first)
+	}
+}
+
+// acceptanceWebhook is the part of a contract that lets a webhook report an accepted job.
+const acceptanceWebhook = `secrets: [HOOK]
+webhook:
+  verify: {scheme: stripe, secret: HOOK}
+  key: request.json.key
+  rules: [{when: request.json.pending, outcome: succeeded, means: accepted}]
+`
+
+// overtake lets a webhook report the acceptance of "job_1" while an attempt of the given method is
+// running, or while the send is if there is no method. It returns the command with their result.
+func (w retryFixture) overtake(id events.EffectID, m events.Method, o events.Outcome, ref string, cents int64) aggregate.Command {
+	w.t.Helper()
+	if m != "" {
+		w.mustDo(w.Start(rehearsal.Operator, id, m))
+	}
+	w.deliver(id, acceptedJob1)
+	if m == "" {
+		report := w.Report(id, o, usdCents(cents))
+		report.Result.ProviderRef = ref
+		return report
+	}
+	end := w.End(id, o, false)
+	end.Result.ProviderRef, end.Result.Cost = ref, usdCents(cents)
+	return end
+}
+
+func TestOvertakenSuccessCompletesTheJob(t *testing.T) {
+	for _, m := range []events.Method{"", events.MethodQuery, events.MethodResubmitSameKey} {
+		for name, c := range map[string]struct {
+			outcome                     events.Outcome
+			ref                         string
+			cents                       int64
+			isCompleted, isContradicted bool
+		}{
+			"a cheaper success":   {events.OutcomeSucceeded, "job_1", 1, true, false},
+			"without a reference": {events.OutcomeSucceeded, "", 1, m != events.MethodResubmitSameKey, false},
+			"another reference":   {events.OutcomeSucceeded, "job_2", 1, false, true},
+			"above the maximum":   {events.OutcomeSucceeded, "job_1", 9000, false, true},
+			"a failure":           {events.OutcomeFailed, "job_1", 0, false, true},
+		} {
+			t.Run(name+"/"+string(m), func(t *testing.T) {
+				w := retryFixture{rehearsal.New(), t}
+				w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.RetryingCharge().Text + acceptanceWebhook)})
+				id := w.lose(w.submit())
+				late := w.overtake(id, m, c.outcome, c.ref, c.cents)
+				w.mustDo(late)
+				if e := w.State.Effect(id); e.Accepted() == c.isCompleted || (e.OpenContradictions() > 0) != c.isContradicted {
+					t.Errorf("completion = %v with %d contradictions, want completed: %t, contradicted: %t",
+						e.Completion, e.OpenContradictions(), c.isCompleted, c.isContradicted)
+				}
+				if c.isCompleted {
+					w.wantCharged(id, c.cents)
+				}
+				if d := w.Do(late); len(d.Events) > 0 {
+					t.Errorf("a second delivery logged %v, want nothing", d.Events)
+				}
+				checkAuditAndDigest(t, w.World)
+			})
+		}
+	}
+}
+
+// The query cannot tell the attempts apart, so it may have found the payment that was returned.
+func TestOvertakenSuccessOfAReturnedPaymentCompletesNothing(t *testing.T) {
+	w := newBillFixture(t)
+	text := strings.Replace(rehearsal.Bill(1).Text, "key=${idempotency_key}", "account=${payload.account}", 1)
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(text + acceptanceWebhook)})
+	first := w.report(w.submitAndClaim(1), events.OutcomeSucceeded, "job_1", 5).EffectID
+	w.release(first)
+	second := w.lose(w.mustDo(aggregate.RetryByOperator{Caller: rehearsal.Operator, EffectID: first, Replace: true}))
+	w.mustDo(w.overtake(second, events.MethodQuery, events.OutcomeSucceeded, "job_1", 1))
+	if e := w.State.Effect(second); !e.Accepted() {
+		t.Errorf("completion = %v, want none", e.Completion)
+	}
+}
+
+func TestSpooledCopyOfACompletionIsARepeat(t *testing.T) {
+	w := retryFixture{rehearsal.New(), t}
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.RetryingCharge().Text + acceptanceWebhook)})
+	report := w.overtake(w.lose(w.submit()), "", events.OutcomeSucceeded, "job_1", 1).(aggregate.Report)
+	w.mustDo(report)
+	report.AuditIncomplete = true
+	if d := mustSucceed(t, w.Do(report)); len(d.Events) > 0 {
+		t.Errorf("the spooled copy logged %v, want nothing", d.Events)
 	}
 }
