@@ -90,7 +90,10 @@ func (s *State) isSuccessOfJob(e *Effect, r Result) bool {
 	if !e.Accepted() || !r.isFinal() || r.Outcome != events.OutcomeSucceeded || s.Format() < formatWithComparedValues {
 		return false
 	}
-	if e.hasEarlierRequest() && !isSameReference(r.ProviderRef, e.ProviderRef()) || s.mayBeAboutEarlierKey(e, r) {
+	if e.hasEarlierRequest() && !isSameReference(r.ProviderRef, e.ProviderRef()) {
+		return false
+	}
+	if s.mayBeAboutEarlierKey(e, r) {
 		return false
 	}
 	now := testimony{outcome: r.Outcome, providerRef: r.ProviderRef, stated: s.statedCost(r)}

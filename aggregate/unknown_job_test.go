@@ -154,8 +154,8 @@ webhook:
   rules: [{when: request.json.pending, outcome: succeeded, means: accepted}]
 `
 
-// overtake lets a webhook report the acceptance of "job_1" while an attempt of the given method is
-// running, or while the send is if there is no method. It returns the command with their result.
+// overtake starts a reconciliation attempt, and delivers a webhook that accepts "job_1". It returns the
+// command that reports the attempt's late result. With an empty method, that is the original send's result.
 func (w retryFixture) overtake(id events.EffectID, m events.Method, o events.Outcome, ref string, cents int64) aggregate.Command {
 	w.t.Helper()
 	if m != "" {
