@@ -47,6 +47,7 @@ type testimony struct {
 	providerRef string
 	stated      events.Amounts // the cost that the evidence states
 	defaulted   events.Amounts // the cost that was assumed in the other units
+	corrected   events.Amounts // what a job's completion left charged, in the units that were corrected before it
 }
 
 // statedCost returns the valid amounts that r states. It returns nil before log format 4, which
@@ -63,7 +64,8 @@ func (s *State) statedCost(r Result) events.Amounts {
 }
 
 // earlierTestimony returns the evidence with which r is compared: the completion of a job if r is
-// final, and the settlement otherwise. Corrections are not evidence about the service.
+// final, and the settlement otherwise. Corrections are not evidence about the service, but a completion
+// without a cost takes over those that precede it.
 func (s *State) earlierTestimony(e *Effect, r Result) testimony {
 	ruleUnits := func(rule string) []events.Unit {
 		if op := s.contract(&e.Prepared.Binding); op != nil {
@@ -72,7 +74,8 @@ func (s *State) earlierTestimony(e *Effect, r Result) testimony {
 		return nil
 	}
 	d := e.Settled
-	was := testimony{d.Outcome, d.Means == events.MeansAccepted, cmp.Or(d.ProviderRef, e.corroboratedRef()), d.StatedCost, d.Cost}
+	was := testimony{outcome: d.Outcome, accepted: d.Means == events.MeansAccepted, providerRef: cmp.Or(d.ProviderRef, e.corroboratedRef()),
+		stated: d.StatedCost, defaulted: d.Cost}
 	if was.stated == nil && !d.CostInvalid { // settled before log format 4, or without a stated cost
 		was.stated = events.Amounts{}
 		for _, u := range ruleUnits(d.Evidence.Rule) {
@@ -87,12 +90,14 @@ func (s *State) earlierTestimony(e *Effect, r Result) testimony {
 		return was
 	}
 	if !r.isFinal() {
-		if r.ProviderRef == c.ProviderRef { // a late acceptance may use the reference of the result
-			was.providerRef = c.ProviderRef
+		// A late acceptance may use the reference of the result. Its estimate is then not compared either.
+		if isSameReference(r.ProviderRef, c.ProviderRef) && was.providerRef != "" && was.providerRef != c.ProviderRef {
+			was.providerRef, was.accepted = c.ProviderRef, false
 		}
 		return was
 	}
-	final := testimony{c.Outcome, false, cmp.Or(c.ProviderRef, was.providerRef), events.Amounts{}, events.Amounts{}}
+	final := testimony{outcome: c.Outcome, providerRef: cmp.Or(c.ProviderRef, was.providerRef), stated: events.Amounts{}, defaulted: events.Amounts{},
+		corrected: e.correctedCostAtCompletion()}
 	for _, amounts := range []events.Amounts{d.Cost, c.Cost} {
 		for u, amount := range amounts {
 			final.defaulted[u] += amount
@@ -105,8 +110,22 @@ func (s *State) earlierTestimony(e *Effect, r Result) testimony {
 	return final
 }
 
-// valueDifferences compares the provider reference and the cost of new evidence with was. A value
-// is compared only if both sides state it, except that a stated cost above a default differs too.
+// correctedCostAtCompletion returns what e's completion left charged, or the current charge if that is
+// higher, in the units that an operator had corrected while the job was running.
+func (e *Effect) correctedCostAtCompletion() events.Amounts {
+	cost := events.Amounts{}
+	for _, c := range e.Corrections {
+		if c.At <= e.Completion.At {
+			maps.Copy(cost, c.Cost)
+		}
+	}
+	for u := range cost {
+		cost[u] = max(cost[u]+e.Completion.Cost[u], e.currentCost()[u])
+	}
+	return cost
+}
+
+// valueDifferences compares the provider reference and the cost of new evidence with was.
 //
 // A job's acceptance can arrive after its result, and can have its own reference and an estimated
 // cost. Its reference is compared only if `retried` is set, because the step may then have started
@@ -117,23 +136,46 @@ func (was testimony) valueDifferences(now testimony, retried bool) (all []events
 		all = append(all, events.DiffersInProviderRef)
 	}
 	for u, amount := range now.stated {
-		if earlier, stated := was.stated[u]; !isLateAcceptance && (stated && amount != earlier || !stated && amount > was.defaulted[u]) {
+		if !isLateAcceptance && was.differsInCost(u, amount) {
 			return append(all, events.DiffersInCost)
 		}
 	}
 	return all
 }
 
-// differences returns the values in which r differs from the evidence for the settled effect e. It
-// returns nil if r agrees with that evidence or with an earlier contradiction.
-func (s *State) differences(e *Effect, r Result) (all []events.Difference) {
+// differsInCost reports whether a stated amount differs from the one that was stated earlier or, if there
+// is none, is above the one that was assumed. The default itself always agrees: an operator who corrected
+// it has overruled that amount, and the released audits accept no such contradiction.
+func (was testimony) differsInCost(u events.Unit, amount int64) bool {
+	if earlier, isStated := was.stated[u]; isStated {
+		return amount != earlier
+	}
+	if corrected, isCorrected := was.corrected[u]; isCorrected && amount < was.defaulted[u] {
+		return amount > corrected
+	}
+	return amount > was.defaulted[u]
+}
+
+// testimonyOf returns what r states.
+func (s *State) testimonyOf(r Result) testimony {
+	return testimony{outcome: r.Outcome, accepted: !r.isFinal(), providerRef: r.ProviderRef, stated: s.statedCost(r)}
+}
+
+// differencesFromOutcome returns the values in which r differs from e's settlement or completion.
+func (s *State) differencesFromOutcome(e *Effect, r Result) (all []events.Difference) {
 	if !e.isConsistentWith(r) || s.Format() >= formatWithComparedValues && e.isReversedBy(r) {
 		all = append(all, events.DiffersInOutcome)
 	}
-	now := testimony{outcome: r.Outcome, accepted: !r.isFinal(), providerRef: r.ProviderRef, stated: s.statedCost(r)}
 	if s.Format() >= formatWithComparedValues {
-		all = append(all, s.earlierTestimony(e, r).valueDifferences(now, e.hasEarlierRequest())...)
+		all = append(all, s.earlierTestimony(e, r).valueDifferences(s.testimonyOf(r), e.hasEarlierRequest())...)
 	}
+	return all
+}
+
+// differences returns the values in which r differs from the evidence for the settled effect e. It
+// returns nil if r agrees with that evidence or with an earlier contradiction.
+func (s *State) differences(e *Effect, r Result) []events.Difference {
+	now := s.testimonyOf(r)
 	for _, c := range e.Contradicted {
 		switch {
 		case c.Outcome != r.Outcome, c.Means == events.MeansAccepted && r.isFinal():
@@ -146,11 +188,11 @@ func (s *State) differences(e *Effect, r Result) (all []events.Difference) {
 			}
 		case c.ProviderRef == "" && c.Evidence.Source != sourceOperator && e.isDeniedBy(r):
 			// The earlier contradiction may have been about another request. This one names the payment.
-		case len(testimony{c.Outcome, c.Means == events.MeansAccepted, c.ProviderRef, c.StatedCost, e.Prepared.Binding.MaxCost}.valueDifferences(now, e.hasEarlierRequest())) == 0:
+		case len(recordedTestimony(c, e).valueDifferences(now, e.hasEarlierRequest())) == 0:
 			return nil
 		}
 	}
-	return all
+	return s.differencesFromOutcome(e, r)
 }
 
 // ReportsOtherJob reports whether r shows an accepted job under another provider reference than e's,
@@ -158,6 +200,12 @@ func (s *State) differences(e *Effect, r Result) (all []events.Difference) {
 // job can change.
 func (s *State) ReportsOtherJob(e *Effect, r Result) bool {
 	return e.Accepted() && r.Means == events.MeansAccepted && !s.isReadOnly(e) && slices.Contains(s.differences(e, r), events.DiffersInProviderRef)
+}
+
+// recordedTestimony returns what one of e's contradictions states.
+func recordedTestimony(c events.Contradicted, e *Effect) testimony {
+	return testimony{outcome: c.Outcome, accepted: c.Means == events.MeansAccepted, providerRef: c.ProviderRef, stated: c.StatedCost,
+		defaulted: e.Prepared.Binding.MaxCost}
 }
 
 // namedTestimony returns what a contradiction from before log format 4 states. Such an event has its
@@ -168,7 +216,7 @@ func namedTestimony(c events.Contradicted, e *Effect) testimony {
 		Cost        events.Amounts `json:"cost"`
 	}
 	_ = json.Unmarshal(c.Evidence.Named, &named) // a value that cannot be read counts as not stated
-	return testimony{c.Outcome, false, named.ProviderRef, named.Cost, e.Prepared.Binding.MaxCost}
+	return testimony{outcome: c.Outcome, providerRef: named.ProviderRef, stated: named.Cost, defaulted: e.Prepared.Binding.MaxCost}
 }
 
 // isReversedBy reports whether r denies a success that a contradiction proved under the same provider
@@ -208,11 +256,17 @@ func (tx *draft) recordContradiction(e *Effect, actor events.Actor, r Result) {
 	if tx.s.isReadOnly(e) {
 		return
 	}
-	d := events.Contradicted{Outcome: r.Outcome, Evidence: r.Evidence, Differs: tx.s.differences(e, r)}
-	if len(d.Differs) == 0 {
+	differs := tx.s.differences(e, r)
+	if len(differs) == 0 {
 		tx.corroborate(e, actor, r)
 		return
 	}
+	tx.contradict(e, actor, r, differs)
+}
+
+// contradict records that r differs from the earlier evidence for e in the given values.
+func (tx *draft) contradict(e *Effect, actor events.Actor, r Result, differs []events.Difference) {
+	d := events.Contradicted{Outcome: r.Outcome, Evidence: r.Evidence, Differs: differs}
 	cost := tx.s.provenCost(e, r, d.Differs)
 	if e.isUndone() && r.isFreeFailure(cost) {
 		return // the service agrees with the correction

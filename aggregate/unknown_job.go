@@ -66,8 +66,36 @@ func (tx *draft) complete(e *Effect, actor events.Actor, r Result, as settleOpti
 		completed.Statement, completed.Signature, completed.PublicKey = as.signed.Statement, as.signed.Signature, as.signed.PublicKey
 		completed.WebAuthn = as.signed.WebAuthn
 	}
-	tx.emitEffectEvent(e, actor, completed)
+	e = tx.emitEffectEvent(e, actor, completed)
 	tx.hasAdvanced = true
+	isSuccessByService := r.Outcome == events.OutcomeSucceeded && r.Reason != events.ReasonOperatorEstablished
+	if isSuccessByService && len(completed.StatedCost) > 0 {
+		tx.restateOtherPayment(e)
+	}
+}
+
+// restateOtherPayment follows a success that states its job's cost. That cost replaces e's whole charge,
+// also what was charged for a payment under another reference. So the latest report of such a payment is
+// recorded again, as if it had arrived after the completion, and reopens the alarm.
+func (tx *draft) restateOtherPayment(e *Effect) {
+	if e.hasLateJob() && !e.hasEarlierRequest() {
+		return // any report could be taken for that job's result, which is still to raise the alarm
+	}
+	isSeen := map[string]bool{e.Completion.ProviderRef: true} // only the latest report of a reference counts
+	for _, c := range slices.Backward(e.Contradicted) {
+		if c.Evidence.Source == sourceOperator || !slices.Contains(c.Differs, events.DiffersInProviderRef) || isSeen[c.ProviderRef] {
+			continue
+		}
+		r := Result{Outcome: c.Outcome, Means: c.Means, ProviderRef: c.ProviderRef, Cost: c.StatedCost, Evidence: c.Evidence}
+		if !r.isFinal() && e.hasReport(c.ProviderRef, false) {
+			continue // the acceptance has arrived after its result
+		}
+		isSeen[c.ProviderRef] = true
+		if cost, _, _ := chargedCost(e, r); !r.isFreeFailure(cost) {
+			tx.contradict(e, events.SystemActor, r, tx.s.differencesFromOutcome(e, r))
+			return
+		}
+	}
 }
 
 // recordOvertakenResult records the result of a send or an attempt, which other evidence has overtaken
@@ -75,7 +103,7 @@ func (tx *draft) complete(e *Effect, actor events.Actor, r Result, as settleOpti
 // never report that again. Any other result is only compared, because it may be older than the
 // acceptance.
 func (tx *draft) recordOvertakenResult(e *Effect, actor events.Actor, r Result) {
-	isSettledBySend := e.Settled.Reason == events.ReasonClassified && !e.Settled.Late // before any attempt
+	isSettledBySend := e.Settled.Reason == events.ReasonClassified && !e.Settled.Late // r is then about an earlier attempt, or a repeat
 	if isSettledBySend || !tx.s.isSuccessOfJob(e, r) {
 		tx.recordContradiction(e, actor, r)
 		return
@@ -93,11 +121,13 @@ func (s *State) isSuccessOfJob(e *Effect, r Result) bool {
 	if e.hasEarlierRequest() && !isSameReference(r.ProviderRef, e.ProviderRef()) {
 		return false
 	}
+	if len(e.Contradicted) > 0 {
+		return false
+	}
 	if s.mayBeAboutEarlierKey(e, r) {
 		return false
 	}
-	now := testimony{outcome: r.Outcome, providerRef: r.ProviderRef, stated: s.statedCost(r)}
-	return len(s.earlierTestimony(e, r).valueDifferences(now, e.hasEarlierRequest())) == 0
+	return len(s.differencesFromOutcome(e, r)) == 0
 }
 
 // additionalCost returns how much more a completed job costs than has already been charged for it.

@@ -1,6 +1,7 @@
 package aggregate_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -231,4 +232,221 @@ func TestSpooledCopyOfACompletionIsARepeat(t *testing.T) {
 	if d := mustSucceed(t, w.Do(report)); len(d.Events) > 0 {
 		t.Errorf("the spooled copy logged %v, want nothing", d.Events)
 	}
+}
+
+// costWebhook is like acceptanceWebhook, and also has rules for the results of a job.
+const costWebhook = `secrets: [HOOK]
+webhook:
+  verify: {scheme: stripe, secret: HOOK}
+  key: request.json.key
+  rules:
+    - {when: request.json.pending, outcome: succeeded, means: accepted}
+    - {when: request.json.paid, outcome: succeeded, cost: {usd_cents: request.json.amount}}
+    - {when: request.json.short, outcome: partial, cost: {usd_cents: request.json.amount}}
+    - {when: request.json.failed, outcome: failed, final: true, cost: {usd_cents: request.json.amount}}
+`
+
+// newJobFixture returns an unknown effect with a maximum of 100 cents, whose contract has costWebhook.
+func newJobFixture(t *testing.T) (retryFixture, events.EffectID) {
+	w := retryFixture{rehearsal.New(), t}
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.RetryingCharge().Text + costWebhook)})
+	id := w.lose(w.submit())
+	if most := w.State.Effect(id).Prepared.Binding.MaxCost["usd_cents"]; most != 100 {
+		t.Fatalf("the maximum is %d, want 100", most)
+	}
+	return w, id
+}
+
+func paid(ref string, cents int64) aggregate.Result {
+	return aggregate.Result{Outcome: events.OutcomeSucceeded, Means: events.MeansCompleted, ProviderRef: ref, Cost: usdCents(cents),
+		Evidence: events.Evidence{Detail: fmt.Sprintf("%s is paid with %d cents", ref, cents)}}
+}
+
+func (w retryFixture) wantAlarms(id events.EffectID, want int) {
+	w.t.Helper()
+	if got := w.State.Effect(id).OpenContradictions(); got != want {
+		w.t.Errorf("%d contradictions are open, want %d", got, want)
+	}
+}
+
+func TestOvertakenSuccessWithoutACostContradictsALaterFailure(t *testing.T) {
+	w, id := newJobFixture(t)
+	late := w.overtake(id, events.MethodQuery, events.OutcomeSucceeded, "job_1", 0).(aggregate.EndAttempt)
+	late.Result.Cost = nil
+	w.mustDo(late)
+	w.deliver(id, aggregate.Result{Outcome: events.OutcomeFailed, ProviderRef: "job_1", Cost: usdCents(0)})
+	w.wantCharged(id, 100)
+	w.wantAlarms(id, 1)
+	checkAuditAndDigest(t, w.World)
+}
+
+func TestOvertakenSuccessDoesNotLowerAContradictedCost(t *testing.T) {
+	w, id := newJobFixture(t)
+	late := w.overtake(id, events.MethodQuery, events.OutcomeSucceeded, "job_1", 30)
+	w.report(id, events.OutcomeSucceeded, "job_1", 150)
+	w.mustDo(late)
+	w.wantCharged(id, 150)
+	checkAuditAndDigest(t, w.World)
+}
+
+func TestCostOfAJobIsComparedWithAnEarlierCorrection(t *testing.T) {
+	for name, c := range map[string]struct {
+		corrected, reported, charged int64
+		isAfterCompletion            bool
+		alarms                       int
+	}{
+		"above the correction":        {corrected: 10, reported: 90, charged: 90, alarms: 1},
+		"as corrected":                {corrected: 10, reported: 10, charged: 10},
+		"below the correction":        {corrected: 10, reported: 5, charged: 10},
+		"the cost that was corrected": {corrected: 10, reported: 100, charged: 10},
+		"above a restored write-off":  {corrected: 0, reported: 150, charged: 150, alarms: 1},
+		"within a restored write-off": {corrected: 0, reported: 90, charged: 100},
+		"a correction at the end":     {corrected: 10, reported: 90, charged: 10, isAfterCompletion: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, id := newJobFixture(t)
+			w.deliver(id, acceptedJob1)
+			if !c.isAfterCompletion {
+				w.mustDo(w.Correct(rehearsal.Operator, id, usdCents(c.corrected), false))
+			}
+			w.mustDo(w.Start(rehearsal.Operator, id, events.MethodQuery))
+			w.mustDo(w.End(id, events.OutcomeSucceeded, false))
+			w.Tick(time.Second)
+			if c.isAfterCompletion {
+				w.mustDo(w.Correct(rehearsal.Operator, id, usdCents(c.corrected), false))
+			}
+			w.deliver(id, paid("job_1", c.reported))
+			w.deliver(id, paid("job_1", c.reported))
+			w.wantCharged(id, c.charged)
+			w.wantAlarms(id, c.alarms)
+			checkAuditAndDigest(t, w.World)
+		})
+	}
+}
+
+// The service ignores the idempotency key, so that a resubmission makes a second payment.
+func TestCompletionKeepsTheAlarmAndCostOfAnotherPayment(t *testing.T) {
+	for name, c := range map[string]struct{ other, own, charged int64 }{
+		"the other costs more":  {other: 150, own: 30, charged: 150},
+		"the other costs less":  {other: 20, own: 30, charged: 30},
+		"both cost the maximum": {other: 100, own: 100, charged: 100},
+		"nothing is returned":   {other: 20, own: 250, charged: 250},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, id := newJobFixture(t)
+			w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
+			w.deliver(id, acceptedJob1)
+			w.deliver(id, paid("job_2", c.other))
+			w.mustDo(w.Correct(rehearsal.Operator, id, usdCents(100+c.other), false))
+			w.wantAlarms(id, 0)
+			for range 2 {
+				w.deliver(id, paid("job_1", c.own))
+				w.deliver(id, paid("job_2", c.other))
+			}
+			if w.State.Effect(id).Accepted() {
+				t.Error("the job is not completed")
+			}
+			w.wantCharged(id, c.charged)
+			w.wantAlarms(id, 1)
+			checkAuditAndDigest(t, w.World)
+		})
+	}
+}
+
+func TestCostAsCorrectedAgainIsNoContradiction(t *testing.T) {
+	w, id := newJobFixture(t)
+	w.deliver(id, acceptedJob1)
+	w.mustDo(w.Correct(rehearsal.Operator, id, usdCents(10), false))
+	w.deliver(id, paidJob1)
+	w.Tick(time.Second)
+	w.mustDo(w.Correct(rehearsal.Operator, id, usdCents(50), false))
+	w.deliver(id, paid("job_1", 50))
+	w.wantAlarms(id, 0)
+}
+
+func TestCompletionRestatesOnlyAPaymentThatStands(t *testing.T) {
+	accepted := aggregate.Result{Outcome: events.OutcomeSucceeded, Means: events.MeansAccepted, ProviderRef: "job_2"}
+	partial := aggregate.Result{Outcome: events.OutcomePartial, ProviderRef: "job_2", Cost: usdCents(90)}
+	for name, c := range map[string]struct {
+		reports []aggregate.Result
+		charged int64
+		alarms  int
+	}{
+		"returned":                   {[]aggregate.Result{paid("job_2", 150), failedJob2}, 30, 0},
+		"accepted after its failure": {[]aggregate.Result{failedJob2, accepted}, 30, 0},
+		"before a returned one":      {[]aggregate.Result{paid("job_3", 120), paid("job_2", 150), failedJob2}, 120, 1},
+		"partial":                    {[]aggregate.Result{partial}, 90, 1},
+		"finished by an operator":    {[]aggregate.Result{accepted}, 30, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, id := newJobFixture(t)
+			w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
+			w.deliver(id, acceptedJob1)
+			for _, r := range c.reports {
+				w.deliver(id, r)
+			}
+			correct := w.Correct
+			if w.view(id).LateJob {
+				correct = w.FinishJob
+			}
+			w.mustDo(correct(rehearsal.Operator, id, usdCents(200), false))
+			w.deliver(id, paid("job_1", 30))
+			w.wantCharged(id, c.charged)
+			w.wantAlarms(id, c.alarms)
+			checkAuditAndDigest(t, w.World)
+		})
+	}
+}
+
+func TestCompletionDoesNotRestateTheJobsOwnReport(t *testing.T) {
+	w, id := newJobFixture(t)
+	w.mustDo(w.overtake(id, events.MethodQuery, events.OutcomeSucceeded, "job_1", 150))
+	w.mustDo(w.Correct(rehearsal.Operator, id, usdCents(30), false))
+	w.deliver(id, paid("result_9", 30))
+	w.wantCharged(id, 30)
+	w.wantAlarms(id, 0)
+}
+
+// Releases up to 0.9.0 recorded this acceptance as a contradiction in cost, and their audit rejected that.
+func TestLateAcceptanceWithTheResultsReference(t *testing.T) {
+	w, id := newJobFixture(t)
+	w.deliver(id, acceptedJob1)
+	w.deliver(id, paid("result_9", 30))
+	late := aggregate.Result{Outcome: events.OutcomeSucceeded, Means: events.MeansAccepted, ProviderRef: "result_9", Cost: usdCents(150)}
+	w.deliver(id, late)
+	w.wantCharged(id, 30)
+	w.wantAlarms(id, 0)
+
+	late.ProviderRef = "result_8"
+	w.deliver(id, late)
+	asReleased := strings.NewReplacer(`"result_8"`, `"result_9"`, `["provider_ref","cost"]`, `["cost"]`)
+	last := len(w.Entries) - 1
+	a := audit.New()
+	for _, entry := range w.Entries[:last] {
+		a.Body(entry.Body)
+	}
+	body := asReleased.Replace(string(w.Entries[last].Body))
+	if !strings.Contains(body, `["cost"]`) {
+		t.Fatalf("the entry has no contradiction in cost: %s", body)
+	}
+	a.Body([]byte(body))
+	if first := a.Report().First; first != nil {
+		t.Errorf("the audit finds %v", first)
+	}
+}
+
+func TestRestatedPaymentDoesNotEndAnotherJob(t *testing.T) {
+	w, id := newJobFixture(t)
+	w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
+	w.deliver(id, acceptedJob1)
+	w.deliver(id, aggregate.Result{Outcome: events.OutcomeSucceeded, Means: events.MeansAccepted, ProviderRef: "job_3"})
+	w.deliver(id, paid("job_2", 150))
+	mustSucceed(t, w.acknowledge(id))
+	w.deliver(id, paid("job_1", 30))
+	w.wantCharged(id, 150)
+	w.wantAlarms(id, 1)
+	if !w.view(id).LateJob {
+		t.Error("job_3 has ended, want it to be running")
+	}
+	checkAuditAndDigest(t, w.World)
 }

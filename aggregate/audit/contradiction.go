@@ -79,6 +79,9 @@ func (a *Audit) checkDifferences(e *effectRecord, d events.Contradicted) {
 	if !accepted && e.HasLateJob && !e.wasSentAgain() {
 		ref = was.ProviderRef // the result of the only job may have its own reference
 	}
+	if c := e.Completed; c != nil && accepted && d.ProviderRef == c.ProviderRef && !slices.Contains(d.Differs, events.DiffersInProviderRef) {
+		ref = c.ProviderRef // releases up to 0.9.0 compared the cost of a late acceptance that has the result's reference
+	}
 	// A job's acceptance can arrive after its result, with its own reference and an estimated cost.
 	isLateAcceptance := accepted && was.Means != events.MeansAccepted && was.Outcome != events.OutcomeNoEffect
 	isReordered := isLateAcceptance && (d.Evidence.Source == aggregate.SourceWebhook || was.Evidence.Source == aggregate.SourceWebhook)

@@ -261,9 +261,11 @@
     - guarantee: >-
         Evidence that differs in outcome, reference or cost is recorded and never changes the outcome. The effect is not
         collected until an operator has closed the alarm
-      code: [aggregate/evidence.go]
+      code: [aggregate/evidence.go, aggregate/unknown_job.go]
       tests:
         - aggregate.TestEvidenceThatDiffersIsAContradiction
+        - aggregate.TestCostOfAJobIsComparedWithAnEarlierCorrection
+        - aggregate.TestCompletionKeepsTheAlarmAndCostOfAnotherPayment
         - aggregate.TestSecondReferenceIsFoundAfterSettlementWithoutOne
         - aggregate.TestOpenContradictionIsNotCollected
 

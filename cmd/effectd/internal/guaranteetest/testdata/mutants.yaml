@@ -571,6 +571,20 @@ second reference is no contradiction:
   new: retried
   test: aggregate.TestEvidenceThatDiffersIsAContradiction
 
+cost above a job's correction is ignored:
+  guarantee: Evidence that differs in outcome, reference or cost
+  file: aggregate/evidence.go
+  old: return amount > corrected
+  new: return amount > corrected && false
+  test: aggregate.TestCostOfAJobIsComparedWithAnEarlierCorrection
+
+completion erases another payment:
+  guarantee: Evidence that differs in outcome, reference or cost
+  file: aggregate/unknown_job.go
+  old: isSuccessByService && len(completed.StatedCost) > 0
+  new: isSuccessByService && false
+  test: aggregate.TestCompletionKeepsTheAlarmAndCostOfAnotherPayment
+
 delayed correction is applied:
   guarantee: A cost falls only through
   file: aggregate/evidence_correct.go
