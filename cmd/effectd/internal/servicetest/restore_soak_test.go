@@ -28,8 +28,11 @@ import (
 )
 
 const (
-	backupURL      = "s3://private/backup"
-	maxMemoryBytes = 256 << 20
+	backupURL = "s3://private/backup"
+
+	// The limits in docs/operations/capacity.md.
+	maxMemoryBytes  = 256 << 20
+	maxRestoreBytes = 320 << 20
 )
 
 // A paidLedger is a running ledger with its backup and archive in object storage.
@@ -120,10 +123,10 @@ func (l *paidLedger) wantWorking(n *testNode, stride int) {
 	l.wantSends(l.paid + 5)
 }
 
-func (n *testNode) wantSmallPeak(what string, peak int64) {
+func (n *testNode) wantSmallPeak(what string, peak, limit int64) {
 	n.t.Helper()
-	if n.t.Logf("%s used %d MiB", what, peak>>20); peak > maxMemoryBytes {
-		n.t.Errorf("%s used %d MiB, want at most %d", what, peak>>20, maxMemoryBytes>>20)
+	if n.t.Logf("%s used %d MiB", what, peak>>20); peak > limit {
+		n.t.Errorf("%s used %d MiB, want at most %d", what, peak>>20, limit>>20)
 	}
 }
 
@@ -143,7 +146,7 @@ func TestRestoreOfLargeLedgerFromMinIO(t *testing.T) {
 	for range 10 {
 		l.payAndArchive(10_000)
 	}
-	l.wantSmallPeak("the original", l.readPeakMemory())
+	l.wantSmallPeak("the original", l.readPeakMemory(), maxMemoryBytes)
 	l.kill()
 	check(t, os.RemoveAll(l.dir))
 
@@ -161,7 +164,11 @@ func TestRestoreOfLargeLedgerFromMinIO(t *testing.T) {
 		if t.Logf("%v took %v", command, time.Since(began)); r.code != 0 {
 			t.Fatalf("effectd %v: exit code %d, want 0\n%s%s", command, r.code, r.stdout, r.stderr)
 		}
-		n.wantSmallPeak(strings.Join(command[:2], " "), r.peakMemory)
+		limit := int64(maxMemoryBytes)
+		if command[0] == "recover" {
+			limit = maxRestoreBytes
+		}
+		n.wantSmallPeak(strings.Join(command[:2], " "), r.peakMemory, limit)
 	}
 	began := time.Now()
 	n.serve()
@@ -169,7 +176,7 @@ func TestRestoreOfLargeLedgerFromMinIO(t *testing.T) {
 	l.wantWorking(n, 7)
 	n.mustRun("archive", "run", "--keep", "0s") // waits for the backup's new generation
 	n.mustRun("verify", "--from", backupURL)
-	n.wantSmallPeak("the restored node", n.readPeakMemory())
+	n.wantSmallPeak("the restored node", n.readPeakMemory(), maxMemoryBytes)
 }
 
 // startCluster starts three servers with the given output of nats-config, which has the store
