@@ -1,7 +1,6 @@
 package embedded
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -11,7 +10,6 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/archiver"
 	"github.com/effectd/effectd/embedded/internal/offline"
-	"github.com/effectd/effectd/events/wait"
 )
 
 func (n *Node) newArchiver() *archiver.Archiver {
@@ -25,9 +23,8 @@ func (n *Node) newArchiver() *archiver.Archiver {
 		CheckMarks:       n.marks.Check})
 }
 
-// feedTimeout is how long the archiver waits for the feed to catch up before reporting that the
-// feed is lagging.
-const feedTimeout = 10 * time.Second
+// feedPatience is how long the archiver waits for a feed that makes no progress.
+const feedPatience = 10 * time.Second
 
 // awaitFeedAndBackup blocks until the feed and this node's backup contain every entry up to head.
 func (n *Node) awaitFeedAndBackup(ctx context.Context, head aggregate.Head) error {
@@ -36,16 +33,11 @@ func (n *Node) awaitFeedAndBackup(ctx context.Context, head aggregate.Head) erro
 			return fmt.Errorf("the entries have not been backed up yet: %w", err)
 		}
 	}
-	for began := time.Now(); !n.dir.Options.NoFeed; {
-		s := n.feed.Status(ctx)
-		switch {
-		case s.Last >= head.Events:
-			return nil
-		case time.Since(began) > feedTimeout:
-			return fmt.Errorf("the entries have not been published to the feed yet: %s", cmp.Or(s.Reason, "the feed is still catching up"))
-		case !wait.For(ctx, 20*time.Millisecond):
-			return ctx.Err()
-		}
+	if n.dir.Options.NoFeed {
+		return nil
+	}
+	if err := n.feed.AwaitEvent(ctx, head.Events, feedPatience); err != nil {
+		return fmt.Errorf("the entries have not been published to the feed yet: %w", err)
 	}
 	return nil
 }

@@ -100,6 +100,7 @@ type Feed struct {
 	backoff     time.Duration          // Run's current retry delay
 	created     string                 // the epoch of the last stream that Run has created
 	search      *startSearch           // nil unless the stream is missing
+	measured    atomic.Uint64          // the number of entries that searches have measured
 }
 
 // New returns a new Feed. The connection nc must not be used for anything else, so that the feed's
@@ -290,4 +291,29 @@ func (f *Feed) Status(ctx context.Context) wire.Feed {
 	}
 	s.Behind = max(end, s.Last) - s.Last
 	return s
+}
+
+// AwaitEvent blocks until the stream has reached the event with the given number. A rebuild can take
+// any time, so it fails only once the feed has made no progress for the duration `patience`.
+func (f *Feed) AwaitEvent(ctx context.Context, number uint64, patience time.Duration) error {
+	var last, measured uint64
+	stalled := time.NewTimer(patience)
+	defer stalled.Stop()
+	for {
+		s := f.Status(ctx)
+		if s.Last >= number {
+			return nil
+		}
+		if s.Last > last || f.measured.Load() > measured {
+			last, measured = s.Last, f.measured.Load()
+			stalled.Reset(patience)
+		}
+		select {
+		case <-stalled.C:
+			return errors.New(cmp.Or(s.Reason, "the feed is not advancing"))
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(minPause):
+		}
+	}
 }

@@ -101,6 +101,7 @@ func (f *Feed) measureEntries(ctx context.Context, s *startSearch, from uint64) 
 		}
 		next += uint64(len(entries))
 	}
+	f.measured.Add(s.unread.Seq - before.Seq)
 	s.unread = before
 	for _, m := range slices.Backward(messages) {
 		if s.bytes > 0 && s.bytes+m.size > f.cfg.MaxBytes {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -188,5 +189,39 @@ func TestReplicatedFeedBeginsWithOldestEventThatFits(t *testing.T) {
 	first := s.awaitStatus(f, func(now wire.Feed) bool { return now.Last == s.end.Events }).First
 	if begun := s.streamInfo().Config.FirstSeq; begun > first || begun+10 < first {
 		t.Errorf("the stream began at event %d, want about %d", begun, first)
+	}
+}
+
+// A slowLog takes some time for each read.
+type slowLog struct {
+	archivedLog
+	delay time.Duration
+}
+
+func (l *slowLog) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
+	time.Sleep(l.delay)
+	return l.archivedLog.Read(ctx, from, limit)
+}
+
+// The search and the publishing each read 19 batches, which takes longer than the patience.
+func TestAwaitEventOutlastsARebuild(t *testing.T) {
+	tiertest.System(t)
+	s := newLongFixture(t)
+	s.cfg.MaxBytes = 64 << 20
+	s.source = &slowLog{archivedLog{Memory: s.log}, 200 * time.Millisecond}
+	f, _ := s.startFeed()
+	if err := f.AwaitEvent(t.Context(), s.cfg.End().Events, 3*time.Second); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestAwaitEventReportsAStall(t *testing.T) {
+	s := newLongFixture(t)
+	s.archive(1170, fs.ErrNotExist)
+	f, _ := s.startFeed()
+	s.awaitStatus(f, func(now wire.Feed) bool { return strings.Contains(now.Reason, eventlog.ErrArchive.Error()) })
+	err := f.AwaitEvent(t.Context(), s.cfg.End().Events, 100*time.Millisecond)
+	if err == nil || !strings.Contains(err.Error(), eventlog.ErrArchive.Error()) {
+		t.Errorf("error = %v, want the archive's", err)
 	}
 }
