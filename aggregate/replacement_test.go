@@ -268,10 +268,12 @@ func TestLateFailureOfAReplacedAttemptSettlesNothing(t *testing.T) {
 	request := submitCharge("pay")
 	request.Replaces = w.mustDo(w.Settle(rehearsal.Operator, w.lose(w.submit()), events.OutcomeNoEffect))
 	second := w.lose(w.mustDo(request))
-	w.deliver(second, failedJob2)
+	wantRefusal(t, w.Do(aggregate.ReportWebhook{EffectID: second, Result: failedJob2}), wire.LedgerUnavailable)
 	w.wantAdvice(second, wire.AdviceAskOperator)
 	w.deliver(second, paidJob1)
 	w.wantAdvice(second, wire.AdviceDone)
+	w.deliver(second, failedJob2)
+	w.wantAlarms(second, 1)
 }
 
 func TestQueryWithoutTheKeyMayFindTheReplacedAttempt(t *testing.T) {

@@ -322,7 +322,11 @@ func (c ReportWebhook) decide(tx *draft) *wire.Error {
 	isAmbiguous := tx.s.mayBeEarlierFailure(e, r) || e.cannotEndCall(r)
 	switch {
 	case r.Outcome == events.OutcomeUnknown:
-	case e.State == wire.StateUnknown && isAmbiguous: // the effect stays unknown
+	case e.State == wire.StateUnknown && isAmbiguous && !r.isFinal(): // the effect stays unknown
+	case e.State == wire.StateUnknown && isAmbiguous:
+		// No event can hold this failure yet. If it were dropped, a delayed report of the success that it
+		// has reversed would settle the effect without an alarm.
+		return wire.NewError(wire.LedgerUnavailable, "the effect's outcome is unknown, and this failure cannot settle it; deliver the webhook again")
 	case e.State == wire.StateDispatched && isAmbiguous, e.State == wire.StateDispatched && !r.isFinal():
 		// Have the service retry after the send has finished. The response to the send may also
 		// report the job's status, and recording the webhook first could make that response look

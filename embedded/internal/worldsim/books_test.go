@@ -97,9 +97,6 @@ func (w *world) checkBooks() {
 			// rule reads ("Replacements" in specification section 5).
 		case s.hasWrittenOffCharge() && !w.traits.contract.statesCost && !s.differsInOutcome() && s.hasSeveralAmounts():
 			// The same, for a request that an operator has wrongly settled as having had no effect.
-		case s.taken() == 0 && s.latest().isUnfinishedJob && s.hasWrittenOffAttemptWithKey():
-			// A failure that overtook the job's acceptance may have been that attempt's, and was
-			// not applied ("Replacements" in specification section 5).
 		case s.hasAmbiguousDecline():
 			// A query that an operator's settlement has overtaken may have found an earlier
 			// attempt's decline ("Queries" in specification section 9).
@@ -220,8 +217,4 @@ func (s *step) hasAmbiguousDecline() bool {
 		isShared := slices.ContainsFunc(earlier, func(e *effect) bool { return e.wasSent && e.key == c.effect.key })
 		return c.status == statusDeclined && c.effect.reason == events.ReasonOperatorEstablished && isShared
 	})
-}
-
-func (s *step) hasWrittenOffAttemptWithKey() bool {
-	return slices.ContainsFunc(s.attempts, func(e *effect) bool { return e.isWrittenOff && e != s.latest() && e.key == s.latest().key })
 }

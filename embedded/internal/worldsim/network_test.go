@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/embedded/internal/webhook"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // A fault is something that goes wrong with a probability that depends on the seed.
@@ -201,12 +203,17 @@ func (w *world) deliver(f fact, attempt int) {
 			isAccepted = reply.Code == http.StatusOK
 			if isAccepted {
 				w.noteEvidence(f)
+			} else if f.mayWaitForOutcome(w) {
+				f.hasWaited = true
 			}
 		})
 	})
 	w.after(redeliverAfter, func() {
 		switch {
 		case isAccepted:
+		case attempt == maxDeliveries && f.hasWaited:
+			// The service has given up on a failure that cannot be applied yet ("Replacements" in
+			// specification section 5).
 		case attempt == maxDeliveries:
 			w.violate("X3", "the node refused a webhook about %v %d times, want it accepted", f.charge, attempt)
 		default:
@@ -214,6 +221,12 @@ func (w *world) deliver(f fact, attempt int) {
 			w.deliver(f, attempt+1)
 		}
 	})
+}
+
+// mayWaitForOutcome reports whether f is a failure or a return for the key of an unknown attempt.
+func (f fact) mayWaitForOutcome(w *world) bool {
+	isFailure := f.status != statusPending && f.status != statusPaid
+	return isFailure && slices.ContainsFunc(w.effects, func(e *effect) bool { return e.key == f.charge.effect.key && w.isIn(wire.StateUnknown)(e) })
 }
 
 const (

@@ -71,10 +71,12 @@ type fact struct {
 	charge *charge
 	status status
 	body   []byte
+
+	hasWaited bool // its webhook was deferred while an attempt was unknown
 }
 
 func (c *charge) describe() fact {
-	return fact{c, c.status, events.CanonicalOf(map[string]any{"id": c.ref, "key": c.effect.key, "status": c.status, "amount": c.amount})}
+	return fact{charge: c, status: c.status, body: events.CanonicalOf(map[string]any{"id": c.ref, "key": c.effect.key, "status": c.status, "amount": c.amount})}
 }
 
 // A response is the service's response, and the fact that it contains, if any.
