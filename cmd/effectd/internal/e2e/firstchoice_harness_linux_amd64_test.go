@@ -264,7 +264,7 @@ func (x scene) readAttention() string {
 func (x scene) findItem() *printedItem {
 	heading := `(\d+ )?` + string(x.cause)
 	if x.cause == wire.AttentionRejected {
-		heading = `\d+ not done`
+		heading = `\d+ (not done|absent)`
 	}
 	if !x.hasNoOperation {
 		heading = x.name + "  " + heading

@@ -103,7 +103,7 @@ var troubles = []trouble{
 	{cause: "failed", stage: answered(http.StatusPaymentRequired), prepare: replaceRequest},
 	{cause: "rejected", stage: answered(http.StatusUnprocessableEntity), prepare: replaceRequest},
 	{cause: "rejected", name: "absent", rules: troubleQuery, stage: twoUnknown, recent: func(x scene) { x.operate("reconcile", "--all", "-o", x.name) },
-		says: "proved that it did not happen", prepare: scene.repair, follow: []string{"retry"}},
+		says: "the service had no record after the settling window", prepare: scene.repair, follow: []string{"retry"}},
 	{cause: "charged", rules: uniqueInvoice, stage: answered(http.StatusConflict), follow: []string{"correct"}},
 	{cause: "partial", stage: answered(http.StatusPartialContent), follow: []string{"dismiss"}},
 	{cause: "contradicted", stage: func(x scene) { x.reportPaid(x.send("a", http.StatusUnprocessableEntity)) }, follow: []string{"correct"},
