@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,13 +20,24 @@ type crowdedFeed struct {
 	server  *Server
 	auditor *userConn
 	created int
+	stopped atomic.Pointer[time.Time] // the time on the gate's clock, or nil while it runs
 }
 
 func newCrowdedFeed(t *testing.T) *crowdedFeed {
 	t.Helper()
 	s, people, _ := startWithAllRoles(t)
-	c := dialAs(t, s.ClientURL(), people['U'])
-	return &crowdedFeed{Stream: openFeed(t, c.Conn), t: t, server: s, auditor: c}
+	f := &crowdedFeed{t: t, server: s}
+	backendOf(s).authenticator.gate.Load().now = f.now // before the gate's first request
+	f.auditor = dialAs(t, s.ClientURL(), people['U'])
+	f.Stream = openFeed(t, f.auditor.Conn)
+	return f
+}
+
+func (f *crowdedFeed) now() time.Time {
+	if stopped := f.stopped.Load(); stopped != nil {
+		return *stopped
+	}
+	return time.Now()
 }
 
 func (f *crowdedFeed) add(c jetstream.ConsumerConfig) jetstream.Consumer {
@@ -38,7 +50,7 @@ func (f *crowdedFeed) add(c jetstream.ConsumerConfig) jetstream.Consumer {
 // consumers that this has deleted, in order.
 func (f *crowdedFeed) fillAt(now time.Time) (deleted []string) {
 	f.t.Helper()
-	backendOf(f.server).authenticator.gate.Load().now = func() time.Time { return now }
+	f.stopped.Store(&now)
 	before := listConsumers(f.t, f)
 	for range maxSharedConsumers + 1 {
 		f.created++

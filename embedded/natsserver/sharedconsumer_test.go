@@ -227,7 +227,9 @@ func TestSharedConsumersAreBounded(t *testing.T) {
 	if got.MaxAckPending != 10_000 || got.MaxWaiting != 512 || got.AckWait != 100*time.Millisecond {
 		t.Errorf("max_ack_pending, max_waiting, ack_wait = %d, %d, %v, want 10000, 512, 100ms", got.MaxAckPending, got.MaxWaiting, got.AckWait)
 	}
-	if n := len(backendOf(s).authenticator.gate.Load().routed); n != 100 {
+	gate := backendOf(s).authenticator.gate.Load()
+	gate.close() // its goroutine owns the routes
+	if n := len(gate.routed); n != 100 {
 		t.Errorf("consumers with a route = %d, want 100", n)
 	}
 }
