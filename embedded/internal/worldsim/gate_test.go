@@ -106,7 +106,24 @@ func (l gatedLedger) Do(ctx context.Context, who events.Actor, c aggregate.Comma
 		return ledger.Outcome{}, wire.NewError(wire.LedgerUnavailable, "nothing was written")
 	}
 	l.n.gate.post("", func() { l.n.w.commands[commandName(c)] = true })
-	return l.Ledger.Do(context.WithoutCancel(ctx), who, c)
+	outcome, err := l.Ledger.Do(context.WithoutCancel(ctx), who, c)
+	if !l.n.isStarting.Load() {
+		l.n.waitForReaders(ctx, name)
+	}
+	return outcome, err
+}
+
+// waitForReaders blocks a command's caller until the rest of the node is idle. Otherwise, the caller
+// would race with the goroutines that react to the command's entry. No time passes.
+func (n *node) waitForReaders(ctx context.Context, name string) {
+	turn := make(chan struct{})
+	n.gate.post(fmt.Sprint("reply to ", name, ctx.Value(callerKey{})), func() {
+		n.w.after(0, func() { close(turn) })
+	})
+	select {
+	case <-turn:
+	case <-n.gate.closed:
+	}
 }
 
 // A directLedger is the writer as the driver sees it.
