@@ -285,7 +285,8 @@ func TestWitnessDetectsDiskRollback(t *testing.T) {
 		t.Fatal(err)
 	}
 	node = serve(t, dir)
-	effectd(t, "receipt", submitCharge(t, dir, "2"), "--data", dir).want(t, 0)
+	// A passport waits for a head that covers the effect's last event. A receipt needs only the admission.
+	effectd(t, "export", "--effect", submitCharge(t, dir, "2"), "--data", dir).want(t, 0)
 	looks(0, "continues")
 	looks(0, "same")
 	effectd(t, "verify", "--data", dir, "--head", state).want(t, 0)
