@@ -127,7 +127,7 @@ var verbTable = []VerbSpec{
 	define[InclusionRequest, Inclusion](ProofInclusion, "proof.inclusion", byProducer|byApprover|byOperator|byAuditor,
 		"Prove that the events of an effect are in the log."),
 	define[ConsistencyRequest, Consistency](ProofConsistency, "proof.consistency", byOperator|byAuditor,
-		"Prove that the current log is an append-only extension of the log at an earlier signed head."),
+		"Prove that the latest signed head is an append-only extension of an earlier one."),
 	define[EmptyRequest, UsageReply](LedgerUsage, "ledger.usage", byOperator|byAuditor,
 		"Show which records the ledger retains, who owns them and how long they are kept."),
 	define[EmptyRequest, UpgradeReply](LedgerUpgrade, "ledger.upgrade", byOperator,

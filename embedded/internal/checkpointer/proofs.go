@@ -77,8 +77,8 @@ func (c *Checkpointer) NewInclusionProofHandler(q *projector.Queries) endpoint.S
 	}
 }
 
-// ProveConsistency serves a proof that the current log is an append-only extension of the log at an
-// earlier signed head.
+// ProveConsistency serves a proof that the latest signed head is an append-only extension of an earlier
+// one.
 func (c *Checkpointer) ProveConsistency(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	user, known := c.Projection.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known || user.Role != events.RoleOperator && user.Role != events.RoleAuditor {
