@@ -54,22 +54,23 @@ func (c Collect) decide(tx *draft) *wire.Error {
 		}
 		about.actor = c.Actor()
 	}
-	var gone, retained []events.EffectID
+	var gone []events.EffectID
+	var retained []*Effect
 	end := dueKey(tx.in.At, "")
 	for k, id := range tx.s.effectsByHorizon() {
 		if k >= end || len(gone) == min(c.Limit, MaxCollected) || len(retained) == maxRetained {
 			break
 		}
 		switch e := tx.s.Effect(id); {
+		case e == nil: // it cannot be read, so the decision is discarded
 		case tx.s.isKeptForDoubt(e):
 		case tx.s.jobRetention(e) < tx.in.At:
 			gone = append(gone, id)
 		case tx.s.Format() >= formatWithRetainedDisputes:
-			retained = append(retained, id)
+			retained = append(retained, e)
 		}
 	}
-	for _, id := range retained {
-		e := tx.s.Effect(id)
+	for _, e := range retained {
 		tx.emitEffectEvent(e, events.SystemActor, events.Retained{Until: tx.s.jobRetention(e)})
 	}
 	if len(gone) > 0 {

@@ -152,27 +152,51 @@ func TestUnreadableBacklogNeverChangesADecision(t *testing.T) {
 	seed := tiertest.Seed(t)
 	for run := range uint64(tiertest.Pick(3, 30, 300)) {
 		w := newBacklogWalker(t, seed, run)
-		for step := range 60 {
+		for range 60 {
 			w.Step()
-			c, in := w.Random(), aggregate.Input{At: w.At, Seq: w.State.Seq() + 1}
-			want, snapshot := w.State.Branch().Decide(c, in), rehearsal.NewSnapshot(w.State)
-			for allowed, hasFailed := 0, true; hasFailed; allowed += 1 + allowed/8 {
-				reads := 0
-				snapshot.BeforeRead = func() error {
-					reads++
-					if reads == allowed+1 {
-						return errors.New("the disk is gone")
-					}
-					return nil
-				}
-				s := w.State.Branch()
-				s.Evict(snapshot, 0)
-				got := s.Decide(c, in)
-				hasFailed = reads > allowed
-				if hasFailed != (s.Unread() != nil) || !hasFailed && !reflect.DeepEqual(got, want) {
-					t.Fatalf("run %d, step %d: %T with %d good reads gave %+v and %v, want %+v", run, step, c, allowed, got, s.Unread(), want)
-				}
+			decideWithFailingReads(t, w.World, w.Random())
+		}
+	}
+}
+
+// Whichever read fails, a collection reports the failure (invariant A36).
+func TestCollectionReportsAnUnreadableRecord(t *testing.T) {
+	w, _ := newLedgerWithAcceptedJob(t)
+	mustSucceed(t, w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", ExpiresAt: w.At.Add(72 * time.Hour).String()})))
+	for _, want := range []events.Type{events.TypeRetained, events.TypeCollected} {
+		w.Tick(48 * time.Hour)
+		c := aggregate.Collect{Limit: 10}
+		if got := decideWithFailingReads(t, w, c); len(got.Events) != 1 || got.Events[0].Type != want {
+			t.Fatalf("events = %+v, want one %s", got.Events, want)
+		}
+		mustSucceed(t, w.Do(c))
+	}
+}
+
+// decideWithFailingReads decides a command on copies of the evicted state, with a later read failing each
+// time. It returns the decision for which no read failed.
+func decideWithFailingReads(t *testing.T, w *rehearsal.World, c aggregate.Command) aggregate.Decision {
+	t.Helper()
+	in := aggregate.Input{At: w.At, Seq: w.State.Seq() + 1}
+	want, snapshot := w.State.Branch().Decide(c, in), rehearsal.NewSnapshot(w.State)
+	for allowed := 0; ; allowed += 1 + allowed/8 {
+		reads := 0
+		snapshot.BeforeRead = func() error {
+			reads++
+			if reads == allowed+1 {
+				return errors.New("the disk is gone")
 			}
+			return nil
+		}
+		s := w.State.Branch()
+		s.Evict(snapshot, 0)
+		got := s.Decide(c, in)
+		hasFailed := reads > allowed
+		if hasFailed != (s.Unread() != nil) || !hasFailed && !reflect.DeepEqual(got, want) {
+			t.Fatalf("after entry %d, %T with %d good reads gave %+v and %v, want %+v", w.State.Seq(), c, allowed, got, s.Unread(), want)
+		}
+		if !hasFailed {
+			return got
 		}
 	}
 }
