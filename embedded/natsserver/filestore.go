@@ -40,8 +40,10 @@ const maxStoredPerDropped = 1000
 var errNoFileStoreSettings = errors.New("cannot access the file store settings in this version of the NATS server")
 
 // BoundCaches reduces the block size and the block cache expiry of all existing streams. It runs
-// automatically at startup, and must be called again after a stream is created.
+// automatically at startup, and must be called again after a stream is created. It also keeps a failed
+// write from leaving a hole in those streams.
 func (s *Server) BoundCaches() {
+	saveStores(s)
 	running := backendOf(s).nats.Load()
 	if running == nil {
 		return

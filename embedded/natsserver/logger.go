@@ -19,6 +19,8 @@ type serverLogger struct {
 	log   *slog.Logger
 	fatal atomic.Pointer[error]
 	stuck atomic.Bool // see [Server.Stuck]
+	// onWriteError is called when a stream's store reports a failed write. The store holds its lock.
+	onWriteError func(stream string)
 }
 
 func (l *serverLogger) Noticef(format string, v ...any) { l.write(slog.LevelDebug, format, v) }
@@ -30,6 +32,9 @@ const inboxAdvice = "; this client gets no replies, although its requests can ta
 
 // Errorf logs an error. Permission violations are client errors, so they are logged as warnings.
 func (l *serverLogger) Errorf(format string, v ...any) {
+	if stream, found := parseWriteError(format); found {
+		l.onWriteError(stream)
+	}
 	level := slog.LevelError
 	if strings.Contains(strings.ToLower(format), "critical write error") || strings.Contains(format, "will be DISABLED") {
 		l.stuck.Store(true)

@@ -93,6 +93,7 @@ type Server struct {
 type backend struct {
 	nats          atomic.Pointer[server.Server] // nil while stopped
 	authenticator *authenticator
+	stores        savedStores
 }
 
 func backendOf(s *Server) *backend { return s.backend.(*backend) }
@@ -104,7 +105,8 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 		return nil, err
 	}
 	o = o.withDefaults()
-	s := &Server{opts: o, backend: &backend{authenticator: newAuthenticator(o.UsersLater)}, log: o.Logger, serverLog: &serverLogger{log: o.Logger}}
+	s := &Server{opts: o, backend: &backend{authenticator: newAuthenticator(o.UsersLater)}, log: o.Logger}
+	s.serverLog = &serverLogger{log: o.Logger, onWriteError: s.releaseUnwrittenSequence}
 	if err := s.run(ctx, o.Port, o.Users); err != nil {
 		return nil, err
 	}
@@ -120,6 +122,7 @@ func (s *Server) run(ctx context.Context, port int, users []events.User) error {
 	running := backendOf(s).nats.Load()
 	running.SetLoggerV2(s.serverLog, s.log.Enabled(ctx, slog.LevelDebug), false, false)
 	running.Start() // returns after JetStream has restored the streams
+	s.BoundCaches() // before a service can connect and write
 	s.restored.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, s.opts.ReadyIn)
 	defer cancel()
@@ -134,7 +137,6 @@ func (s *Server) run(ctx context.Context, port int, users []events.User) error {
 		s.stop()
 		return fmt.Errorf("nats server: start: %w", err)
 	}
-	s.BoundCaches()
 	return nil
 }
 

@@ -119,6 +119,40 @@ func TestNodeRecoversFromFullDisk(t *testing.T) {
 	l.finishAndCheck(3) // three faults, because the process that recovered was also killed
 }
 
+// The disk is full just when a stream begins a new block. Neither the log nor the feed may get a hole
+// (specification section 18). The feed may be rebuilt, because it persists asynchronously.
+func TestNodeRecoversFromFullDiskAtNewBlock(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	for _, stream := range []string{wire.LogStream, wire.FeedStream} {
+		t.Run(stream, func(t *testing.T) {
+			t.Parallel()
+			disk := mountSmallDisk(t, 8)
+			fillDisk(t, disk)
+			l := newLoadGenerator(t, filepath.Join(t.TempDir(), "data"), 1, "")
+			p := l.Serve()
+			// Only this block is on the full disk. The server removes the link with a rebuilt feed, or
+			// as an empty block when it reopens the store.
+			block := filepath.Join(filepath.Dir(logStreamDir(l.Fixture)), stream, "msgs", "2.blk")
+			if err := os.Symlink(filepath.Join(disk, "block"), block); err != nil {
+				t.Fatal(err)
+			}
+			end := l.attach(l.Fixture, p)
+			testnode.Eventually(t, "the link is removed", func() bool {
+				_, err := os.Readlink(block)
+				return err != nil
+			})
+			l.awaitSends("again")
+			p.Kill()
+			end()
+			if want := block + ": no space left"; !strings.Contains(p.ErrorOutput.String(), want) {
+				t.Errorf("the node's output does not contain %q\n%s", want, p.ErrorOutput)
+			}
+			l.finishAndCheck(2) // the full disk and the kill
+		})
+	}
+}
+
 // The disk fills up while 100 effects are in flight, and the service then responds to most of them.
 // Once space has been freed, every response must be recorded. The node must keep running
 // throughout, without interrupting the sends that are still in flight (specification section 18).
