@@ -169,8 +169,10 @@ func TestStopCancelsRetries(t *testing.T) {
 	b.wantTrace()
 }
 
-// fillSpool reserves all slots of the spool.
+// fillSpool replaces the spool with a small one, and reserves all of its slots. Call it before the
+// dispatcher starts.
 func (h *harness) fillSpool() (slots []*spool.Slot) {
+	h.openSpool(1 << 20)
 	for {
 		slot, err := h.spool.Reserve()
 		if err != nil {

@@ -25,6 +25,10 @@ import (
 // testTimeout is the longest that these tests wait for any condition.
 const testTimeout = time.Minute
 
+// defaultSpoolBytes is a node's default. A send keeps its space in the spool after it has passed its slot
+// on, so a spool that only just suffices for the `concurrency` would be full now and then.
+const defaultSpoolBytes = 64 << 20
+
 // A harness runs a dispatcher and a ledger on an in-memory log. It implements the anchor and the
 // adapter, and controls the clock.
 type harness struct {
@@ -64,16 +68,22 @@ func newHarness(t testing.TB, contracts ...string) *harness {
 	}
 	b.ledger = b.startLedger("W")
 	b.client = b.ledger
-	var err error
-	if b.spool, err = spool.Open(vfs.Default, filepath.Join(t.TempDir(), "spool"), 1<<20); err != nil {
-		t.Fatal(err)
-	}
+	b.openSpool(defaultSpoolBytes)
 	b.anchor = func(context.Context, uint64, events.Digest) error { return nil }
 	b.fire = func(context.Context, Send, time.Time) aggregate.Result { return successResult() }
 	b.cfg = Config{Self: events.Dispatcher{Node: rehearsal.Node, Incarnation: b.world.Life}, Now: b.currentTime, Entropy: rand.Reader,
 		Adapters: map[string]Adapter{"http": b}, Retry: time.Millisecond, SpoolAfter: time.Hour, ShutdownBudget: testTimeout,
 		Secret: func(string) (string, bool) { return "", false }, CredentialKey: []byte("the key of the ledger"), ReadLog: b.log.Read}
 	return b
+}
+
+// openSpool gives the harness an empty spool of the given size.
+func (h *harness) openSpool(bytes int64) {
+	h.Helper()
+	var err error
+	if h.spool, err = spool.Open(vfs.Default, filepath.Join(h.TempDir(), "spool"), bytes); err != nil {
+		h.Fatal(err)
+	}
 }
 
 // startLedger starts a ledger that uses the harness's log. The ledger runs until the test ends.
