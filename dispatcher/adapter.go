@@ -10,6 +10,19 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
+// This file defines what an adapter gets and returns. To add one:
+//
+//  1. Add a package next to httpcall that performs a single send and reports what can be proven about
+//     its outcome. In the package's doc.go, explain why each conclusion is justified.
+//  2. Add a file next to http.go that implements [Adapter]. The implementation builds the request from
+//     the contract, and classifies the response using the contract's rules.
+//  3. Add the new `kind` and its configuration keys to aggregate/operation/adapter.go.
+//  4. Wire up the adapter in embedded/sender.go.
+//  5. Add a table of the adapter's failure cases to docs/reference/adapters.md. Package prooftest runs
+//     a test for each event in that table.
+//
+// A program that embeds a node can instead pass its own adapters in `Options.Adapters`.
+
 // A Send is an adapter's only input: the effect's immutable payload, idempotency key, context and
 // binding. An adapter has no access to the caller's request or connection, or to the ledger's
 // state.

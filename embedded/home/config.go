@@ -15,6 +15,12 @@ import (
 	"github.com/effectd/effectd/events/objectstore"
 )
 
+// To add a setting:
+//
+//  1. Add its field to [Config], with its range in Validate and its default in WithDefaults.
+//  2. Add its key to template.go.
+//  3. Regenerate the reference from the field's comment, as cmd/effectd/internal/e2e/doc.go describes.
+
 // Config is the content of effectd.yaml. [Config.WithDefaults] replaces zero values with defaults.
 // The comments of its fields become the tables in docs/reference/configuration.md.
 type Config struct {
