@@ -71,7 +71,8 @@ type Config struct {
 	// ScrubEvery is how often the whole log is reread and checked in the background.
 	// Values: duration, 1m to 8760h.
 	ScrubEvery Duration `yaml:"scrub_every"`
-	// SpoolBytes is the space for results that have not been written to the log yet.
+	// SpoolBytes is the space for results that have not been written to the log yet. Each send in flight
+	// reserves 32 KiB.
 	// Values: size, at least 1 MiB.
 	SpoolBytes Size `yaml:"spool_bytes"`
 	// FeedBytes is the size of the feed. The oldest events are dropped.
