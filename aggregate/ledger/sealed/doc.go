@@ -29,7 +29,8 @@
 //
 // To erase a message, the server writes its block to a new file without it, and renames that file.
 // The old file's sectors are only freed. A server with JetStream's encryption, and a replica that
-// catches up from a snapshot, merely delete the message, which leaves it in the block's file.
+// catches up from a snapshot, merely delete the message, which leaves it in the block's file. So
+// does a crash before the rename, because the server has already written the message's tombstone.
 //
 // A single X25519 key is used for both encryption and digests. Every node has a copy of this key in
 // a file.

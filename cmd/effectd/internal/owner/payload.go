@@ -63,7 +63,7 @@ func (c *payloadShredCmd) shred(ctx context.Context, e *cli.Env, l *client.Clien
 	e.Show(x, func(p *cli.Page) {
 		if x.Repeat {
 			p.Line("The payload of " + string(x.EffectID) + " has already been erased or deleted, so nothing was erased now.")
-			p.Line("If it expired with payload_overwrite: false, its ciphertext may remain in the NATS server's files.")
+			p.Line("If it expired with payload_overwrite: false, or a crash interrupted its erasure, its ciphertext may remain in the NATS server's files.")
 		} else {
 			p.Line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and its protected payload, if it had one.")
 			p.Line("If the payload was not protected, it remains in the log. The log can still be verified.")
