@@ -231,7 +231,7 @@ func TestHelpExamplesRun(t *testing.T) {
 			t.Fatalf("%s: exit code %d, want 0\n%s%s", x.Command, r.code, r.out, r.err)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(b.dir, "notes", "hello.txt")); err != nil || b.paid.Load() != 2 {
+	if _, err := os.Stat(filepath.Join(b.dir, "notes", "hi.txt")); err != nil || b.paid.Load() != 2 {
 		t.Errorf("the examples made %d payments and the note %v, want 2 payments and the note", b.paid.Load(), err)
 	}
 }

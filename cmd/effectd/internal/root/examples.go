@@ -30,7 +30,7 @@ var WalkthroughExamples = []HelpExample{
 		`effectd task open bills --budget USD=5000 --approve-above USD=500/day --holder producer --expires 30d`},
 	{"Raise the total budget. The change is shown before it is made.", `effectd task amend bills --budget USD=7500`},
 	{"Publish a note, and wait for the outcome. Repeating the command publishes nothing.",
-		`effectd submit -t press -o note --run-id r1 --step hello --wait terminal '{"name":"hello","text":"Hi"}'`},
+		`effectd submit -t press -o note --run-id r1 --step hello --wait terminal '{"name":"hi","text":"Hi"}'`},
 	{"Prepare a note without publishing it.", `effectd prepare -t press -o note --run-id r2 --step news '{"name":"news","text":"Soon"}'`},
 	{"Let a prepared effect be sent.", `effectd admit --run-id r2 --step news`},
 	{"Cancel your own request before it is sent.", `effectd withdraw --run-id r3 --step draft --reason "wrong text"`},
