@@ -2,6 +2,7 @@ package auditor
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -59,7 +60,9 @@ func (c *ExportCmd) Run(e *cli.Env) error {
 	}
 	defer entries.Close()
 	if c.Out == "" {
-		return c.writeEntries(e, entries, 0, lineWriter{e.Out}, &exportResult{})
+		var done exportResult
+		err := c.writeEntries(e, entries, 0, lineWriter{e.Out}, &done)
+		return explainDamagedCopy(entries, done, err)
 	}
 	_, absent := os.Lstat(c.Out)
 	file, err := archive.Append(c.Out)
@@ -71,7 +74,9 @@ func (c *ExportCmd) Run(e *cli.Env) error {
 	if err == nil {
 		err = c.writeEntries(e, entries, from, file, &done)
 	}
-	if closeErr := file.Close(); err == nil && closeErr != nil {
+	if closeErr := file.Close(); closeErr == nil {
+		err = explainDamagedCopy(entries, done, err)
+	} else if err == nil {
 		err = fmt.Errorf("--out: %w", closeErr)
 	}
 	if err != nil {
@@ -91,6 +96,16 @@ func (c *ExportCmd) Run(e *cli.Env) error {
 		}
 	})
 	return nil
+}
+
+// explainDamagedCopy adds a hint if damage to a copy of the log has cut its export short. The usual
+// hint is about the node, whose own log may be intact.
+func explainDamagedCopy(entries *logsource.Entries, done exportResult, err error) error {
+	var damage *eventlog.Distrust
+	if entries.File == nil || done.Entries == 0 || !errors.As(err, &damage) || damage.Newer {
+		return err
+	}
+	return clierr.Hint(err, "the copy is damaged, so the output ends with entry %d; any later entries need another copy", done.Last)
 }
 
 // A lineWriter appends a newline to each write.
