@@ -102,6 +102,9 @@ const (
 	adviceAcceptLoss = "if a backup or an export has the missing entries, pass it to recover with --export FILE; otherwise, run"
 	adviceFindStream = "a missing stream may be intact elsewhere, so first check that the servers have the same --account of nats-config, " +
 		"JetStream domain and store_dir as before; if one has changed, only change it back, and restart the servers and the node"
+	// The queued requests, and perhaps the newest entries, exist only in the damaged stores.
+	adviceReplaceStores = `otherwise, first back up the streams, then give the servers empty stores, and keep the old ones ` +
+		`(see "Repairing a damaged log" in docs/reference/nats-servers.md)`
 )
 
 // forked names two remedies, because only a person knows which copy is the real ledger.
@@ -143,8 +146,7 @@ func (e *Evidence) damaged() Verdict {
 		problem += "; " + adviceFindStream
 	}
 	if e.IsShared && !e.IsStreamMissing {
-		problem += "; if only the stream's settings or one replica are at fault, repair them and restart the node; " +
-			"otherwise, first give the servers empty stores, and keep the old ones"
+		problem += "; if only the stream's settings or one replica are at fault, repair them and restart the node; " + adviceReplaceStores
 	}
 	switch {
 	case e.Backup.Seq > 0:

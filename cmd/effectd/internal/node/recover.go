@@ -94,6 +94,7 @@ func (c *RecoverCmd) nextStep(err error) string {
 	if errors.Is(err, embedded.ErrConflictRecorded) {
 		unchanged = "nothing was changed in the log; "
 	}
+	var damage *eventlog.Distrust
 	switch {
 	case errors.Is(err, embedded.ErrPartlyRestored):
 		return "fix the cause, then run the same command again to resume"
@@ -116,6 +117,8 @@ func (c *RecoverCmd) nextStep(err error) string {
 		return unchanged + "if you do not have a newer copy of the log, pass --accept-loss to recover from this copy; " + page
 	case c.NATS != "" && !c.hasRecoverySource() && errors.Is(err, eventlog.ErrUntrusted):
 		return unchanged + "to restore a copy of the log to this server, add --export, --backup or --mirror; " + page
+	case c.Backup != "" && errors.As(err, &damage) && damage.Seq > 1:
+		return unchanged + "if the backup is damaged, export --backup copies the entries before the damage, for recover --export; " + page
 	}
 	return unchanged + page
 }
@@ -253,7 +256,7 @@ func printRecovered(p *cli.Page, r *embedded.Recovered, by *RecoverCmd) {
 	}
 	if r.DeniedRequests > 0 {
 		p.Line("Denied " + words.Count(r.DeniedRequests, "queued request", "queued requests") + " that may already have been decided, because the copy of the " +
-			"queue was older than the log (see effectd denials). If an action is still needed, publish its request again with the same run and step.")
+			"queue may be older than the log (see effectd denials). If an action is still needed, publish its request again with the same run and step.")
 	}
 	next := "effectd serve" + by.formatNodeFlags(r.Data)
 	if r.Unread != "" {
