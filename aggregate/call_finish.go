@@ -300,8 +300,8 @@ func (s *State) notFoundObstacle(c Caller, e *Effect) string {
 		return "the service has sent evidence about the call, which an operator must review"
 	case current == nil:
 		return "the operation has been retired"
-	case current.Contract.Reconcile == nil, !current.Contract.Reconcile.CheckIsConclusive:
-		return fmt.Sprintf(`the operation's file needs "by_caller: true", "not_found_is_conclusive: true" and a "settling_window" under `+
+	case current.Contract.Reconcile == nil, !current.Contract.Reconcile.CheckIsConclusive, current.Contract.Reconcile.SettlingWindow <= 0:
+		return fmt.Sprintf(`the operation's file needs "by_caller: true", "not_found_is_conclusive: true" and a positive "settling_window" under `+
 			`"reconcile", in a version after %d`, current.Contract.Version)
 	}
 	return ""

@@ -632,5 +632,7 @@ type (
 		// SendEndedAt is set by the writer if the send's [Report] came after the effect had been marked
 		// unknown. It is the time of that report, for which the log has no event.
 		SendEndedAt events.Instant
+		// NoRecord is [operation.Verdict.NoRecord], which the log does not record.
+		NoRecord bool
 	}
 )

@@ -173,7 +173,7 @@
 //	    effects that may be evicted, and a record that cannot be read never passes for absent.
 //	A37 The quota refuses only a request that would increase its producer's number of unadmitted effects,
 //	    and no request takes that number above the quota.
-//	A38 A query that does not show an action frees an unknown effect's step only if it began at least the
-//	    settling window's length after every send had ended. The ledger then retries only if that window is positive,
-//	    while the service retains the key, and at most five times for a step.
+//	A38 A query that does not show an action frees an unknown effect's step only if it began a positive
+//	    settling window after every send had ended. The ledger then retries only while the service retains the key,
+//	    and at most five times for a step.
 package aggregate

@@ -401,6 +401,7 @@ reconcile:
   rules:
     - {when: response.status == 404, not_found: true}
   not_found_is_conclusive: true
+  settling_window: 1ms
   resubmit_same_key: true
 `
 

@@ -24,7 +24,7 @@ import (
 // the same idempotency key. An effect has [MaxAttempts] in all, including the automatic ones. An
 // absence is an answer that does not show the action. The settling window is how long the service
 // can take to show one. An absence counts only if its query began at least that long after every
-// send had ended (A38). A resubmission passes the checks of a claim, with listed differences (A16).
+// send had ended, and never without a window (A38). A resubmission passes the checks of a claim, with listed differences (A16).
 // A job is an action that the service has accepted and finishes later.
 //
 // This file starts, ends and schedules attempts. unknown_absence.go judges absences,
@@ -206,7 +206,7 @@ func (tx *draft) recordLateResult(e *Effect, c EndAttempt) {
 	e = tx.s.evidenceOwner(e, c.Result)
 	switch {
 	case c.Result.Outcome == events.OutcomeUnknown:
-	case isQuery && tx.s.isLateAbsence(e, c.Result, isAboutJob):
+	case isQuery && tx.s.isLateAbsence(e, c.queryResult(), isAboutJob):
 	case completing && tx.s.isCompletable(e) && c.Result.isFinal():
 		tx.complete(e, actor, c.Result, settleOptions{})
 	case e.State == wire.StateSettled:
@@ -293,6 +293,18 @@ func (s *State) autoQueryTime(e *Effect, at events.Instant) events.Instant {
 		return max(due, term.from)
 	}
 	return due
+}
+
+// AutoQueryNeedsRoom reports whether the node holds back the next automatic query about e while it has no
+// room for a retry, because only that query can still lead to one. That is the last query, or any after an
+// answer that was late enough to count.
+func (s *State) AutoQueryNeedsRoom(e *Effect, sendEndedAt, at events.Instant) bool {
+	if e == nil || e.State != wire.StateUnknown || !s.keepsTrying(e) || s.expectedAbsence(e) != strictAbsence {
+		return false
+	}
+	term, answered := s.expectedTerm(e.withSendEndedAt(sendEndedAt), at), e.lastQuery((*Attempt).hasAnswer)
+	isAbsent := answered != nil && answered.Evidence != nil && answered.Evidence.Rule != "" && answered.StartedAt >= term.from
+	return term.obstacle == "" && (isAbsent || e.countAutoAttempts() == MaxAutoAttempts-1)
 }
 
 func (e *Effect) countAutoAttempts() (n int) {

@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -14,7 +15,7 @@ import (
 //
 // Suppose that a payment times out after 10 seconds, and the service books it after 15. A query in between
 // finds nothing, and a retry would pay twice. Such an answer therefore counts only if the query began a
-// settling window after the last moment at which the request could have left.
+// positive settling window after the last moment at which the request could have left.
 
 // An absenceKind selects the conditions under which the result of a query counts for an unknown effect.
 type absenceKind uint8
@@ -23,7 +24,7 @@ const (
 	noAbsence       absenceKind = iota // the result counts at once
 	plainAbsence                       // it waits for the end of the send and the settling window
 	notFoundAbsence                    // it also needs `not_found_is_conclusive`
-	strictAbsence                      // it also needs a positive window, and a key that the service retains
+	strictAbsence                      // it also needs a key that the service retains
 	recordBeforeGap                    // it waits only for the settling window after the gap's confirmation
 )
 
@@ -33,10 +34,19 @@ func (r Result) isAbsence() bool {
 	return r.Outcome == events.OutcomeNoEffect && !isFinding
 }
 
-// showsNoRecord is like [Result.isAbsence], but includes any other outcome that a rule draws from "not found".
-func (r Result) showsNoRecord() bool {
-	return r.isAbsence() || isNotFoundStatus(r.Evidence.Status)
+// A queryResult is the result of a query, with [EndAttempt.NoRecord]. That is unset if it comes from the log.
+type queryResult struct {
+	Result
+	noRecord bool
 }
+
+func (c EndAttempt) queryResult() queryResult { return queryResult{c.Result, c.NoRecord} }
+
+// showsNoRecord is like [Result.isAbsence], but includes any other outcome that a rule draws from the lack of one.
+func (r queryResult) showsNoRecord() bool { return r.noRecord || !r.mayShowRecord() }
+
+// mayShowRecord is also true if the rule identifies no record, but may rest on one.
+func (r Result) mayShowRecord() bool { return !r.isAbsence() && !isNotFoundStatus(r.Evidence.Status) }
 
 func isNotFoundStatus(status int64) bool { return status == 404 || status == 410 }
 
@@ -50,22 +60,28 @@ func (r Result) CompletesJob() bool {
 }
 
 // absenceKindOf classifies the result that a rule has drawn from a query about e.
-func (s *State) absenceKindOf(e *Effect, r Result) absenceKind {
+func (s *State) absenceKindOf(e *Effect, r queryResult) absenceKind {
 	isFailure := r.Outcome == events.OutcomeNoEffect || r.Outcome == events.OutcomeFailed
 	if r.Evidence.Rule == "" || !isFailure {
 		return noAbsence
 	}
 	switch {
-	case r.showsNoRecord() && r.Retry:
+	case r.Retry: // its provider reference may be that of the query
 		return strictAbsence
-	case !r.showsNoRecord() && s.mayBeEarlierRecord(e, r): // the owner's rule was not meant for an absence
+	case r.mayShowRecord() && s.mayBeEarlierRecord(e, r.Result): // the owner's rule was not meant for an absence
 		return strictAbsence
-	case r.showsNoRecord(), r.Retry:
+	case r.showsNoRecord():
 		return plainAbsence
-	case s.mayHaveLostAttempt(e) && s.settlingWindow(e) > 0:
+	case s.mayHaveLostAttempt(e):
 		return recordBeforeGap
 	}
 	return noAbsence
+}
+
+// AwaitsWindow reports whether the result with which c ends a query about e holds only if the service had by then shown
+// every request. An older answer therefore cannot stand in for it.
+func (s *State) AwaitsWindow(e *Effect, c EndAttempt) bool {
+	return s.absenceKindOf(e, c.queryResult()) != noAbsence
 }
 
 // QueryFindsOtherAttempts reports whether a query about e can find the records of several attempts.
@@ -127,7 +143,7 @@ func (e *Effect) isSettledByAbsence() bool { return e.settlingQueryResult().isAb
 
 // isSettledByStrictAbsence reports whether only the settling window makes the attempt after e safe.
 func (s *State) isSettledByStrictAbsence(e *Effect) bool {
-	return s.absenceKindOf(e, e.settlingQueryResult()) == strictAbsence
+	return s.absenceKindOf(e, queryResult{Result: e.settlingQueryResult()}) == strictAbsence
 }
 
 // IsProvenAbsent reports whether the live effect of a concern ended because the service had no record of it
@@ -180,7 +196,7 @@ func (s *State) absenceTermOf(e *Effect, kind absenceKind, at events.Instant) ab
 	}
 	c, window := op.Contract, op.Contract.Reconcile.SettlingWindow
 	switch {
-	case kind == recordBeforeGap:
+	case kind == recordBeforeGap && window > 0:
 		return absenceTerm{from: s.head.Gap.Since.Add(window)}
 	case e.IsCall():
 		return never("the node cannot tell whether the producer's function has ended")
@@ -188,7 +204,7 @@ func (s *State) absenceTermOf(e *Effect, kind absenceKind, at events.Instant) ab
 		return never("the MCP server keeps running, and may still process the call")
 	case kind == notFoundAbsence && !c.Reconcile.NotFoundIsConclusive:
 		return never(`its version of the operation lacks "not_found_is_conclusive"` + forLaterEffects)
-	case kind == strictAbsence && window <= 0:
+	case window <= 0:
 		return never(`its version of the operation lacks a positive "settling_window"` + forLaterEffects)
 	case s.HasUncertainSendTime(e):
 		return never("the clock may have been wrong when the effect was sent")
@@ -277,7 +293,7 @@ func (tx *draft) judgeAbsence(e *Effect, c EndAttempt) EndAttempt {
 		}
 		return c
 	}
-	kind := tx.s.absenceKindOf(e, c.Result)
+	kind := tx.s.absenceKindOf(e, c.queryResult())
 	if c.NotFound {
 		kind = notFoundAbsence
 	}
@@ -289,16 +305,22 @@ func (tx *draft) judgeAbsence(e *Effect, c EndAttempt) EndAttempt {
 	switch {
 	case counts && c.NotFound:
 		c.Result.Outcome, c.Result.Reason = events.OutcomeNoEffect, events.ReasonReconciled
+	case counts && tx.in.IsFull && c.Result.Retry && tx.s.keepsTrying(e):
+		// The ledger retries only in the entry that settles an attempt.
+		c.Result = c.Result.withoutProof(describeAbsence(c.queryResult()) + ", but " + noRoomForRetry)
+		c.Unanswered = true
 	case counts, c.Result.Evidence.Rule == "":
 	case term.obstacle != "":
-		c.Result = c.Result.withoutProof(describeAbsence(c.Result) + ", but that proves nothing, because " + term.obstacle)
+		c.Result = c.Result.withoutProof(describeAbsence(c.queryResult()) + ", but that proves nothing, because " + term.obstacle)
 	default:
 		// An early query must not use up the attempts, which would also stop the automatic ones.
-		c.Result = c.Result.withoutProof(describeAbsence(c.Result) + ", but the query was early: that counts only " + tx.s.describeTerm(term))
+		c.Result = c.Result.withoutProof(describeAbsence(c.queryResult()) + ", but the query was early: that counts only " + tx.s.describeTerm(term))
 		c.Unanswered = true
 	}
 	return c
 }
+
+const noRoomForRetry = "the step cannot be sent again while the disk is below disk_reserve or the log is full; it waits for a query after space is freed"
 
 // withSendEndedAt returns the unknown effect e as if its send had reported its end at the given time, unless
 // that is zero.
@@ -314,7 +336,7 @@ func (e *Effect) withSendEndedAt(at events.Instant) *Effect {
 
 // isLateAbsence reports whether r, the result of a query that is no longer running, rests on an absence.
 // `isAboutJob` is set if the query asked for the result of an accepted job.
-func (s *State) isLateAbsence(e *Effect, r Result, isAboutJob bool) bool {
+func (s *State) isLateAbsence(e *Effect, r queryResult, isAboutJob bool) bool {
 	switch {
 	case isAboutJob && e.State == wire.StateSettled:
 		return r.isFinal() && !r.CompletesJob()
@@ -325,16 +347,21 @@ func (s *State) isLateAbsence(e *Effect, r Result, isAboutJob bool) bool {
 	if kind == recordBeforeGap {
 		return e.State == wire.StateUnknown // otherwise the record may contradict the settlement
 	}
-	isOwnRecord := kind == plainAbsence && !r.showsNoRecord()
+	isOwnRecord := r.Retry && !r.showsNoRecord() && !s.mayBeEarlierRecord(e, r.Result)
 	if isOwnRecord && e.Settled != nil && e.Settled.Evidence.Source == sourceOperator {
 		return false // it is too late to allow a retry, but it can show the operator's mistake
 	}
 	return kind != noAbsence
 }
 
-func describeAbsence(r Result) string {
-	if r.Outcome == events.OutcomeUnknown || r.showsNoRecord() {
+func describeAbsence(r queryResult) string {
+	switch {
+	case r.Outcome == events.OutcomeFailed && r.mayShowRecord() && r.noRecord:
+		return "the rule " + r.Evidence.Rule + " identifies no record of the effect"
+	case r.Outcome == events.OutcomeUnknown || r.showsNoRecord():
 		return "the service has no record of the effect"
+	case r.Retry:
+		return "the service shows a refusal that a slow request may still follow"
 	}
 	return "the service shows a record that may be an earlier attempt's"
 }
@@ -393,7 +420,8 @@ func (s *State) expectedAbsence(e *Effect) absenceKind {
 		}
 		r := Result{Outcome: rule.Outcome, Retry: rule.Retry, Evidence: events.Evidence{Rule: name, Status: evidence.Status}}
 		r.ProviderRef = evidenceReference(e, evidence)
-		return s.absenceKindOf(e, r)
+		// The log lacks NoRecord, but a failure that had identified its record would have settled e.
+		return cmp.Or(s.absenceKindOf(e, queryResult{r, false}), s.absenceKindOf(e, queryResult{r, true}))
 	}
 	return noAbsence
 }

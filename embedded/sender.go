@@ -77,7 +77,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 		WallClock: func() events.Instant { return n.dir.Options.Private.Clock().Wall },
 		Self:      n.self, Now: time.Now, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
 		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
-		Asker: outside, Pacer: s.effects, Logger: n.logger, Tracer: tracer(d.Options),
+		Asker: outside, Pacer: s.effects, HasRoomForRetry: n.ledger.HasRoomForRetry, Logger: n.logger, Tracer: tracer(d.Options),
 	}, n.ledger, n.store)
 	return s, nil
 }

@@ -25,7 +25,7 @@ reconcile:
     - {when: response.status == 200 && response.json.paid, outcome: succeeded, provider_ref: response.json.id}
     - {when: response.status == 200 && response.json.busy, outcome: no_effect, retry: true, provider_ref: response.json.id}
     - {when: response.status == 200 && response.json.declined, outcome: no_effect, provider_ref: response.json.id}
-    - {when: response.status == 200 && response.json.failed, outcome: failed, cost: {usd_cents: "0"}}
+    - {when: response.status == 200 && response.json.failed, outcome: failed, provider_ref: response.json.id, cost: {usd_cents: "0"}}
     - {when: response.status == 404 || size(response.json.items) == 0, outcome: no_effect, retry: true}
 `
 
@@ -309,14 +309,15 @@ func TestRecordOfAnEarlierAttemptIsAnAbsence(t *testing.T) {
 		}
 	}
 	for _, key := range []string{"", enforcedKey} {
-		s := newLostRequest(t, "  settling_window: 2m\n", "", "reconcile:\n", key+"reconcile:\n")
+		s := newLostRequest(t, "reconcile:\n", key+"reconcile:\n")
 		s.timeOut()
+		s.wait(storyWindow)
 		s.query(respond(200, `{"busy": true, "id": "p0"}`))
 		s.claim()
 		s.timeOut()
-		wantInconclusive(t, s.query(respond(200, `{"busy": true, "id": "p0"}`)), "settling_window", false)
-		s.query(respond(200, `{"busy": true, "id": "p1"}`))
-		s.wantAttempts(3, wire.StateAdmitted)
+		wantInconclusive(t, s.query(respond(200, `{"declined": true, "id": "p0"}`)), "the query was early", true)
+		s.query(respond(200, `{"declined": true, "id": "p1"}`))
+		s.wantAttempts(2, wire.StateSettled)
 	}
 }
 

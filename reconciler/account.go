@@ -1,8 +1,6 @@
 package reconciler
 
 import (
-	"net/http"
-
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
@@ -15,13 +13,6 @@ const (
 	secretsUnrecorded = "the service has no record of the effect. However, the log has no fingerprint of the query's secrets " +
 		"for this effect, so the query may have searched a different account. Check the account, and settle the effect with evidence"
 )
-
-// restsOnAbsence reports whether an account that never received the effect could have given the
-// same answer to the query.
-func restsOnAbsence(f operation.Finding) bool {
-	return f.Verdict.NotFound || f.Verdict.Outcome == events.OutcomeNoEffect ||
-		f.Response.Status == http.StatusNotFound || f.Response.Status == http.StatusGone
-}
 
 // findAccountDoubt returns the reason why a query with the given secrets may reach another account
 // than the effect's, or "" if the log proves that they are the same secrets (invariant R12).

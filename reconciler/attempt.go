@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,6 +21,7 @@ type runningAttempt struct {
 	secrets  operation.Held
 	input    operation.Input
 	seal     func(events.Raw) string // may be nil
+	began    events.Instant
 	deadline time.Time
 	hasTurn  bool // the next request has already waited for its turn
 }
@@ -29,16 +29,15 @@ type runningAttempt struct {
 // performAttempt queries the service or resubmits the request, and then classifies the response.
 // The result is inconclusive unless one of the contract's rules proves an outcome. If the service
 // does not answer, the attempt does not count toward the attempt limit (see invariant R8).
-func (r *Reconciler) performAttempt(ctx context.Context, e *aggregate.Effect, a *aggregate.Attempt, hasTurn bool) (result aggregate.Result, notFound, unanswered bool) {
+func (r *Reconciler) performAttempt(ctx context.Context, e *aggregate.Effect, a *aggregate.Attempt, hasTurn bool) (end aggregate.EndAttempt) {
 	evidence, isQuery := events.Evidence{Source: string(a.Method)}, a.Method == events.MethodQuery
 	c := r.boundContract(e)
 	if c == nil {
-		evidence.Detail = "the effect's contract was not found in the log"
-		return r.newInconclusiveResult(evidence), false, true
+		return r.endUnanswered(evidence, "the effect's contract was not found in the log")
 	}
 	now, _ := r.ledger.Now()
-	q := &runningAttempt{effect: e, contract: c, secrets: r.resolveSecrets(e, c), deadline: r.cfg.Now().Add(a.Deadline.Sub(now)), hasTurn: hasTurn,
-		clock: r.ledger.State().Head().Clock}
+	q := &runningAttempt{effect: e, contract: c, secrets: r.resolveSecrets(e, c), began: now, deadline: r.cfg.Now().Add(a.Deadline.Sub(now)),
+		hasTurn: hasTurn, clock: r.ledger.State().Head().Clock}
 	var found operation.Finding
 	err := r.loadInput(ctx, q)
 	if err == nil && isQuery {
@@ -48,15 +47,16 @@ func (r *Reconciler) performAttempt(ctx context.Context, e *aggregate.Effect, a 
 	}
 	r.delayRequests(e, c, found.Verdict.RetryAfter(found.Response, r.cfg.Now()))
 	if err != nil {
-		evidence.Detail = err.Error()
-		result, unanswered = r.newInconclusiveResult(evidence), isQuery || errors.As(err, new(aggregate.NotSent))
+		end = r.endInconclusive(evidence, err.Error())
+		end.Unanswered = isQuery || errors.As(err, new(aggregate.NotSent))
 	} else {
-		result, notFound, unanswered = r.resultFromVerdict(q, found, evidence, isQuery)
+		end = r.judge(q, found, evidence, isQuery)
 	}
 	if !isQuery {
-		r.keepResponse(q, found.Response, err != nil, result.Outcome)
+		r.keepResponse(q, found.Response, err != nil, end.Result.Outcome)
 	}
-	return result.Kept(c, q.input.Payload, q.secrets.Values()).Sealed(c, q.seal), notFound, unanswered
+	end.Result = end.Result.Kept(c, q.input.Payload, q.secrets.Values()).Sealed(c, q.seal)
+	return end
 }
 
 // loadInput fills in `q.input` with the effect's payload and the other values that the contract's
@@ -87,6 +87,7 @@ func (r *Reconciler) loadInput(ctx context.Context, q *runningAttempt) error {
 // the attempt is still authorized (invariant R7).
 func (r *Reconciler) query(ctx context.Context, q *runningAttempt) (operation.Finding, error) {
 	q.input.FindsEarlierAttempts = q.effect.Settled == nil && r.ledger.State().QueryFindsOtherAttempts(q.effect)
+	q.input.IsAboutJob = q.effect.Accepted()
 	rendered := false
 	found, err := q.contract.RunQuery(q.input, func(call operation.Call) (operation.Response, error) {
 		rendered = true
@@ -149,40 +150,48 @@ func (r *Reconciler) resubmit(ctx context.Context, q *runningAttempt) (found ope
 	return found, err
 }
 
-// resultFromVerdict converts the rules' verdict for a complete response into the attempt's result.
-func (r *Reconciler) resultFromVerdict(q *runningAttempt, found operation.Finding, evidence events.Evidence, isQuery bool) (result aggregate.Result, notFound, unanswered bool) {
+// judge converts the rules' verdict for a complete response into the end of the attempt.
+func (r *Reconciler) judge(q *runningAttempt, found operation.Finding, evidence events.Evidence, isQuery bool) aggregate.EndAttempt {
 	response, verdict := found.Response, found.Verdict
-	evidence.Status, evidence.SHA256 = response.Status, events.DigestBytes(response.Body)
-	var doubt string
-	if isQuery && restsOnAbsence(found) {
-		doubt = cmp.Or(r.findAccountDoubt(q.effect, q.contract, q.secrets), r.findClockDoubt(q, response))
-	}
+	evidence.Status, evidence.SHA256, evidence.Rule = response.Status, events.DigestBytes(response.Body), verdict.Rule
 	switch {
+	case !found.Matched && isQuery && isUnanswered(response.Status, verdict) && verdict.Aborted:
+		return r.endUnanswered(evidence, fmt.Sprintf("the query was answered with status %d, but %s", response.Status, verdict.NoMatch()))
 	case !found.Matched && isQuery && isUnanswered(response.Status, verdict):
-		evidence.Detail = describeUnanswered(response.Status)
-		if verdict.Aborted {
-			evidence.Detail = fmt.Sprintf("the query was answered with status %d, but %s", response.Status, verdict.NoMatch())
-		}
-		return r.newInconclusiveResult(evidence), false, true
+		return r.endUnanswered(evidence, describeUnanswered(response.Status))
 	case !found.Matched:
-		evidence.Detail = verdict.NoMatch()
-		return r.newInconclusiveResult(evidence), false, false
-	case doubt != "":
-		evidence.Rule, evidence.Detail = verdict.Rule, doubt
-		return r.newInconclusiveResult(evidence), false, true
-	case verdict.NotFound:
-		evidence.Rule, evidence.Detail = verdict.Rule, "the service has no record of the effect"
-		return r.newInconclusiveResult(evidence), true, false
+		return r.endInconclusive(evidence, verdict.NoMatch())
 	}
-	evidence.At = events.InstantOf(r.cfg.Now())
-	evidence.Rule, evidence.Named, evidence.Result, evidence.Detail = verdict.Rule, verdict.Named, verdict.Result, verdict.ResultError
-	return aggregate.Result{Outcome: verdict.Outcome, Means: verdict.Means, Reason: events.ReasonReconciled, Evidence: evidence,
-		Cost: verdict.Cost, CostInvalid: verdict.CostInvalid, ProviderRef: verdict.ProviderRef, Retry: verdict.Retry}, false, false
+	proof := evidence
+	proof.At, proof.Named, proof.Result, proof.Detail = events.InstantOf(r.cfg.Now()), verdict.Named, verdict.Result, verdict.ResultError
+	end := aggregate.EndAttempt{NoRecord: verdict.NoRecord, Result: aggregate.Result{Outcome: verdict.Outcome, Means: verdict.Means,
+		Reason: events.ReasonReconciled, Evidence: proof, Cost: verdict.Cost, CostInvalid: verdict.CostInvalid, ProviderRef: verdict.ProviderRef, Retry: verdict.Retry}}
+	if !isQuery {
+		return end
+	}
+	if doubt := r.findDoubt(q, found, end); doubt != "" {
+		return r.endUnanswered(evidence, doubt)
+	}
+	if doubt := findJobDoubt(q, end); doubt != "" {
+		return r.endInconclusive(evidence, doubt)
+	}
+	if verdict.NotFound {
+		end = r.endInconclusive(evidence, "the service has no record of the effect")
+		end.NotFound = true
+	}
+	return end
 }
 
-func (r *Reconciler) newInconclusiveResult(evidence events.Evidence) aggregate.Result {
-	evidence.At = events.InstantOf(r.cfg.Now())
-	return aggregate.Result{Evidence: evidence}
+func (r *Reconciler) endInconclusive(evidence events.Evidence, why string) aggregate.EndAttempt {
+	evidence.At, evidence.Detail = events.InstantOf(r.cfg.Now()), why
+	return aggregate.EndAttempt{Result: aggregate.Result{Evidence: evidence}}
+}
+
+// endUnanswered is like [Reconciler.endInconclusive], for an attempt that does not count (invariant R8).
+func (r *Reconciler) endUnanswered(evidence events.Evidence, why string) aggregate.EndAttempt {
+	end := r.endInconclusive(evidence, why)
+	end.Unanswered = true
+	return end
 }
 
 func (r *Reconciler) keepResponse(q *runningAttempt, response operation.Response, truncated bool, outcome events.Outcome) {

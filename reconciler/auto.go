@@ -192,7 +192,10 @@ func (r *Reconciler) isPostponed(state *aggregate.State, e *aggregate.Effect, at
 	if l, ok := r.ledger.(lateReporter); ok && e != nil {
 		sendEndedAt = l.LateReportTime(e.ID)
 	}
-	return state.IsAutoPostponed(e, sendEndedAt, at)
+	if state.IsAutoPostponed(e, sendEndedAt, at) {
+		return true
+	}
+	return r.cfg.HasRoomForRetry != nil && state.AutoQueryNeedsRoom(e, sendEndedAt, at) && !r.cfg.HasRoomForRetry(e.ID)
 }
 
 // effectIfDue returns the effect and the ledger's time, or nil if no automatic attempt is due.

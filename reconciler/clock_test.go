@@ -15,7 +15,7 @@ import (
 
 func TestQueryUnderWrongClockProvesNoAbsence(t *testing.T) {
 	const ahead = 8 * time.Hour
-	contract := strings.NewReplacer("key=${idempotency_key}", "key=${idempotency_key}&since=${string(int(sent_at))}", "settling_window: 1h", "settling_window: 0s",
+	contract := strings.NewReplacer("key=${idempotency_key}", "key=${idempotency_key}&since=${string(int(sent_at))}", "settling_window: 1h", "settling_window: 1ms",
 		"- {when: response.status == 404,", "- {when: response.status == 204, outcome: no_effect}\n    - {when: response.status == 404,").Replace(queryContract)
 	for name, c := range map[string]struct {
 		logged, unlogged, ofService time.Duration

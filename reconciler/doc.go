@@ -20,7 +20,8 @@
 //	    after the attempt's start has been recorded in the anchor. A resubmission can prove an
 //	    outcome only through the response that it receives.
 //	R5  Automatic attempts run only if the contract allows them, a few at a time for each
-//	    operation, and no more often than the rules allow. The last one waits until an absence can count.
+//	    operation, and no more often than the rules allow. The last one waits until an absence can count,
+//	    and until the ledger has room for the retry.
 //	R6  A preview is fetched only when the rules request it, always with a timeout, and never
 //	    while the writer is waiting. The result is either the preview or the reason why it
 //	    could not be fetched.
@@ -35,5 +36,5 @@
 //	    at which the service stops or resumes answering. The others change nothing.
 //	R11 Every query, page and resubmission waits for its operation's rate, and counts toward it.
 //	R12 The absence of an effect proves something only if the log shows that the query used the
-//	    secrets that were configured when the effect was permitted.
+//	    secrets that were configured when the effect was permitted, and no cache has marked the answer.
 package reconciler

@@ -115,9 +115,10 @@ var evidenceKinds = []evidenceKind{
 // the service's own statement about the request.
 func TestEachRuleWaitsForItsProof(t *testing.T) {
 	const (
-		on404, on200 = "when: response.status == 404", "when: response.status == 200 && response.json.id == 'p1'"
-		ref, free    = ", provider_ref: response.json.id", `, cost: {usd_cents: "0"}`
-		conclusive   = ", not_found_is_conclusive: true"
+		on404, on200    = "when: response.status == 404", "when: response.status == 200 && response.json.id == 'p1'"
+		ref, free       = ", provider_ref: response.json.id", `, cost: {usd_cents: "0"}`
+		onEmpty, ownRef = "when: has(response.json.data) && size(response.json.data) == 0", `, provider_ref: "'p1'"`
+		conclusive      = ", not_found_is_conclusive: true"
 	)
 	const no, now, win, pos = notLoaded, atOnce, forWindow, needsWindow
 	for _, c := range []struct {
@@ -127,27 +128,33 @@ func TestEachRuleWaitsForItsProof(t *testing.T) {
 		want [9]awaited
 	}{
 		{on404 + ", not_found: true", "", [9]awaited{no, no, never, never, never, never, never, no, no}},
-		{on404 + ", not_found: true", conclusive, [9]awaited{no, no, win, never, never, never, never, no, no}},
-		{on200 + ", not_found: true", conclusive, [9]awaited{no, no, win, win, never, never, never, no, no}},
+		{on404 + ", not_found: true", conclusive, [9]awaited{no, no, pos, never, never, never, never, no, no}},
+		{on200 + ", not_found: true", conclusive, [9]awaited{no, no, pos, pos, never, never, never, no, no}},
 		{on404 + ", not_found: true, retry: true", conclusive, [9]awaited{no, no, no, no, no, no, no, no, no}},
 		{on404 + ", inconclusive: true", "", [9]awaited{never, never, no, no, no, no, no, never, no}},
 
-		{on404 + ", outcome: no_effect", "", [9]awaited{now, now, win, never, never, now, now, now, no}},
-		{on200 + ", outcome: no_effect", "", [9]awaited{now, now, win, win, never, now, now, now, no}},
-		{on404 + ", outcome: no_effect" + ref, "", [9]awaited{now, now, win, never, never, now, now, now, no}},
+		{on404 + ", outcome: no_effect", "", [9]awaited{now, now, pos, never, never, pos, pos, now, no}},
+		{on200 + ", outcome: no_effect", "", [9]awaited{now, now, pos, pos, never, win, win, now, no}},
+		{on404 + ", outcome: no_effect" + ref, "", [9]awaited{now, now, pos, never, never, pos, pos, now, no}},
 		{on200 + ", outcome: no_effect" + ref, "", [9]awaited{now, now, now, now, now, now, now, now, no}},
+		{onEmpty + ", outcome: no_effect" + ref, "", [9]awaited{now, now, pos, pos, never, pos, pos, now, no}},
+		{on200 + ", outcome: no_effect" + ownRef, "", [9]awaited{now, now, pos, pos, never, now, now, now, no}},
 
 		{on404 + ", outcome: no_effect, retry: true", "", [9]awaited{now, now, pos, never, never, never, never, now, no}},
 		{on200 + ", outcome: no_effect, retry: true", "", [9]awaited{now, now, pos, pos, never, never, never, now, no}},
 		{on404 + ", outcome: no_effect, retry: true" + ref, "", [9]awaited{now, now, pos, never, never, never, never, now, no}},
-		{on200 + ", outcome: no_effect, retry: true" + ref, "", [9]awaited{now, now, win, win, never, now, now, now, no}},
+		{on200 + ", outcome: no_effect, retry: true" + ref, "", [9]awaited{now, now, pos, pos, never, now, now, now, no}},
 
-		{on404 + ", outcome: failed" + free, "", [9]awaited{now, now, win, never, never, now, now, now, now}},
-		{on200 + ", outcome: failed" + free, "", [9]awaited{now, now, now, now, now, now, now, now, now}},
+		{on404 + ", outcome: failed" + free, "", [9]awaited{now, now, pos, never, never, pos, pos, now, now}},
+		{on200 + ", outcome: failed" + free, "", [9]awaited{now, now, pos, pos, never, now, now, now, now}},
+		{on200 + ", outcome: failed" + ownRef + free, "", [9]awaited{now, now, pos, pos, never, now, now, now, now}},
+		{onEmpty + ", outcome: failed" + free, "", [9]awaited{now, now, pos, pos, never, pos, pos, now, now}},
+		{onEmpty + ", outcome: failed" + ref + free, "", [9]awaited{now, now, pos, pos, never, pos, pos, now, now}},
+		{on200 + ", outcome: failed" + ref + free, "", [9]awaited{now, now, now, now, now, now, now, now, now}},
 		{on200 + ", outcome: partial", "", [9]awaited{now, now, now, now, now, now, now, now, now}},
 		{on200 + ", outcome: succeeded" + ref, "", [9]awaited{now, now, now, now, now, now, now, now, now}},
 	} {
-		response := respond(200, `{"id": "p1"}`)
+		response := respond(200, `{"id": "p1", "data": []}`)
 		if strings.Contains(c.rule, "404") {
 			response.Status = 404
 		}

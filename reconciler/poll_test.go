@@ -30,7 +30,7 @@ reconcile:
   rules:
     - {when: response.status == 202, outcome: succeeded, means: accepted}
     - {when: response.status == 200, outcome: succeeded}
-    - {when: response.status == 410, outcome: failed}
+    - {when: response.status == 207, outcome: failed}
   auto_for: 100s
 `
 
@@ -200,7 +200,7 @@ func (l *countingLedger) Now() (events.Instant, bool) {
 
 func TestConclusivePollIsLogged(t *testing.T) {
 	tiertest.Bubble(t, func(t *testing.T) {
-		j := newPolledJob(t, func(age int) int64 { return map[bool]int64{true: 202, false: 410}[age < 10] })
+		j := newPolledJob(t, func(age int) int64 { return map[bool]int64{true: 202, false: 207}[age < 10] })
 		j.lead(t, 200)
 		e := j.wantLogged(t, events.AttemptInconclusive, events.AttemptConclusive)
 		if e.Completion == nil || e.Completion.Outcome != events.OutcomeFailed || !slices.Equal(j.polls, []int{1, 3, 7, 15}) {
@@ -256,7 +256,7 @@ func TestUnloggedPollOverlapsOperator(t *testing.T) {
 						t.Error(err)
 					}
 				}
-				return 410
+				return 207
 			})
 			j.lead(t, 4)
 			e := j.wantLogged(t, events.AttemptInconclusive)

@@ -35,6 +35,9 @@ type Config struct {
 	// Pacer makes queries and resubmissions share their operation's rate with its sends. If Pacer is
 	// nil, they do not wait.
 	Pacer pacer
+	// HasRoomForRetry reports whether the ledger has the space for the attempt after the given one. If it
+	// is nil, no query waits for space.
+	HasRoomForRetry func(events.EffectID) bool
 	// Payload returns an effect's payload. If Payload is nil, the reconciler can use only payloads
 	// that are stored in the log.
 	Payload func(context.Context, *aggregate.Effect) (operation.Payload, error)
@@ -240,8 +243,8 @@ func (r *Reconciler) attempt(ctx context.Context, id events.EffectID, attempt ev
 func (r *Reconciler) runTraced(ctx context.Context, e *aggregate.Effect, a *aggregate.Attempt, hasTurn bool) aggregate.EndAttempt {
 	ctx, span := ledger.StartSpan(ctx, r.cfg.Tracer, "reconcile", e, r.cfg.Now(), trace.WithSpanKind(trace.SpanKindClient))
 	defer span.End()
-	end := aggregate.EndAttempt{EffectID: e.ID, AttemptID: a.AttemptID}
-	end.Result, end.NotFound, end.Unanswered = r.performAttempt(ctx, e, a, hasTurn)
+	end := r.performAttempt(ctx, e, a, hasTurn)
+	end.EffectID, end.AttemptID = e.ID, a.AttemptID
 	ledger.Concludes(span, end.Result.Outcome, end.Result.Reason)
 	return end
 }

@@ -27,6 +27,7 @@ type story struct {
 	world   *rehearsal.World
 	pages   []operation.Response // the service's answers; the last one is repeated
 	queried []events.Instant
+	asked   operation.Call // the latest query
 }
 
 const storyContract = `name: pay
@@ -71,7 +72,13 @@ func newStoryOf(t *testing.T, contract string) *story {
 }
 
 func (s *story) startReconciler() {
-	s.Reconciler = New(Config{Self: s.world.Dispatcher(), Now: time.Now, Secret: noSecret, Asker: s}, s, s)
+	s.Reconciler = New(Config{Self: s.world.Dispatcher(), Now: time.Now, Secret: noSecret, Asker: s, HasRoomForRetry: s.hasRoom}, s, s)
+}
+
+func (s *story) hasRoom(events.EffectID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.world.IsFull
 }
 
 func noSecret(string) (string, bool) { return "", false }
@@ -97,14 +104,14 @@ func (s *story) Now() (events.Instant, bool) {
 
 func (s *story) Mark(context.Context, uint64, events.Digest) error { return nil }
 
-func (s *story) Ask(context.Context, operation.Call, time.Time) (operation.Response, error) {
+func (s *story) Ask(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	page := s.pages[0]
 	if len(s.pages) > 1 {
 		s.pages = s.pages[1:]
 	}
-	s.queried = append(s.queried, s.world.At)
+	s.queried, s.asked = append(s.queried, s.world.At), call
 	return page, nil
 }
 

@@ -32,7 +32,7 @@ func (l *Ledger) checkCapacity(b *batch, c aggregate.Command) *wire.Error {
 	if l.cfg.Capacity == nil {
 		return nil
 	}
-	left := l.freeBytes(b)
+	left := l.freeBytes(b.branch, b.bytes)
 	// fast path: the command fits even in the worst case, so skip the lookups
 	if left >= maxCommandBytes(c) {
 		return nil
@@ -59,10 +59,11 @@ func isRepeatableStop(c aggregate.Command) bool {
 	}
 }
 
-// freeBytes returns the room in the log that is not reserved for accepted work.
-func (l *Ledger) freeBytes(b *batch) int64 {
+// freeBytes returns the room in the log that is not reserved for accepted work, after the `pending` bytes that
+// lead to the state s.
+func (l *Ledger) freeBytes(s *aggregate.State, pending int) int64 {
 	room := l.cfg.Capacity()
-	return room.Free - (l.appended.Load() - room.Appended) - int64(b.bytes) - entryOverheadBytes - Kept(b.branch)
+	return room.Free - (l.appended.Load() - room.Appended) - int64(pending) - entryOverheadBytes - Kept(s)
 }
 
 // hasNoRoomForRetry reports whether c is a result that could be retried, although new work is refused.
@@ -76,13 +77,17 @@ func (l *Ledger) hasNoRoomForRetry(b *batch, c aggregate.Command) bool {
 		id, outcome = c.EffectID, c.Result.Outcome
 	default:
 	}
-	if outcome != events.OutcomeNoEffect {
+	return outcome == events.OutcomeNoEffect && !l.hasRoomForRetry(b.branch, b.bytes, id)
+}
+
+// HasRoomForRetry reports whether the disk and the log have room for the attempt after the given one.
+func (l *Ledger) HasRoomForRetry(id events.EffectID) bool { return l.hasRoomForRetry(l.State(), 0, id) }
+
+func (l *Ledger) hasRoomForRetry(s *aggregate.State, pending int, id events.EffectID) bool {
+	if l.Full() != "" {
 		return false
 	}
-	if l.Full() != "" {
-		return true
-	}
-	return l.cfg.Capacity != nil && l.freeBytes(b) < retryBytes(b.branch, id)+admittedReserveBytes
+	return l.cfg.Capacity == nil || l.freeBytes(s, pending) >= retryBytes(s, id)+admittedReserveBytes
 }
 
 // retryBytes returns an upper bound on the events that admit the attempt after the given one.

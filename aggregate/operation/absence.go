@@ -10,7 +10,7 @@ import (
 	"github.com/effectd/effectd/events/duration"
 )
 
-// This file warns about query rules that record `no_effect` because the service has no record of an action.
+// This file warns about query rules that report a failure because the service has no record of an action.
 
 const howToRetryAbsence = `; to have a lost request sent again, write {when: …, outcome: no_effect, retry: true}, and set "keep_trying: true", ` +
 	`"reconcile.auto: true" and "reconcile.settling_window"; a window that is shorter than the service can take to show an action repeats the action`
@@ -20,7 +20,7 @@ const setSettlingWindow = `set "reconcile.settling_window" to the longest time t
 // keyMargin is the time for which the service must still retain a key after the ledger's retry has timed out.
 const keyMargin = time.Minute
 
-// warnAboutAbsences warns about each rule for an absence that counts too early, never, or too late for a retry.
+// warnAboutAbsences warns about each rule for an absence that counts never, or too late for a retry.
 func (c *compiler) warnAboutAbsences(out *Contract, reconcile *node) {
 	r, items := out.Reconcile, reconcile.get("rules")
 	if r == nil || items == nil || len(c.faults) > 0 || out.Kind == KindCaller {
@@ -34,22 +34,18 @@ func (c *compiler) warnAboutAbsences(out *Contract, reconcile *node) {
 	}
 	for i := range r.rules {
 		rule, item := &r.rules[i], items.items[i]
-		switch isAbsence := out.isRuleForAbsence(rule); {
-		case !isAbsence && !rule.retry:
+		switch {
+		case !out.needsWindow(rule):
 		case out.MCP != nil && out.MCP.Command != nil:
 			c.warn(item, "this rule never settles an unknown effect, because the MCP server keeps running and may process a call late", "remove the rule")
-		case !isAbsence && r.SettlingWindow == 0:
-			c.warn(item, `without a positive "settling_window", this rule has a request sent again at once, and does not count after an earlier attempt`,
-				setSettlingWindow)
-		case !isAbsence:
-		case rule.retry && r.SettlingWindow == 0:
-			c.warn(item, `without a positive "settling_window", this rule never counts, so a lost request stays unknown`, setSettlingWindow)
-		case reconcile.get("settling_window") == nil:
-			c.warn(item, `without a "settling_window", this rule records no_effect as soon as the send has ended, `+
-				"although a slow service may still perform the action", setSettlingWindow)
-		case rule.retry:
+		case r.SettlingWindow > 0 && rule.retry:
 			isRetried = true
-		case absences > 1 && out.canMatchSuccess(rule):
+		case r.SettlingWindow == 0 && rule.isUnnamedFailure() && out.canMatchSuccess(rule):
+			c.warn(item, `this rule identifies no record, so without a positive "settling_window" it never counts for an unknown effect`,
+				`if it describes the service's record, add its "provider_ref"; otherwise `+setSettlingWindow)
+		case r.SettlingWindow == 0:
+			c.warn(item, `without a positive "settling_window", this rule never counts, so a lost request stays unknown`, setSettlingWindow)
+		case absences > 1 && out.isRuleForAbsence(rule) && out.canMatchSuccess(rule):
 			c.warn(item, `without a "provider_ref", this rule means that the service has no record of the action`,
 				`if it describes a decline, add the "provider_ref" of the service's record`)
 		}
@@ -57,6 +53,24 @@ func (c *compiler) warnAboutAbsences(out *Contract, reconcile *node) {
 	if isRetried {
 		c.warnAboutLongWindow(out, reconcile.get("settling_window"))
 	}
+}
+
+// needsWindow reports whether a query rule settles an unknown effect only after a positive settling window,
+// whatever the response is.
+func (c *Contract) needsWindow(r *rule) bool {
+	switch {
+	case r.notFound:
+		return c.Reconcile.NotFoundIsConclusive
+	case r.outcome == events.OutcomeFailed:
+		isForUnknownEffects := !c.QueryNeedsProviderRef()
+		return isForUnknownEffects && r.isUnnamedFailure() && !identifiesEffect(r.when)
+	}
+	return r.retry || c.isRuleForAbsence(r)
+}
+
+func (r *rule) isUnnamedFailure() bool {
+	isFailure := r.outcome == events.OutcomeFailed || r.outcome == events.OutcomeNoEffect
+	return isFailure && !r.retry && r.providerRef == nil
 }
 
 // isRuleForAbsence reports whether a query rule records `no_effect` without the service's record of the action.

@@ -56,6 +56,9 @@ func (c *Contract) HTTPSend(in Input) (Call, error) {
 	if state != "" && c.Precondition.Header != "" {
 		call.Header = append(call.Header, [2]string{c.Precondition.Header, state})
 	}
+	if c.actsByGet() {
+		call = call.withoutCache()
+	}
 	return call, nil
 }
 
@@ -89,7 +92,7 @@ func (c *Contract) HTTPQuery(in Input) (Call, error) {
 	if err != nil {
 		return Call{}, inSection("reconcile.query", err)
 	}
-	return call, nil
+	return call.withoutCache(), nil
 }
 
 // build renders a request. Any error that it returns is a [renderError] that wraps [ErrUnsendable].

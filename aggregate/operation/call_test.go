@@ -35,7 +35,8 @@ func TestHTTPQuery(t *testing.T) {
 	in := testInput(t)
 	in.ProviderRef = "ch/1&x"
 	got, err := c.HTTPQuery(in)
-	want := Call{Method: "GET", URL: "http://127.0.0.1:8099/charges?key=ek_1&ref=ch%2F1%26x"}
+	want := Call{Method: "GET", URL: "http://127.0.0.1:8099/charges?key=ek_1&ref=ch%2F1%26x",
+		Header: [][2]string{{"Cache-Control", "no-cache"}, {"Pragma", "no-cache"}}}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v", got, err)
 	}

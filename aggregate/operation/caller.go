@@ -84,6 +84,9 @@ func (c *compiler) parseCallerReconcile(out *Contract, s section, r *Reconcile) 
 	switch {
 	case isForCheck:
 		r.NotFoundIsConclusive, r.CheckIsConclusive = false, true
+		if r.SettlingWindow == 0 {
+			c.warn(s.get("settling_window"), "without a positive window, a check that finds nothing never counts", setSettlingWindow)
+		}
 	case r.Query:
 		r.NotFoundIsConclusive = false
 		c.warn(setting, "this setting is ignored, because it applies only to the producer's check", needsOfCheck+", or remove it")

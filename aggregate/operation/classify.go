@@ -30,10 +30,13 @@ type Response struct {
 // it. If no rule matches, the verdict is inconclusive, and only the fields that explain why (such
 // as Incomplete) can be set.
 type Verdict struct {
-	Rule        string // name of the rule, such as "outcomes[0]"
-	Outcome     events.Outcome
-	Means       events.Means
-	NotFound    bool // the service has no record of the effect; Outcome is then empty
+	Rule     string // name of the rule, such as "outcomes[0]"
+	Outcome  events.Outcome
+	Means    events.Means
+	NotFound bool // the service has no record of the effect; Outcome is then empty
+	// NoRecord is true if a query's rule gives `failed` or `no_effect`, but has identified no record of
+	// the effect in the response.
+	NoRecord    bool
 	ProviderRef string
 	Cost        events.Amounts // measured cost by unit; units whose value is invalid are omitted
 	CostInvalid bool           // a reported cost is not an integer or is out of range
@@ -75,6 +78,9 @@ type Verdict struct {
 
 func (r Response) isSuccess() bool { return r.Status >= 200 && r.Status < 300 }
 
+// IsNotFound reports whether the response's status is 404 or 410.
+func (r Response) IsNotFound() bool { return r.Status == 404 || r.Status == 410 }
+
 // NoMatch explains why no rule matched the response.
 func (v Verdict) NoMatch() string {
 	if v.Incomplete != "" {
@@ -89,13 +95,13 @@ func (v Verdict) NoMatch() string {
 // Classify applies the contract's outcome rules to the service's response to the original request.
 // It returns false if no rule matches, in which case the outcome is unknown.
 func (c *Contract) Classify(r Response, in Input) (Verdict, bool) {
-	return c.match(c.outcomes, c.newResponseScope(r, in))
+	return c.classifySend(c.outcomes, r, in)
 }
 
 // ClassifyResubmit is like [Contract.Classify] for a request that was resent with the same
 // idempotency key.
 func (c *Contract) ClassifyResubmit(r Response, in Input) (Verdict, bool) {
-	return c.match(c.resubmitRules, c.newResponseScope(r, in))
+	return c.classifySend(c.resubmitRules, r, in)
 }
 
 // ClassifyQuery classifies a single response to the reconciliation query. It does not conclude that
@@ -141,6 +147,7 @@ func (c *Contract) applyRules(rules []rule, v *scope) (Verdict, bool) {
 		if ok && rules[i].inconclusive {
 			return Verdict{Incomplete: "according to " + rules[i].name + ", the response proves nothing"}, false
 		}
+		verdict.NoRecord = ok && rules[i].showsNoRecord(verdict, v)
 		if ok && rules[i].needsReadableResponse(verdict, v) && (nameless != "" || v.response.garbled) {
 			// The service may have a record that the rules could not read (invariant O9).
 			break
@@ -166,7 +173,7 @@ func (c *Contract) applyRules(rules []rule, v *scope) (Verdict, bool) {
 // needsReadableResponse reports whether the rule's verdict holds only if no earlier rule has missed the record
 // of the action. A job's query is about a record that the service is known to have.
 func (r *rule) needsReadableResponse(verdict Verdict, v *scope) bool {
-	if verdict.NotFound {
+	if verdict.NotFound || verdict.NoRecord {
 		return true
 	}
 	if r.kind == ruleQuery && v.mayShowEarlierAttempt(verdict) {

@@ -45,7 +45,8 @@
 //	O12 Provider references, audit values and results are scrubbed before their size is
 //	    checked. A result that is missing or too large never changes the outcome.
 //	O13 A query proves that an effect is absent only if it reached the last page and every
-//	    page proved its absence. Pages are never fetched from a different origin.
+//	    page proved its absence. A failure that identifies no record is an absence. Pages are
+//	    never fetched from a different origin.
 //	O14 Credentials are sent only to the origin for which they were declared. A fingerprint
 //	    covers every secret that is used to send the effect, but not the tokens that are
 //	    derived from those secrets. It covers a credential identity or a role in place of the
@@ -57,4 +58,6 @@
 //	    alone decides it. A condition that cannot be evaluated is unmet.
 //	O17 No rule matches once a rule has exceeded the limits in O7, or has depended on a body
 //	    that is not provably complete or not decoded. The outcome is then unknown.
+//	O18 A query, a preview and an action by GET forbid a cached response. One that a cache has
+//	    marked proves neither an absence nor the outcome of such an action.
 package operation

@@ -34,7 +34,7 @@ func (c *Contract) matchQuery(v *scope) (Verdict, bool) {
 
 // mayShowEarlierAttempt reports whether the verdict is a failure whose record may be an earlier attempt's.
 func (s *scope) mayShowEarlierAttempt(verdict Verdict) bool {
-	return s.FindsEarlierAttempts && verdict.isFailure() && !verdict.claimsAbsence() && s.response.isSuccess()
+	return s.FindsEarlierAttempts && verdict.isFailure() && !verdict.isUnnamedRefusal() && s.response.isSuccess()
 }
 
 func (v Verdict) isFailure() bool {
@@ -65,20 +65,22 @@ func (v Verdict) weight() int {
 func (c *Contract) bodyPathsOfQuery() (paths [][]string) {
 	for _, r := range c.Reconcile.rules {
 		for _, use := range r.when.uses {
-			path := use.path
-			isBody := len(path) >= 2 && path[0] == "response" && (path[1] == "json" || path[1] == "xml")
-			if isBody && !slices.ContainsFunc(paths, func(p []string) bool { return slices.Equal(p, path) }) {
-				paths = append(paths, path)
+			if isBodyPath(use.path) && !slices.ContainsFunc(paths, func(p []string) bool { return slices.Equal(p, use.path) }) {
+				paths = append(paths, use.path)
 			}
 		}
 	}
 	return paths
 }
 
+func isBodyPath(path []string) bool {
+	return len(path) >= 2 && path[0] == "response" && (path[1] == "json" || path[1] == "xml")
+}
+
 // findHiddenItem applies the rules to the response once for each item of the list at `path`, without the other
 // items. It describes the first that outweighs the verdict or, if `needsRule` is set, that no rule matches.
 func (c *Contract) findHiddenItem(v *scope, path []string, verdict Verdict, needsRule bool) string {
-	items, replace := v.response.findList(path)
+	items, _, replace := v.response.findList(path)
 	if len(items) < 2 {
 		return ""
 	}
@@ -100,7 +102,7 @@ func (c *Contract) findHiddenItem(v *scope, path []string, verdict Verdict, need
 }
 
 // findList returns the list at `path`, if the rules have parsed one there, and a function that replaces it.
-func (r *responseVars) findList(path []string) (items []any, replace func([]any)) {
+func (r *responseVars) findList(path []string) (items []any, isList bool, replace func([]any)) {
 	body := &r.json
 	if path[1] == "xml" {
 		body = &r.xml
@@ -111,6 +113,6 @@ func (r *responseVars) findList(path []string) (items []any, replace func([]any)
 		parent, _ := value.(map[string]any)
 		value, replace = parent[name], func(list []any) { parent[name] = list }
 	}
-	items, _ = value.([]any)
-	return items, replace
+	items, isList = value.([]any)
+	return items, isList, replace
 }

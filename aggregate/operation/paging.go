@@ -1,7 +1,6 @@
 package operation
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -22,6 +21,7 @@ type Finding struct {
 	Verdict  Verdict
 	Matched  bool // whether Verdict is conclusive
 	Pages    int  // the number of pages that were read
+	IsCached bool // a cache has marked one of those pages as stored (invariant O18)
 }
 
 // RunQuery calls `send` to send the reconciliation query. It then follows `reconcile.query.next`
@@ -31,6 +31,17 @@ type Finding struct {
 //
 // Errors from [Contract.HTTPQuery] and from `send` are returned unchanged.
 func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Finding, error) {
+	isCached := false
+	f, err := c.readPages(in, func(call Call) (Response, error) {
+		page, err := send(call)
+		isCached = isCached || page.isCached()
+		return page, err
+	})
+	f.IsCached = isCached
+	return f, err
+}
+
+func (c *Contract) readPages(in Input, send func(Call) (Response, error)) (Finding, error) {
 	call, err := c.HTTPQuery(in)
 	if err != nil {
 		return Finding{}, err
@@ -38,7 +49,7 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 	var f Finding
 	var inconclusivePages []Finding // pages that do not rule out the effect
 	var failure *Finding            // the weightiest that may be an earlier attempt's
-	var final *Finding              // the first `no_effect` without `retry`, which may be a decline
+	var final *Finding              // the weightiest absence without `retry`, which may be an unnamed record
 	for {
 		response, err := send(call)
 		if err != nil {
@@ -55,16 +66,14 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 			isFound = false
 		}
 		if isFound && v.mayShowEarlierAttempt(f.Verdict) {
-			if failure == nil || f.Verdict.weight() > failure.Verdict.weight() {
-				failure = new(f)
-			}
+			failure = f.orWeightier(failure)
 		} else if isFound || f.Verdict.Aborted {
 			return f, nil
 		}
 		if !f.Matched || isBadPage {
 			inconclusivePages = append(inconclusivePages, f)
-		} else if f.Verdict.Outcome == events.OutcomeNoEffect && !f.Verdict.Retry {
-			final = cmp.Or(final, new(f))
+		} else if f.Verdict.isFailure() && !f.Verdict.Retry {
+			final = f.orWeightier(final)
 		}
 		next, err := c.nextPage(call.URL, v)
 		switch {
@@ -80,7 +89,7 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 			if failure != nil {
 				f = *failure
 			}
-			if f.Verdict.Retry && final != nil {
+			if final != nil && final.Verdict.weight() > f.Verdict.weight() {
 				f = *final
 			}
 			f.Pages = pages
@@ -95,6 +104,14 @@ func (c *Contract) RunQuery(in Input, send func(Call) (Response, error)) (Findin
 		}
 		call.URL = next
 	}
+}
+
+// orWeightier returns f, unless the earlier finding, which may be nil, shows at least as much of the action.
+func (f Finding) orWeightier(earlier *Finding) *Finding {
+	if earlier != nil && earlier.Verdict.weight() >= f.Verdict.weight() {
+		return earlier
+	}
+	return &f
 }
 
 // describeInconclusivePage returns a message explaining that the page in f does not prove that the
@@ -177,11 +194,13 @@ func (f Finding) markInconclusive(reason string) Finding {
 	return f
 }
 
-// claimsAbsence reports whether the verdict could be based on a failure to find the effect. This is
-// not the case for a `no_effect` verdict that has a provider reference, because the reference shows
-// that the rule found the service's record of the effect.
-func (v Verdict) claimsAbsence() bool {
-	return v.NotFound || v.Outcome == events.OutcomeNoEffect && v.ProviderRef == ""
+// claimsAbsence reports whether the verdict could be based on a failure to find the effect.
+func (v Verdict) claimsAbsence() bool { return v.NotFound || v.NoRecord || v.isUnnamedRefusal() }
+
+// isUnnamedRefusal reports whether the verdict is `no_effect` without the provider reference that would show
+// that the rule found the service's record.
+func (v Verdict) isUnnamedRefusal() bool {
+	return v.Outcome == events.OutcomeNoEffect && v.ProviderRef == ""
 }
 
 var errPagesRemain = errors.New("the effect is not on this page of the results, and more pages remain")

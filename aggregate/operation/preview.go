@@ -79,7 +79,7 @@ func (c *Contract) HTTPPreview(in Input) (Call, error) {
 	if err != nil {
 		return Call{}, inSection("preview.query", err)
 	}
-	return call, nil
+	return call.withoutCache(), nil
 }
 
 // Show evaluates the `preview.show` expression on the response to the request built by

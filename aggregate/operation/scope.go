@@ -32,6 +32,8 @@ type Input struct {
 	Shredded bool
 	// FindsEarlierAttempts is set if a query can also find the record of an earlier attempt with the same key.
 	FindsEarlierAttempts bool
+	// IsAboutJob is set if a query asks for the result of a job that the service has accepted.
+	IsAboutJob bool
 }
 
 // A scope supplies the values of variables while an expression is being evaluated. The compiler has

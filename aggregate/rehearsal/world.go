@@ -28,6 +28,7 @@ type World struct {
 	Entries      []events.Stored
 	Life         events.Incarnation // the node's current incarnation
 	Touched      []aggregate.Key    // records that the last entry changed
+	IsFull       bool               // see [aggregate.Input]
 	decided      uint64             // number of decisions so far, used to generate IDs
 	incarnations int
 }
@@ -164,7 +165,7 @@ func WithCredential(c aggregate.Command, bound aggregate.Credential) aggregate.C
 // nextInput returns the input for the next decision.
 func (w *World) nextInput(index int) aggregate.Input {
 	w.decided++
-	return aggregate.Input{At: w.At, ID: w.newULID(w.decided << 16), Seq: w.State.Seq() + 1, Index: index}
+	return aggregate.Input{At: w.At, ID: w.newULID(w.decided << 16), Seq: w.State.Seq() + 1, Index: index, IsFull: w.IsFull}
 }
 
 func (w *World) newULID(n uint64) ulid.ULID {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/internal/testnode"
@@ -73,7 +74,7 @@ func TestAbsenceRequiresTheQuerySecretOfThePermit(t *testing.T) {
 	books := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `{"items":[]}`) }))
 	t.Cleanup(books.Close)
 	r := testnode.New(t, s, `query: {method: GET, url: "URL`, `not_found_is_conclusive: true
-  settling_window: 0s
+  settling_window: 1ms
   query: {headers: {Authorization: "Bearer ${secret.READ_KEY}"}, url: "`+books.URL, "adapter: {", "secrets: [READ_KEY]\nadapter: {")
 	r.WriteFile("secrets/READ_KEY", "first")
 	r.Start()
@@ -103,6 +104,7 @@ func TestAbsenceRequiresTheQuerySecretOfThePermit(t *testing.T) {
 		}
 	}
 	r.WriteFile("secrets/READ_KEY.previous", "first")
+	time.Sleep(time.Millisecond) // the settling window
 	for _, id := range ids {
 		testnode.WantSettled(t, reconcile(id), events.OutcomeNoEffect)
 	}

@@ -67,7 +67,9 @@ func TestNotFoundIsConclusiveOnlyIfDeclared(t *testing.T) {
 	}{
 		"not declared":     {"", false},
 		"too early":        {"  not_found_is_conclusive: true\n  settling_window: 1h\n", false},
-		"after the window": {"  not_found_is_conclusive: true\n", true},
+		"no window":        {"  not_found_is_conclusive: true\n", false},
+		"a window of zero": {"  not_found_is_conclusive: true\n  settling_window: 0s\n", false},
+		"after the window": {"  not_found_is_conclusive: true\n  settling_window: 1ms\n", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := testnode.NewService(t)
@@ -75,6 +77,7 @@ func TestNotFoundIsConclusiveOnlyIfDeclared(t *testing.T) {
 			r := testnode.Start(t, s, "reconcile:\n", "reconcile:\n"+c.declared)
 			e := r.Submit("r", "c")
 			testnode.WantUnknown(t, e, events.ReasonResponseLost)
+			time.Sleep(time.Millisecond) // the shortest of the windows
 			after := reconcile(r, e.EffectID)
 			if c.conclusive {
 				testnode.WantSettled(t, after, events.OutcomeNoEffect)
@@ -113,7 +116,7 @@ func TestNotFoundSettlesAfterWindow(t *testing.T) {
 	t.Parallel()
 	s := testnode.NewService(t)
 	s.SetHandler(s.DropCharge)
-	r := testnode.New(t, s, "reconcile:\n", testnode.ConclusiveNotFoundEdit+"  settling_window: 1h\n")
+	r := testnode.New(t, s, "reconcile:\n", "reconcile:\n  not_found_is_conclusive: true\n  settling_window: 1h\n")
 	skip := testnode.UseSkippingClock(&r.Opts)
 	r.Start()
 	r.OpenTask("shop", 1000)

@@ -133,7 +133,7 @@ func TestKillDuringResubmissionIsInconclusive(t *testing.T) {
 	t.Parallel()
 	s := testnode.NewService(t)
 	s.SetHandler(testnode.DropConnection)
-	r := testnode.Start(t, s, "reconcile:\n", allowResubmitEdit+"  not_found_is_conclusive: true\n")
+	r := testnode.Start(t, s, "reconcile:\n", allowResubmitEdit+"  not_found_is_conclusive: true\n  settling_window: 1ms\n")
 	e := r.Submit("r", "c")
 	testnode.WantUnknown(t, e, events.ReasonResponseLost)
 	r.Stop()

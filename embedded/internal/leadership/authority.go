@@ -205,6 +205,12 @@ func (a *Authority) Full() string {
 	return ""
 }
 
+// HasRoomForRetry is like [ledger.Ledger.HasRoomForRetry], but returns false on a standby.
+func (a *Authority) HasRoomForRetry(id events.EffectID) bool {
+	w := a.Writer()
+	return w != nil && w.HasRoomForRetry(id)
+}
+
 // Appended returns the number of bytes that the local writer has appended.
 func (a *Authority) Appended() int64 {
 	if w := a.Writer(); w != nil {

@@ -160,7 +160,7 @@ func newLoadGenerator(t testing.TB, dir string, seed uint64, settings string) *l
 		}
 	})
 	r := testnode.NewInDir(t, dir, s, "concurrency: 32", fmt.Sprintf("concurrency: %d", maxConcurrentSends), "timeout: 60s", "timeout: 10s",
-		"reconcile:\n", "reconcile:\n  not_found_is_conclusive: true\n")
+		"reconcile:\n", testnode.ConclusiveNotFoundEdit)
 	r.WriteFile("effectd.yaml", "limits: {effect_records: 1000000, live_bytes: 4GiB}\n"+settings)
 	r.Start()
 	r.OpenTask("shop", 1<<40)

@@ -160,9 +160,9 @@ func (r *Fixture) AwaitHeldEffects(by wire.HeldBy, n int) {
 	})
 }
 
-// ConclusiveNotFoundEdit is a contract edit that makes a "not found" response conclusive, without a
-// settling window.
-const ConclusiveNotFoundEdit = "reconcile:\n  not_found_is_conclusive: true\n"
+// ConclusiveNotFoundEdit is a contract edit that makes a "not found" response conclusive, after a
+// settling window of one millisecond.
+const ConclusiveNotFoundEdit = "reconcile:\n  not_found_is_conclusive: true\n  settling_window: 1ms\n"
 
 // ProtectedPayloadEdits changes the charge contract so that its payload is protected. The "account"
 // field is exposed, but the "note" field stays hidden.

@@ -180,6 +180,10 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 		out.Suggestions = append(out.Suggestions, `add "auto: true" to "reconcile", so that a lost request does not wait for an operator's query`)
 	}
 	supports := c.Supports()
+	lacksWindow := supports[string(events.GuaranteeConclusiveAbsence)] && c.Reconcile.SettlingWindow == 0
+	if lacksWindow {
+		supports[string(events.GuaranteeConclusiveAbsence)] = false
+	}
 	for _, g := range events.Guarantees() {
 		if supports[string(g)] {
 			out.Promises = append(out.Promises, guaranteeReport{g, GuaranteeDescriptions[g][0]})

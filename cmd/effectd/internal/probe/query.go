@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -15,7 +16,7 @@ const queryInterval = 2 * time.Second
 func isSuccess(v operation.Verdict) bool { return v.Outcome == events.OutcomeSucceeded }
 
 func isAbsent(f operation.Finding) bool {
-	return f.Matched && (f.Verdict.NotFound || f.Verdict.Outcome == events.OutcomeNoEffect)
+	return f.Matched && (f.Verdict.NotFound || f.Verdict.NoRecord || f.Verdict.Outcome == events.OutcomeNoEffect)
 }
 
 // query runs the contract's query as the reconciler does after a lost response. It supplies the
@@ -43,17 +44,19 @@ func (p *prober) checkQueryFindsEffect() (Verdict, string) {
 	r, sent := p.Contract.Reconcile, time.Now()
 	for {
 		age := time.Since(sent)
-		f, byRef, err := p.query(first.in, first.providerRef())
+		in := first.in
+		in.IsAboutJob = first.verdict.Means == events.MeansAccepted
+		f, byRef, err := p.query(in, first.providerRef())
 		v := f.Verdict
 		p.found = err == nil && f.Matched && !isAbsent(f)
-		isMissing := v.NotFound || isAbsent(f) && (v.ProviderRef == "" || f.Response.Status > 299)
-		neverCounts := v.NotFound && !r.NotFoundIsConclusive || v.Retry && r.SettlingWindow == 0
+		isMissing := v.NotFound || v.NoRecord || isAbsent(f) && (v.ProviderRef == "" || f.Response.Status > 299)
+		neverCounts := v.NotFound && !r.NotFoundIsConclusive || r.SettlingWindow == 0 || f.IsCached
 		switch {
 		case err != nil || !f.Matched:
 			return explainInconclusiveQuery(f, err)
 		case isMissing && !neverCounts && age >= r.SettlingWindow:
 			return DoesNotHold, fmt.Sprintf("the request %s, but the query did not find the effect after the settling "+
-				"window, so effectd would record it as no_effect", first)
+				"window, so effectd would record it as %s", first, cmp.Or(v.Outcome, events.OutcomeNoEffect))
 		case isMissing && age < p.Wait && wait.For(p.ctx, min(queryInterval, p.Wait-age)):
 			continue
 		case isMissing:
