@@ -49,8 +49,8 @@
 //	    amount is not claimed, retried, resubmitted or reissued.
 //	X24 An operator reissues only the same request of an unpaid step that nobody has stopped, and not
 //	    from an outdated list. A step that did not happen can be closed.
-//	X25 An absence counts only once the window has passed since the end of every send. With `retry`,
-//	    it also needs a window and a key that the service still has, and never ends a job.
+//	X25 An absence counts only once a positive window has passed since the end of every send. With
+//	    `retry`, it also needs a key that the service still has, and never ends a job.
 //	X26 With `keep_trying`, `auto`, a window and `retry`, the node finishes a lost request without a
 //	    person, in at most five further attempts.
 //
@@ -79,8 +79,9 @@
 // caller`. Every seventeenth has careless operators.
 //
 // Every fourth seed also has a run with failovers, in which the service loses requests, books them
-// late, and forgets or ignores keys. Its operation files vary, but are always true. With the
-// documented form, the node must finish lost requests without a person.
+// late, and forgets or ignores keys. A cache may stand before it. Its operation files vary, and may
+// lack a window, but state nothing false. With the documented form, the node must finish lost requests
+// without a person.
 //
 // A new ledger gets its limits from the defaults in `embedded/home`, so a bad default fails the
 // test. Every fifth seed has waits of several minutes: outages, paced backlogs and slow approvers.

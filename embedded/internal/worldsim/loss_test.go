@@ -1,8 +1,8 @@
 package worldsim
 
 import (
-	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -36,18 +36,17 @@ const (
 
 // A lossRecord tracks the sends and queries of an attempt whose request may have been lost.
 type lossRecord struct {
-	sends               []*connection
-	backlogged          int       // the number of its requests that the service has yet to book
-	queriedAt           time.Time // the start of its latest query
-	spooledAt           time.Time // when a node that came back reported its result, if one did
-	awaitedHost         *host     // the host that failed during its send, until that starts again
-	stalledNode         *node     // the incarnation that did not report its send in time, if any
-	keyExpires          time.Time // its claim's idempotency_until, if any
-	autoQueries         int       // the number that began before the faults stopped
-	isAbsent            bool      // a query that found nothing has settled it
-	isDeclined          bool      // a query that found a decline has settled it
-	showedEarlierRecord bool      // that decline was an earlier attempt's
-	isOrphaned          bool      // its node failed during the send, and another took over
+	sends       []*connection
+	backlogged  int       // the number of its requests that the service has yet to book
+	queriedAt   time.Time // the start of its latest query
+	spooledAt   time.Time // when a node that came back reported its result, if one did
+	awaitedHost *host     // the host that failed during its send, until that starts again
+	stalledNode *node     // the incarnation that did not report its send in time, if any
+	keyExpires  time.Time // its claim's idempotency_until, if any
+	autoQueries int       // the number that began before the faults stopped
+	isAbsent    bool      // a query that found nothing has settled it
+	isDeclined  bool      // a query that found a decline has settled it
+	isOrphaned  bool      // its node failed during the send, and another took over
 }
 
 // lossActions are added to the runs with lost requests.
@@ -89,6 +88,7 @@ func (w *world) runLosses() {
 	if w.chance(0.75) {
 		c.expires, t.taskLife = pick(w, 10*time.Minute, day), day
 	}
+	t.service.cache, w.service.cached = pick(w, noCache, noCache, obedientCache, stubbornCache), map[events.IdempotencyKey]cachedResponse{}
 	w.tell("the service has %+v, and the operation %+v", t.service, *c)
 	w.runSends()
 }
@@ -217,10 +217,11 @@ func (w *world) noteQuery(key events.IdempotencyKey, found fact) {
 	}
 }
 
-// isAbsence reports whether a query has found nothing. The rules for a decline have a provider_ref.
+// isAbsence reports whether a query has found nothing. The rules for a decline have a charge's reference.
 func isAbsence(outcome events.Outcome, evidence events.Evidence, providerRef string) bool {
 	isQuery := evidence.Source == string(events.MethodQuery)
-	return isQuery && outcome == events.OutcomeNoEffect && (providerRef == "" || evidence.Status == http.StatusNotFound)
+	isFailure := outcome == events.OutcomeNoEffect || outcome == events.OutcomeFailed
+	return isQuery && isFailure && !strings.HasPrefix(providerRef, "ch_")
 }
 
 // needsProof reports whether the settlement is valid only after the settling window.
@@ -248,7 +249,6 @@ func (w *world) observeLoss(e *effect, data events.Data, at time.Time) {
 		if needsProof(d) && !w.traits.contract.isByCaller {
 			e.isAbsent = isAbsence(d.Outcome, d.Evidence, d.ProviderRef)
 			e.isDeclined = !e.isAbsent
-			e.showedEarlierRecord = slices.ContainsFunc(e.step.charges, func(c *charge) bool { return c.ref == d.ProviderRef && c.effect != e })
 			w.checkAbsence(e, d, at)
 		}
 	case events.Spooled:
@@ -275,8 +275,10 @@ func (w *world) checkAbsence(e *effect, d events.Settled, at time.Time) {
 	// ("Queries" in specification section 9).
 	case e.awaitedHost != nil && e.prepared > w.rules.gapDeclared:
 		w.violate("X25", "a query has settled %v, want it unknown until %s has started again", e, e.awaitedHost.name)
+	case q.window == 0:
+		w.violate("X25", "a query has settled %v, want it unknown without a window", e)
 	case !e.isAbsent:
-	case q.absence == notFound, q.absence == noEffectWithRetry && q.window == 0:
+	case q.absence == notFound:
 		w.violate("X25", "an absence has settled %v, want it unknown under the rules %+v", e, q)
 	case q.absence == noEffectWithRetry && !e.keyExpires.IsZero() && !at.Before(e.keyExpires):
 		w.violate("X25", "an absence has settled %v after its idempotency_until, want it unknown", e)
@@ -325,10 +327,10 @@ func (s *step) retriesAfter(ok func(*effect) bool) (count int) {
 func (w *world) checkRetryAfterAbsence(e, previous *effect) {
 	w.countIf(previous.isDeclined, retriedAfterFinding)
 	w.countIf(previous.isAbsent, retriedAfterAbsence)
-	if previous.isAbsent || previous.showedEarlierRecord {
+	if previous.isSettledByQuery() {
 		e.expireBy(previous.retryDeadline())
 	}
-	if previous.isAbsent && e.step.retriesAfter(func(a *effect) bool { return a.isAbsent }) >= maxAbsentAttempts { // not counting e yet
+	if previous.isSettledByQuery() && e.step.retriesAfter((*effect).isSettledByQuery) >= maxAbsentAttempts { // not counting e yet
 		w.violate("X26", "the node has made %v, want at most %d attempts after an absence", e, maxAbsentAttempts)
 	}
 }
@@ -398,7 +400,7 @@ func (w *world) mayLackRoom(e *effect) bool {
 // isProvable reports whether an automatic query can still prove that the unknown effect e is absent
 // ("Queries" in specification section 9, and "Automatic queries" there).
 func (w *world) isProvable(e *effect) bool {
-	return !e.wasResubmitted && e.awaitedHost == nil && !e.hadWrongClock && e.prepared > w.rules.gapDeclared && e.autoQueries < maxAutoQueries &&
+	return w.traits.service.cache != stubbornCache && !e.wasResubmitted && e.awaitedHost == nil && !e.hadWrongClock && e.prepared > w.rules.gapDeclared && e.autoQueries < maxAutoQueries &&
 		e.prepared > w.rules.secretChanged && (e.keyExpires.IsZero() || w.now().Before(e.keyExpires))
 }
 

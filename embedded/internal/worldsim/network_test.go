@@ -171,7 +171,7 @@ func (n *node) Again(_ context.Context, e *aggregate.Effect, _ operation.Payload
 func (n *node) Ask(ctx context.Context, call operation.Call, deadline time.Time) (operation.Response, error) {
 	_, key, _ := strings.Cut(call.URL, "key=")
 	return n.exchange(fmt.Sprint("query", key, ctx.Value(callerKey{})), deadline, func(*connection) func() response {
-		return func() response { return n.w.lookUp(events.IdempotencyKey(key)) }
+		return func() response { return n.w.lookUpThroughCache(events.IdempotencyKey(key), call) }
 	})
 }
 

@@ -17,13 +17,14 @@ const (
 	conclusiveNotFound absenceRule = "conclusive not_found"
 	noEffect           absenceRule = "no_effect"
 	noEffectWithRetry  absenceRule = "no_effect with retry"
+	failedOnNothing    absenceRule = "failed"
 )
 
 // queryRules are the parts of `reconcile` that differ between versions.
 type queryRules struct {
 	absence        absenceRule
 	window         time.Duration // zero if the file has none
-	keepsRequestID bool          // the rule for a 404 has a provider_ref, which names no charge
+	keepsRequestID bool          // the rule for an absence has a provider_ref, which names no charge
 }
 
 // A declineKind is the way in which the service and the rules treat a declined payment.
@@ -55,7 +56,7 @@ func (w *world) chooseQueryRules() queryRules {
 	}
 	for {
 		window := max(t.service.lateness, time.Second)
-		q := queryRules{absence: pick(w, notFound, conclusiveNotFound, noEffect, noEffectWithRetry, noEffectWithRetry),
+		q := queryRules{absence: pick(w, notFound, conclusiveNotFound, noEffect, failedOnNothing, noEffectWithRetry, noEffectWithRetry),
 			window: pick(w, 0, window, window, 3*window), keepsRequestID: w.chance(0.3)}
 		if t.contract.keepsTrying && t.contract.isAutomatic && w.chance(0.7) { // the owner copies the manual's form
 			q.absence, q.window = noEffectWithRetry, window
@@ -66,14 +67,10 @@ func (w *world) chooseQueryRules() queryRules {
 	}
 }
 
-// isTrue reports whether the service does what q declares. A missing window declares one of zero,
-// except to an absence with `retry`, which also has to stop counting when the key may be forgotten.
+// isTrue reports whether the service does what q declares. A file without a window declares nothing
+// about an absence. One with `retry` has to stop counting when the key may be forgotten.
 func (t *traits) isTrue(q queryRules) bool {
-	isCovered := q.window >= t.service.lateness
-	if t.contract.declines == temporaryDeclines && !isCovered {
-		return false
-	}
-	return q.absence == notFound || q.absence == noEffectWithRetry || isCovered && !t.service.forgetsCharges
+	return q.window == 0 || q.absence == notFound || q.absence == noEffectWithRetry || !t.service.forgetsCharges
 }
 
 func (w *world) queryRulesOf(e *effect) queryRules {
@@ -98,11 +95,15 @@ var inFirstItem = strings.NewReplacer("response.json.status", "response.json.dat
 // reconcileText returns the query's rules, and the settings that follow them.
 func (c contractTraits) reconcileText(q queryRules, cost string) string {
 	verdict := "not_found: true"
-	if q.absence == noEffect || q.absence == noEffectWithRetry {
+	switch q.absence {
+	case noEffect, noEffectWithRetry:
 		verdict = fmt.Sprint("outcome: no_effect, retry: ", q.absence == noEffectWithRetry)
-		if q.keepsRequestID && !c.listsCharges {
+		if q.keepsRequestID {
 			verdict += ", provider_ref: response.json.request_id"
 		}
+	case failedOnNothing:
+		verdict = `outcome: failed, cost: {usd_cents: "0"}`
+	case notFound, conclusiveNotFound:
 	}
 	found := fmt.Sprintf(chargeRules, cost, c.declines.ruleText("    "))
 	lines := []string{found, "    - {when: response.status == 404, " + verdict + "}"}

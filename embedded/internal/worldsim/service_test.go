@@ -16,6 +16,7 @@ type serviceTraits struct {
 	lateness       time.Duration
 	backlog        float64 // the probability that it books a request only after the end of its send
 	forgetsCharges bool    // a query finds a charge only while its key is retained
+	cache          cacheKind
 }
 
 // settlingWindow is the usual lateness, and the longest delay of a request in the network.
@@ -25,6 +26,7 @@ const settlingWindow = 4 * time.Second
 type service struct {
 	charges []*charge
 	isDown  bool
+	cached  map[events.IdempotencyKey]cachedResponse // see cache_test.go
 }
 
 type status string
@@ -197,7 +199,7 @@ func (w *world) lookUp(key events.IdempotencyKey) response {
 	r := respond(http.StatusOK, latest)
 	switch {
 	case w.traits.contract.listsCharges:
-		r.Body = fmt.Appendf(nil, `{"data":[%s]}`, latest.body)
+		r.Body = fmt.Appendf(nil, `{"data":[%s],"request_id":"req_%d"}`, latest.body, w.nextMoment())
 	case len(charges) == 0:
 		r.Status, r.Body = http.StatusNotFound, fmt.Appendf(nil, `{"request_id":"req_%d"}`, w.nextMoment())
 	}
