@@ -2,10 +2,13 @@ package reconciler
 
 import (
 	"cmp"
+	"net/http"
+	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // This file finds the reasons not to believe a query that the log cannot show (invariant R2).
@@ -13,17 +16,37 @@ import (
 const answerWasCached = "the answer came from a cache, although the query forbade that, so the service may have shown the action since. " +
 	"Exempt the query's URL from the cache and reconcile again, or settle the effect with evidence"
 
+const answerIsOld = "by its Date header, the answer is from before the end of the settling window, so a cache has repeated it, or the " +
+	"service's clock is slow. Reconcile again later, and exempt the query's URL from any cache"
+
 // findDoubt returns the reason why the result that a rule has drawn from a query proves nothing, or "".
 func (r *Reconciler) findDoubt(q *runningAttempt, found operation.Finding, end aggregate.EndAttempt) string {
 	isAbsence := found.Verdict.NotFound || found.Verdict.NoRecord || found.Response.IsNotFound()
-	if found.IsCached && (isAbsence || r.ledger.State().AwaitsWindow(q.effect, end)) {
-		return answerWasCached
+	if isAbsence || r.ledger.State().AwaitsWindow(q.effect, end) {
+		if found.IsCached {
+			return answerWasCached
+		}
+		if q.isDatedInsideWindow(found.Response) {
+			return answerIsOld
+		}
 	}
 	// An account that never received the effect could have given the same answer.
 	if !isAbsence && end.Result.Outcome != events.OutcomeNoEffect {
 		return ""
 	}
 	return cmp.Or(r.findAccountDoubt(q.effect, q.contract, q.secrets), r.findClockDoubt(q, found.Response))
+}
+
+// isDatedInsideWindow reports whether a query that began after the settling window has got an answer from
+// within it, as from a cache that keeps the Date and adds no Age. A Date before the send is a wrong clock's.
+func (q *runningAttempt) isDatedInsideWindow(response operation.Response) bool {
+	date, err := http.ParseTime(response.Headers["date"])
+	if err != nil || q.effect.State != wire.StateUnknown {
+		return false
+	}
+	windowEnd := q.effect.Unknown.Since.Add(q.contract.Reconcile.SettlingWindow)
+	latest := date.Add(time.Second) // the header has whole seconds
+	return q.began >= windowEnd && latest.After(q.input.SentAt) && !latest.After(q.clock.WallTime(windowEnd).Time())
 }
 
 // findJobDoubt returns the reason why the service may yet show the job whose failure `end` reports, or "". The

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -75,6 +76,18 @@ func TestCachedAnswerProvesNoAbsence(t *testing.T) {
 			s.query(absent)
 			s.wantAttempts(2, wire.StateAdmitted)
 		})
+	}
+}
+
+func TestAnswerDatedInsideTheWindowProvesNoAbsence(t *testing.T) {
+	for afterSend, counts := range map[time.Duration]bool{time.Second: false, storyWindow - time.Second: false, storyWindow + time.Second: true, -time.Hour: true} {
+		s := newLostRequest(t)
+		s.timeOut()
+		date := s.world.At.Add(afterSend).Time().UTC().Format(http.TimeFormat)
+		s.wait(time.Hour)
+		if e := s.query(withHeader(absent, "date", date)); (e.State == wire.StateSettled) != counts {
+			t.Errorf("with a Date %v after the send, the effect is %s; want the absence to count: %v", afterSend, e.State, counts)
+		}
 	}
 }
 

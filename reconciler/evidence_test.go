@@ -143,6 +143,7 @@ func TestEachRuleWaitsForItsProof(t *testing.T) {
 		{on404 + ", outcome: no_effect, retry: true", "", [9]awaited{now, now, pos, never, never, never, never, now, no}},
 		{on200 + ", outcome: no_effect, retry: true", "", [9]awaited{now, now, pos, pos, never, never, never, now, no}},
 		{on404 + ", outcome: no_effect, retry: true" + ref, "", [9]awaited{now, now, pos, never, never, never, never, now, no}},
+		{onEmpty + ", outcome: no_effect, retry: true" + ref, "", [9]awaited{now, now, pos, pos, never, never, never, now, no}},
 		{on200 + ", outcome: no_effect, retry: true" + ref, "", [9]awaited{now, now, pos, pos, never, now, now, now, no}},
 
 		{on404 + ", outcome: failed" + free, "", [9]awaited{now, now, pos, never, never, pos, pos, now, now}},

@@ -1,6 +1,10 @@
 package operation
 
-import "cel.dev/cel-go/common/types"
+import (
+	"cel.dev/cel-go/common/types"
+
+	"github.com/effectd/effectd/events"
+)
 
 // This file decides whether the failure that a query's rule reports rests on the service's record of the
 // action, or on the lack of one (invariant O13). The outcome that the rule names makes no difference: `failed`
@@ -17,7 +21,7 @@ func (r *rule) showsNoRecord(verdict Verdict, v *scope) bool {
 	case v.response.IsNotFound(), r.readsOnlyEmptyLists(v):
 		return true
 	case r.providerRef.readsPath("response"):
-		return false
+		return verdict.Outcome == events.OutcomeNoEffect && !v.response.isSuccess()
 	case identifiesEffect(r.when):
 		return r.holdsForAnotherEffect(v)
 	}

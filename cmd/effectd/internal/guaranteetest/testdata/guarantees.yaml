@@ -356,8 +356,10 @@
 
     - guarantee: >-
         An absence frees a step only under the same conditions, and leads to at most five retries while the key lasts
-      code: [aggregate/unknown_absence.go, aggregate/retry_keeptrying.go]
+      code: [aggregate/unknown_absence.go, aggregate/retry_keeptrying.go, aggregate/operation/norecord.go, reconciler/doubt.go]
       tests:
+        - reconciler.TestCachedAnswerProvesNoAbsence
+        - reconciler.TestFailureCountsAtOnceOnlyIfItIdentifiesARecord
         - reconciler.TestEachRuleWaitsForItsProof
         - reconciler.TestLedgerMakesFiveAttemptsAfterAbsences
         - reconciler.TestAbsenceLeadsToARetryOnlyWhileTheKeyIsRetained

@@ -632,15 +632,15 @@ settling window ends during the query:
 absence counts at once:
   guarantee: An absence frees a step only
   file: aggregate/unknown_absence.go
-  old: 'case r.showsNoRecord(), r.Retry:'
+  old: 'case r.showsNoRecord():'
   new: 'case false:'
   test: reconciler.TestEachRuleWaitsForItsProof
 
-absence is retried without a window:
+absence counts without a window:
   guarantee: An absence frees a step only
   file: aggregate/unknown_absence.go
-  old: 'kind == strictAbsence && window <= 0'
-  new: 'false'
+  old: 'case window <= 0:'
+  new: 'case false:'
   test: reconciler.TestEachRuleWaitsForItsProof
 
 absence of an ended query counts:
@@ -652,10 +652,24 @@ absence of an ended query counts:
 
 absence completes a job:
   guarantee: An absence frees a step only
-  file: aggregate/unknown_absence.go
-  old: 'if r.Retry && r.isAbsence() {'
-  new: 'if false {'
+  file: reconciler/doubt.go
+  old: 'case end.Result.Retry:'
+  new: 'case false:'
   test: reconciler.TestEachRuleWaitsForItsProof
+
+absence from a cache counts:
+  guarantee: An absence frees a step only
+  file: reconciler/doubt.go
+  old: 'if found.IsCached {'
+  new: 'if false {'
+  test: reconciler.TestCachedAnswerProvesNoAbsence
+
+absence named failed counts at once:
+  guarantee: An absence frees a step only
+  file: aggregate/operation/norecord.go
+  old: 'return r.holdsForAnotherEffect(v)'
+  new: 'return false'
+  test: reconciler.TestFailureCountsAtOnceOnlyIfItIdentifiesARecord
 
 absence counts after the key has expired:
   guarantee: An absence frees a step only
@@ -674,7 +688,7 @@ absences are retried without a limit:
 an earlier attempt ends the next one:
   guarantee: An absence frees a step only
   file: aggregate/unknown_absence.go
-  old: '!r.showsNoRecord() && s.mayBeEarlierRecord(e, r)'
+  old: 'r.mayShowRecord() && s.mayBeEarlierRecord(e, r.Result)'
   new: 'false'
   test: reconciler.TestRecordOfAnEarlierAttemptIsAnAbsence
 
