@@ -3,6 +3,7 @@ package sentkeys
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"strings"
 	"unicode"
 
@@ -28,6 +29,9 @@ func readLines(saved []byte) (lines []line, err error) {
 		return nil, errors.New("the file is a workbook or a ZIP archive; save the column of keys as text or CSV")
 	}
 	if decoded, err := unicodeencoding.UTF16(unicodeencoding.LittleEndian, unicodeencoding.ExpectBOM).NewDecoder().Bytes(saved); err == nil {
+		if before, _, isDamaged := bytes.Cut(decoded, []byte("\uFFFD")); isDamaged {
+			return nil, fmt.Errorf("line %d: the text is damaged or cut off; export the keys again", 1+bytes.Count(before, []byte("\n")))
+		}
 		saved = decoded
 	}
 	plain, err := events.PlainText(saved)
