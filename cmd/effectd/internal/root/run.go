@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"time"
+	"unicode/utf8"
 
 	"github.com/alecthomas/kong"
 
@@ -45,6 +46,11 @@ func Run(ctx context.Context, args []string, e *cli.Env) (code int) {
 	}
 	// set before parsing, so that usage errors are also printed as JSON
 	e.JSON = slices.Contains(args, "--json")
+	// The parser would replace such bytes with U+FFFD, in a payload too.
+	if i := slices.IndexFunc(args, func(arg string) bool { return !utf8.ValidString(arg) }); i >= 0 {
+		return e.ReportError(clierr.Usage(fmt.Sprintf("the argument %.80q is not valid UTF-8", args[i]),
+			"switch the terminal to UTF-8, or convert the script or the file that the argument comes from"))
+	}
 	parser, err := NewParser(RestrictToCommand(args[0]), append(e.ParserOptions(),
 		node.ExampleOption(e.Bundled),
 		kong.Writers(e.Out, e.Err),
