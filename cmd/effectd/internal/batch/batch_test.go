@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/table"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/tiertest"
@@ -249,13 +250,15 @@ func TestFilesSavedByLibreOffice(t *testing.T) {
 			return string(saved)
 		}
 		// Commas in UTF-8, semicolons in Windows-1252, and tabs in UTF-16.
-		for _, options := range []string{"44,34,76", "59,34,1", "9,34,65535"} {
+		for options, label := range map[string]string{"44,34,76": "utf-8", "59,34,1": "windows-1252", "9,34,65535": "utf-8"} {
+			f.must(f.encoding.UnmarshalText([]byte(label)))
 			saved := convert("a.fods", workbook, "csv:Text - txt - csv (StarCalc):"+options)
 			if !strings.Contains(strings.ReplaceAll(saved, "\x00", ""), amount) {
 				t.Errorf("%s: got %q, want the amount %s", locale, saved, amount)
 			}
 			f.submit(saved, "done:2")
 		}
+		f.encoding = table.Encoding{}
 		f.wantRefusal(convert("a.fods", workbook, "xlsx"), ".xlsx")
 		f.wantRefusal(convert("a.csv", original, "csv"), `the step "7" seems to be the existing step "007"`)
 	}

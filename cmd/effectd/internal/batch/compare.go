@@ -26,6 +26,7 @@ type comparison struct {
 	holders map[string]*attempt // has an entry for the business key of each row
 
 	respelled *respellings
+	garbled   *garblings
 }
 
 type tracedStep struct {
@@ -55,7 +56,7 @@ func (p *Plan) compareWithLedger(ctx context.Context) error {
 
 func (p *Plan) newComparison() *comparison {
 	c := &comparison{p, map[string][]*row{}, map[string][]tracedStep{}, map[string]*attempt{}, map[string][]*row{}, map[*row][]longerStep{},
-		map[string]*attempt{}, map[string]*attempt{}, newRespellings(p)}
+		map[string]*attempt{}, map[string]*attempt{}, newRespellings(p), &garblings{plan: p, found: map[*row]*attempt{}}}
 	for _, r := range p.rows {
 		c.noteSuccessor(successor{step: r.step})
 		c.indexParts(r)
@@ -96,6 +97,9 @@ func (c *comparison) add(a *attempt) {
 		c.holders[a.key] = a
 	}
 	c.respelled.add(a)
+	if a.isCollected() || a.operation == c.terms.Name {
+		c.garbled.add(a)
+	}
 	named, isInRun := c.byStep[a.step], a.run == *c.options.Request.RunID
 	if named != nil && isInRun {
 		if named.found == nil || a.number >= named.found.number {
@@ -261,6 +265,9 @@ func (p *Plan) hasOtherCost(r *row) bool {
 
 // describeDoubt returns why a row may repeat another step, or "". It also returns that step, if it is known.
 func (c *comparison) describeDoubt(r *row) (doubt, remedy string, other *attempt) {
+	if doubt, other = c.garbled.describe(r); doubt != "" && (other.mayHappen() || r.lookalike() == nil) {
+		return doubt, "remove the row", other
+	}
 	switch a := r.lookalike(); {
 	case a == nil:
 	case a.step != r.step:

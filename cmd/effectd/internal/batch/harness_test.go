@@ -51,6 +51,7 @@ type fixture struct {
 	testing.TB
 	data               string
 	producer, operator *client.Client
+	encoding           table.Encoding
 
 	mu     sync.Mutex
 	paid   map[string]int // by payload
@@ -132,7 +133,7 @@ func (f *fixture) check(text string, options ...option) (*Plan, error) {
 	for _, change := range options {
 		change(&o)
 	}
-	file, err := table.Read("f", strings.NewReader(text), o.StepColumn)
+	file, err := table.Read("f", strings.NewReader(text), f.encoding, o.StepColumn)
 	if err != nil {
 		return nil, err
 	}

@@ -78,6 +78,7 @@ type Summary struct {
 	Total    events.Amounts `json:"total"` // the maximum cost of the new and resumed rows
 	Free     events.Amounts `json:"free"`
 	Readings []string       `json:"readings,omitempty"` // how the first row's amounts were understood
+	Sample   string         `json:"encoding_sample,omitzero"`
 	Unused   []string       `json:"unused_columns,omitempty"`
 	Warnings []string       `json:"warnings,omitempty"`
 	Changed  []Change       `json:"changed,omitempty"`

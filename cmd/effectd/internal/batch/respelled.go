@@ -67,6 +67,12 @@ func newRespellings(p *Plan) *respellings {
 				s.anyCost.open[l] = append(s.anyCost.open[l], r)
 			}
 		}
+		for _, step := range garbledSteps(r.step) { // MÃ¼ller can stand for Müller GmbH
+			for _, l := range s.likenesses(spelling.SplitName(step, len(p.stepColumns)), "") {
+				priced := s.at(l, r.cost)
+				s.open[priced] = append(s.open[priced], r)
+			}
+		}
 	}
 	return s
 }

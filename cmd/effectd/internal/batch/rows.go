@@ -44,6 +44,10 @@ func (p *Plan) readRows() (err error) {
 }
 
 func (p *Plan) addRow(cells table.Row) error {
+	if err := p.checkCharacters(cells); err != nil {
+		return err
+	}
+	p.noteSample(cells)
 	step, err := p.readStep(cells)
 	switch {
 	case err != nil:

@@ -84,7 +84,7 @@ func encodingForm(step string) string {
 			return step
 		}
 	}
-	// A file in any legacy encoding is read as Windows-1252. The letters of DOS and Mac OS then become rare characters.
+	// Read as Windows-1252, the letters of DOS and Mac OS become rare characters.
 	if _, err := charmap.Windows1252.NewEncoder().String(step); err != nil {
 		return "unicode"
 	}

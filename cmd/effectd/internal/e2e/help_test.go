@@ -110,7 +110,7 @@ func TestSubmitHelpOpensWithFlagsForOneRequest(t *testing.T) {
 	const want = "Flags: --help --json --task --operation --run-id --step --version --precondition --max-cost --expires --require --wait --timeout --queue " +
 		"Context flags: --service --session --process --host-binding --subject " +
 		"Flags for retries and corrections: --retry --retry-of --replace --replaces " +
-		"Flags for files: --from --step-column --column --money --decimal --again --revert --dry-run --yes --out " +
+		"Flags for files: --from --step-column --column --money --decimal --encoding --again --revert --dry-run --yes --out " +
 		"Connection flags: --data"
 	if got := strings.Join(got, " "); !strings.HasPrefix(got, want) {
 		t.Errorf("headings and flags = %s, want them to begin with %s", got, want)

@@ -22,25 +22,26 @@ import (
 // MatchCmd compares an operation's effects with the statement of its service.
 type MatchCmd struct {
 	cli.Target
-	File         string   `arg:"" type:"path" help:"The service's statement, as CSV, TSV or JSON Lines."`
-	Operation    string   `short:"o" required:"" placeholder:"NAME" help:"Operation whose effects the statement lists."`
-	By           match.By `required:"" placeholder:"KIND" help:"Identifier that the statement shows: key (the idempotency key), business-key, provider-ref, step, or field:NAME,… for exposed fields."`
-	KeyColumn    string   `required:"" placeholder:"NAME" help:"Column that contains the identifier, alone or within a longer text. Separate several columns with commas."`
-	AmountColumn string   `placeholder:"NAME" help:"Column that contains the amount. Without it, amounts are not compared."`
-	CreditColumn string   `placeholder:"NAME" help:"Second column of amounts, which contains the returns and other credits."`
-	Where        []string `sep:"none" placeholder:"COLUMN=VALUE" help:"Compare only the rows with this value. Repeat it to accept another value, or to test another column."`
-	Unit         string   `placeholder:"EUR|UNIT" help:"Currency of the amounts, as in EUR for 12.50, or a unit, as in eur_cents for 1250 (default: the operation's only currency)."`
-	Decimal      string   `placeholder:".|," help:"Decimal separator of the amounts, if the column does not reveal it."`
-	Sign         string   `enum:",negative,positive" default:"" placeholder:"SIGN" help:"Whether payments are negative or positive. The other sign is a return (default: inferred from the file)."`
-	DateColumn   string   `placeholder:"NAME" help:"Column that contains the booking date. A row that is older than its effect then differs (default: inferred, and used only to settle by step or business key)."`
-	PaidStatus   []string `sep:"none" placeholder:"TEXT" help:"A further value of the column Status that means a completed payment."`
-	Since        string   `placeholder:"TIME|30d" help:"Expect only effects that were sent at or after this time."`
-	Until        string   `placeholder:"TIME|1h" help:"Expect only effects that were sent before this time."`
-	Timezone     string   `placeholder:"ZONE" help:"Time zone for a date in --since and --until, such as Europe/Berlin (default: UTC)."`
-	Settle       bool     `help:"Record each resolvable effect as succeeded, citing the file's digest and line."`
-	Yes          bool     `short:"y" help:"Settle without prompting for confirmation."`
-	Out          string   `type:"path" placeholder:"FILE" help:"Write every finding to this CSV file."`
-	WriteUnknown string   `type:"path" placeholder:"FILE" help:"Write the effects that are still unknown to this CSV file, for \"effectd settle --from\"."`
+	File         string         `arg:"" type:"path" help:"The service's statement, as CSV, TSV or JSON Lines."`
+	Operation    string         `short:"o" required:"" placeholder:"NAME" help:"Operation whose effects the statement lists."`
+	By           match.By       `required:"" placeholder:"KIND" help:"Identifier that the statement shows: key (the idempotency key), business-key, provider-ref, step, or field:NAME,… for exposed fields."`
+	KeyColumn    string         `required:"" placeholder:"NAME" help:"Column that contains the identifier, alone or within a longer text. Separate several columns with commas."`
+	AmountColumn string         `placeholder:"NAME" help:"Column that contains the amount. Without it, amounts are not compared."`
+	CreditColumn string         `placeholder:"NAME" help:"Second column of amounts, which contains the returns and other credits."`
+	Where        []string       `sep:"none" placeholder:"COLUMN=VALUE" help:"Compare only the rows with this value. Repeat it to accept another value, or to test another column."`
+	Unit         string         `placeholder:"EUR|UNIT" help:"Currency of the amounts, as in EUR for 12.50, or a unit, as in eur_cents for 1250 (default: the operation's only currency)."`
+	Decimal      string         `placeholder:".|," help:"Decimal separator of the amounts, if the column does not reveal it."`
+	Encoding     table.Encoding `placeholder:"NAME" help:"Encoding in which the statement was saved, as a WHATWG label (default: UTF-8, or UTF-16 with a byte order mark)."`
+	Sign         string         `enum:",negative,positive" default:"" placeholder:"SIGN" help:"Whether payments are negative or positive. The other sign is a return (default: inferred from the file)."`
+	DateColumn   string         `placeholder:"NAME" help:"Column that contains the booking date. A row that is older than its effect differs (default: inferred from the names and values of the columns)."`
+	PaidStatus   []string       `sep:"none" placeholder:"TEXT" help:"A further status, in any column, that means a completed payment."`
+	Since        string         `placeholder:"TIME|30d" help:"Expect only effects that were sent at or after this time."`
+	Until        string         `placeholder:"TIME|1h" help:"Expect only effects that were sent before this time."`
+	Timezone     string         `placeholder:"ZONE" help:"Time zone for a date in --since and --until, such as Europe/Berlin (default: UTC)."`
+	Settle       bool           `help:"Record each resolvable effect as succeeded, citing the file's digest and line."`
+	Yes          bool           `short:"y" help:"Settle without prompting for confirmation."`
+	Out          string         `type:"path" placeholder:"FILE" help:"Write every finding to this CSV file."`
+	WriteUnknown string         `type:"path" placeholder:"FILE" help:"Write the effects that are still unknown to this CSV file, for \"effectd settle --from\"."`
 }
 
 // Validate checks the combination of flags. It is called by the kong parser.
@@ -191,7 +192,7 @@ func (c *MatchCmd) selectUnit(units words.Units, used []events.Unit) (unit event
 
 // readStatement returns the rows, and the name under which evidence cites the file.
 func (c *MatchCmd) readStatement(e *cli.Env, o *match.Options) (_ *match.Statement, source string, _ error) {
-	file, err := table.Open(c.File, c.KeyColumn, c.AmountColumn, c.CreditColumn, c.DateColumn)
+	file, err := table.Open(c.File, c.Encoding, c.KeyColumn, c.AmountColumn, c.CreditColumn, c.DateColumn)
 	if err != nil {
 		return nil, "", err
 	}
@@ -249,7 +250,7 @@ func (c *MatchCmd) settleResolvable(e *cli.Env, s *batchSettler, result *match.R
 			p.Field("WARNING", "fewer than two rows agree, so check that each resolvable row above is a completed payment, and not incoming, pending or reversed")
 		}
 		if c.By.CanRecur() && !findings[0].Rows[0].HasDate() {
-			p.Field("WARNING", "no column of dates was found, so another payment with the same key and amount matches too; if there is one, pass --date-column")
+			p.Field("WARNING", "the file has no booking dates, so another payment with the same key and amount matches too; check that it covers only this period")
 		}
 	}); err != nil {
 		return 0, err

@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/table"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/hint"
@@ -24,6 +25,7 @@ type SettleCmd struct {
 	cli.Target
 	optionalEffectRef
 	From        string            `type:"path" placeholder:"FILE" help:"Settle the unknown effects in a file from \"effectd list --csv\" or \"effectd match --write-unknown\". Skips those that have changed since, and frees no key of a call that may still be running. Each settlement is signed."`
+	Encoding    table.Encoding    `placeholder:"NAME" help:"With --from: encoding in which the file was saved, as a WHATWG label (default: UTF-8, or UTF-16 with a byte order mark)."`
 	Outcome     string            `required:"" enum:"succeeded,failed,partial,no_effect" help:"Outcome that the evidence proves. \"succeeded\", \"partial\" and \"failed\" all charge the maximum cost, unless you pass --cost. \"no_effect\" means that nothing happened, and charges nothing. Do not settle an effect if you are unsure of its outcome."`
 	Cost        cli.AmountsFlag   `sep:"none" placeholder:"UNIT=N" help:"What the effect cost. A unit that you omit is charged the effect's maximum cost, even if the outcome is \"failed\"; an accepted job keeps its charge instead. Money can be written in its currency, as in USD=12.50."`
 	ProviderRef string            `name:"provider-ref" placeholder:"REF" help:"The service's ID for the action, such as a charge ID. Later evidence is compared with it."`
@@ -52,6 +54,9 @@ func (c *SettleCmd) Validate() error {
 }
 
 func (c *SettleCmd) validateSelection() error {
+	if c.From == "" && c.Encoding.String() != "" {
+		return clierr.Usage("--encoding requires --from", "")
+	}
 	if c.From == "" {
 		return c.EffectRef.Validate()
 	}

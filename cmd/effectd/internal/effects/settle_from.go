@@ -36,7 +36,7 @@ func (n *settleCounts) skip(e *cli.Env, row match.ListedReview, refusal *wire.Er
 // settleFrom signs one outcome for every effect of a file that has not changed since the file was
 // written.
 func (c *SettleCmd) settleFrom(e *cli.Env, who connect.Identity, l *client.Client) error {
-	file, rows, err := match.ReadReviews(c.From)
+	file, rows, err := match.ReadReviews(c.From, c.Encoding)
 	if err != nil {
 		return clierr.Hint(err, "--from reads the output of effectd list --csv, or the file that effectd match writes with --write-unknown")
 	}

@@ -127,7 +127,7 @@ func (c *SubmitCmd) Validate() error {
 	case c.Revert:
 		return clierr.Usage("--revert requires --from and --replace; to go back with one step, use --replaces with the ID of its latest attempt", "")
 	case c.hasOptions():
-		return clierr.Usage("--step-column, --column, --money, --decimal, --dry-run, --yes and --out require --from", "")
+		return clierr.Usage("--step-column, --column, --money, --decimal, --encoding, --dry-run, --yes and --out require --from", "")
 	case c.Again && !c.continuesStep():
 		return clierr.Usage("--again requires --from, --replace, --replaces or --retry", "")
 	case c.isReplacing() && c.RetryOf != "":

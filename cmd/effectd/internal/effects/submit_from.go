@@ -27,6 +27,7 @@ type rowFlags struct {
 	Column     map[string]string `mapsep:"none" placeholder:"FIELD=COLUMN" help:"With --from: fill a payload field from a column with another name."`
 	Money      map[string]string `mapsep:"none" placeholder:"FIELD=CURRENCY" help:"With --from: read a field's column in this currency, and fill the field in minor units."`
 	Decimal    string            `placeholder:".|," help:"With --from: decimal separator (default: decided by each column)."`
+	Encoding   table.Encoding    `placeholder:"NAME" help:"With --from: encoding in which the file was saved, as a WHATWG label (default: UTF-8, or UTF-16 with a byte order mark)."`
 	Again      bool              `help:"With --from: also submit rows that exist in another run or under a similar name, so that their action happens once more. With --step: replace or retry the step although one with a similar name or business key may have been paid."`
 	Revert     bool              `help:"With --from and --replace: send the rows whose values a correction has stopped, after listing them. Never undoes a correction that was applied."`
 	DryRun     bool              `help:"With --from: check the rows and show the summary, but submit nothing."`
@@ -35,7 +36,7 @@ type rowFlags struct {
 }
 
 func (f *rowFlags) hasOptions() bool {
-	return f.StepColumn != "" || len(f.Column) > 0 || len(f.Money) > 0 || f.Decimal != "" || f.DryRun || f.Yes || f.Out != ""
+	return f.StepColumn != "" || len(f.Column) > 0 || len(f.Money) > 0 || f.Decimal != "" || f.Encoding.String() != "" || f.DryRun || f.Yes || f.Out != ""
 }
 
 func (c *SubmitCmd) validateFrom() error {
@@ -106,13 +107,13 @@ func noteNothingSubmitted(err error) error { return fmt.Errorf("%w\nnothing was 
 func (c *SubmitCmd) openTable(e *cli.Env) (*table.File, error) {
 	wanted := append(slices.Sorted(maps.Values(c.Column)), c.StepColumn)
 	if c.From == "-" {
-		return table.Read("standard input", e.In, wanted...)
+		return table.Read("standard input", e.In, c.Encoding, wanted...)
 	}
 	in, _ := os.Stat(e.ResolvePath(c.From))
 	if out, _ := os.Stat(c.Out); os.SameFile(in, out) {
 		return nil, clierr.Usage("--out would overwrite the file of --from", "choose another file for the results")
 	}
-	return table.Open(e.ResolvePath(c.From), wanted...)
+	return table.Open(e.ResolvePath(c.From), c.Encoding, wanted...)
 }
 
 func (c *SubmitCmd) checkRows(ctx context.Context, e *cli.Env, l, observer *client.Client, file *table.File, terms wire.PrepareRequest) (_ *batch.Plan, err error) {

@@ -60,6 +60,7 @@ func printRowSummary(p *cli.Page, s batch.Summary) {
 	p.Field("total to send", p.Cost(s.Total))
 	p.Field("free budget", p.Amounts(s.Free))
 	p.Field("amounts", strings.Join(s.Readings, "; "))
+	p.Field("text", s.Sample)
 	p.Field("unused columns", strings.Join(s.Unused, ", "))
 	for _, warning := range s.Warnings {
 		p.Message("warning", warning)

@@ -33,6 +33,7 @@ func (c *SubmitCmd) suggestRevert(e *cli.Env, terms wire.PrepareRequest, rows in
 		add("money", field+"="+c.Money[field])
 	}
 	add("decimal", c.Decimal)
+	add("encoding", c.Encoding.String())
 	submit = c.addTerms(submit, terms)
 	if c.Wait != wire.WaitAdmitted {
 		add("wait", c.Wait)

@@ -79,7 +79,7 @@ func compare(effects []wire.Effect, statement string, o Options, l Layout) (*Res
 	o.By, o.Unit, o.KeyTemplate = cmp.Or(o.By, ByBusinessKey), "eur_cents", cmp.Or(o.KeyTemplate, "invoice/${payload.invoice}")
 	l.KeyColumn, l.AmountColumn, l.By = cmp.Or(l.KeyColumn, "Text"), cmp.Or(l.AmountColumn, "Amount"), o.By
 	l.Currency = cmp.Or(l.Currency, words.Currency{Code: "EUR", Exponent: 2})
-	f, err := table.Read("statement.csv", strings.NewReader(statement), l.KeyColumn, l.AmountColumn)
+	f, err := table.Read("statement.csv", strings.NewReader(statement), table.Encoding{}, l.KeyColumn, l.AmountColumn)
 	if err != nil {
 		return nil, err
 	}
@@ -265,7 +265,7 @@ func TestFilesKeepTextAndCanBeReadBack(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "unknown.csv")
 	os.WriteFile(path, r.UnknownCSV(), 0o600)
 	want := []ListedReview{{Review{x.EffectID, x.Position, sent}, 2}}
-	if _, got, err := ReadReviews(path); err != nil || !slices.Equal(got, want) {
+	if _, got, err := ReadReviews(path, table.Encoding{}); err != nil || !slices.Equal(got, want) {
 		t.Errorf("reviews = %v, %v, want %v", got, err, want)
 	}
 }
@@ -334,7 +334,7 @@ func timeMatch(b *testing.B, n int) time.Duration {
 	}
 	runtime.GC()
 	start, o := time.Now(), Options{By: ByStep, Unit: "eur_cents"}
-	f, _ := table.Read("statement.csv", strings.NewReader(text.String()), "Text")
+	f, _ := table.Read("statement.csv", strings.NewReader(text.String()), table.Encoding{}, "Text")
 	s, _ := ReadStatement(f, Layout{KeyColumn: "Text", AmountColumn: "Amount", By: ByStep, Currency: words.Currency{Code: "EUR", Exponent: 2}})
 	books, _ := ReadBooks(b.Context(), pagedLedger{listed: n}, &o, sent+1)
 	r, _ := Compare(books.Entries, s, o)

@@ -37,8 +37,8 @@ type ListedReview struct {
 func IsList(f *table.File) bool { return f.Has("causal_id") }
 
 // ReadReviews reads a file of unknown effects. Its rows may have been sorted or removed.
-func ReadReviews(path string) (*table.File, []ListedReview, error) {
-	f, err := table.Open(path, idColumn, reviewColumn)
+func ReadReviews(path string, e table.Encoding) (*table.File, []ListedReview, error) {
+	f, err := table.Open(path, e, idColumn, reviewColumn)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -6,6 +6,7 @@
 //	T2  A cell is text until the caller asks for a number, so leading zeros survive.
 //	T3  An amount is exact. It is never rounded, and it is refused if it has two readings.
 //	T4  Every row below the header is returned or reported, unless it is empty or repeats the header.
+//	T5  An encoding is never guessed. Bytes that it cannot decode refuse the file.
 package table
 
 import (
@@ -60,6 +61,7 @@ type File struct {
 
 	text      []byte // UTF-8, starting at the header
 	separator rune   // 0 for JSON Lines
+	saved     []byte // nil unless the file is recoded
 }
 
 // A Row has one cell for each column, without the spaces around it.
@@ -75,7 +77,7 @@ type Row struct {
 }
 
 // Open is like [Read] for a path. It refuses a file above [MaxBytes] without reading it.
-func Open(path string, wanted ...string) (*File, error) {
+func Open(path string, e Encoding, wanted ...string) (*File, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -85,14 +87,16 @@ func Open(path string, wanted ...string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return read(path, file, info.Size(), wanted)
+	return read(path, file, info.Size(), e, wanted)
 }
 
 // Read reads a table. Its header is the first row that has all wanted columns. Empty names in wanted
 // are ignored, and each of the others can be a list for [File.ColumnList].
-func Read(name string, r io.Reader, wanted ...string) (*File, error) { return read(name, r, 0, wanted) }
+func Read(name string, r io.Reader, e Encoding, wanted ...string) (*File, error) {
+	return read(name, r, 0, e, wanted)
+}
 
-func read(name string, r io.Reader, size int64, wanted []string) (*File, error) {
+func read(name string, r io.Reader, size int64, e Encoding, wanted []string) (*File, error) {
 	f := &File{Name: name}
 	tooLarge := f.Errorf(0, "the file is larger than the limit of %d MiB; split it, or remove unused columns", MaxBytes>>20)
 	if size > MaxBytes {
@@ -106,7 +110,7 @@ func read(name string, r io.Reader, size int64, wanted []string) (*File, error) 
 		return nil, tooLarge
 	}
 	f.Digest = fmt.Sprintf("sha256:%x", sha256.Sum256(saved.Bytes()))
-	if err := f.decode(saved.Bytes()); err != nil {
+	if err := f.decode(saved.Bytes(), e); err != nil {
 		return nil, err
 	}
 	wanted = slices.DeleteFunc(slices.Clone(wanted), isEmpty)

@@ -8,15 +8,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
 )
 
 // describe returns the invoices and their amounts in cents, or the first error.
 func describe(text, decimal string) string {
-	f, err := Read("f", strings.NewReader(text), "invoice", "amount")
+	f, err := Read("f", strings.NewReader(text), Encoding{}, "invoice", "amount")
 	if err != nil {
 		return err.Error()
 	}
@@ -52,8 +52,7 @@ var forms = map[string]string{
 	"CR":              strings.ReplaceAll(plain, "\n", "\r"),
 	"mark":            encode(unicode.UTF8BOM),
 	"UTF-16LE":        encode(unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)),
-	"UTF-16BE":        encode(unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)),
-	"Windows-1252":    encode(charmap.Windows1252),
+	"UTF-16BE":        encode(unicode.UTF16(unicode.BigEndian, unicode.UseBOM)),
 	"title":           "sep=,\n\"Open\" items; January\nInvoice,\n\n" + plain,
 	"empty rows":      " INVOICE ,Amount\n,\n007, \"1,234.50\"\n\nMüller,(3.00)\n,,,",
 	"protected zeros": "invoice,amount,note\n=\"007\",1234.5,5\" disk\nMüller,−3,\"a\nb\"\n",
@@ -82,7 +81,7 @@ func TestFaultsNameTheLineAndTheCause(t *testing.T) {
 		"invoice,amount,note\na,1,\nb,1,234,\n":  "line 3: the row does not fit",
 		plain + "a,\"12":                         "line 4: a quoted cell",
 		plain + "a\"b,\"12":                      "line 4: a quoted cell",
-		plain + "M\xc3":                          "line 4: the text is damaged",
+		plain + "M\xc3":                          "line 4: the text cannot be decoded",
 		plain + "4.2E+15,1\n":                    `line 4: "4.2E+15" in column "invoice" is in scientific`,
 		plain + "#REF!,1\n":                      "spreadsheet's error",
 		`{"invoice":"a","amount":1}` + "\n{\"in": "line 2: the line is not one complete",
@@ -116,16 +115,18 @@ func TestLargeFileIsRefused(t *testing.T) {
 	if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, MaxBytes+1)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(path); !strings.Contains(fmt.Sprint(err), "64 MiB") {
+	if _, err := Open(path, Encoding{}); !strings.Contains(fmt.Sprint(err), "64 MiB") {
 		t.Fatalf("got %v, want an error with the limit", err)
 	}
 }
 
 func TestCutOffRowIsNeverReturnedAsComplete(t *testing.T) {
 	for n := len("invoice,amount\n"); n < len(plain); n++ {
-		f, err := Read("f", strings.NewReader(plain[:n]), "invoice")
-		if err != nil {
-			t.Fatal(err)
+		f, err := Read("f", strings.NewReader(plain[:n]), Encoding{}, "invoice")
+		if isCutInLetter := !utf8.ValidString(plain[:n]); (err != nil) != isCutInLetter {
+			t.Fatalf("%q: error = %v, want one only within a letter", plain[:n], err)
+		} else if err != nil {
+			continue
 		}
 		for row, err := range f.Rows() {
 			if err == nil && !row.Unterminated && !strings.Contains(plain, strings.Join(row.Cells, ",")+"\n") {
@@ -140,7 +141,7 @@ func FuzzRead(f *testing.F) {
 		f.Add([]byte(text))
 	}
 	f.Fuzz(func(t *testing.T, saved []byte) {
-		file, err := Read("f", bytes.NewReader(saved), "amount")
+		file, err := Read("f", bytes.NewReader(saved), Encoding{}, "amount")
 		if err != nil {
 			return
 		}
