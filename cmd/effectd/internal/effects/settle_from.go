@@ -100,7 +100,7 @@ func (c *SettleCmd) reviewBatch(e *cli.Env, s *batchSettler, rows []match.Listed
 			continue
 		}
 		forecast := words.ForecastSettlement(&x, r.Outcome, r.Cost)
-		if refusal := checkRow(&x, row.Review, r.Outcome, forecast); refusal != nil {
+		if refusal := checkRow(&x, row.Review, r.Outcome, forecast, s.status.Time); refusal != nil {
 			counts.skip(e, row, refusal)
 			continue
 		}
@@ -144,7 +144,7 @@ func (c *SettleCmd) reviewBatch(e *cli.Env, s *batchSettler, rows []match.Listed
 }
 
 // checkRow returns the reason why a batch must not settle x, or nil.
-func checkRow(x *wire.Effect, review match.Review, outcome events.Outcome, f words.Forecast) *wire.Error {
+func checkRow(x *wire.Effect, review match.Review, outcome events.Outcome, f words.Forecast, now events.Instant) *wire.Error {
 	freesKey := outcome == events.OutcomeNoEffect || outcome == events.OutcomeFailed && words.IsFree(f.After)
 	switch {
 	case review.Position.IsZero():
@@ -153,6 +153,12 @@ func checkRow(x *wire.Effect, review match.Review, outcome events.Outcome, f wor
 		return wire.StaleReview()
 	case freesKey && x.DescribeRunning() != "":
 		return wire.NewError(wire.IllegalTransition, x.RunningWarning()+"; then settle it by its ID")
+	}
+	for _, a := range x.Attempts {
+		if a.Method == events.MethodResubmitSameKey && !a.Unanswered && a.Deadline > now && outcome != events.OutcomeSucceeded {
+			return wire.NewError(wire.IllegalTransition, "the effect was resubmitted, and that request can act until "+display.Time(a.Deadline)+
+				", so no evidence covers it yet; check again after that time")
+		}
 	}
 	return nil
 }
