@@ -79,7 +79,7 @@ func TestMatchSettlesOnlyWhatTheStatementProves(t *testing.T) {
 		t.Errorf("the listed effects are %s and %s, want no_effect and unknown", outcome, state)
 	}
 	b.match(statement+"INV-3,-50.00,Acme\n", "--settle", "--yes").want(t, 0).wantLastCounts(t, map[string]int{"agrees": 3})
-	b.match(statement+"INV-3,-50.00,Declined\n").want(t, 0).wantStderr(t, "warning: line 4", `Payee is "Declined"`)
+	b.match(statement+"INV-3,-50.00,Declined\n").want(t, 1).wantStdout(t, "Declined").wantLastCounts(t, map[string]int{"agrees": 2, "differs": 1})
 	b.wantSpent(15000)
 	b.close(1)
 }

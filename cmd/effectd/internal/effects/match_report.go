@@ -21,12 +21,11 @@ func (c *MatchCmd) printWarnings(e *cli.Env, result *match.Result, ledger *match
 		e.Note("note: ignored %s with a balance or a note, beginning with line %d", words.Count(n, "line", "lines"), result.Notes[0])
 	}
 	if result.Excluded > 0 {
-		e.Note("warning: --where leaves out %s with an effect's key, which may include a return or a second payment", words.Count(result.Excluded, "row", "rows"))
+		e.Note("warning: --where leaves out %s with an effect's key, which may include a second payment", words.Count(result.Excluded, "row", "rows"))
 	}
 	if result.MatchedRows+result.Excluded == 0 {
 		e.Note("warning: no row names an effect of %s; check the file's period, --by and --key-column", c.Operation)
 	}
-	printMatchDoubts(e, result.Doubts())
 	printRespellings(e, result.Respellings)
 	if result.IsSignInDoubt {
 		e.Note("warning: the file does not show whether payments are negative or positive; pass --sign negative or --sign positive")
@@ -36,20 +35,6 @@ func (c *MatchCmd) printWarnings(e *cli.Env, result *match.Result, ledger *match
 	}
 	if ledger.Foreign > 0 {
 		e.Note("warning: the comparison leaves out %s in other currencies", words.Count(ledger.Foreign, "effect", "effects"))
-	}
-}
-
-func printMatchDoubts(e *cli.Env, doubts []*match.Doubt) {
-	for _, d := range doubts {
-		lines := fmt.Sprint("line ", d.Lines[0])
-		for _, line := range d.Lines[1:min(len(d.Lines), maxShownFindings)] {
-			lines += fmt.Sprint(", line ", line)
-		}
-		if n := len(d.Lines) - maxShownFindings; n > 0 {
-			lines += fmt.Sprintf(" and %d more", n)
-		}
-		e.Note("warning: %s: the row counts as agreeing, but may not be a payment, because its %s is %.80q; "+
-			"check it with the service, and select the payments with --where COLUMN=VALUE", lines, cli.Sanitize(d.Column), d.Value)
 	}
 }
 

@@ -90,10 +90,13 @@ func (r *Result) classify(g *group) Finding {
 		f.Class, f.Detail = r.checkProof(candidates[0], m, len(g.entries)-1)
 	}
 	if f.Class == Resolvable && r.By.CanRecur() {
-		f.Class, f.Detail = checkOwner(candidates[0], m.payments[0], g.entries)
+		f.Class, f.Detail = r.checkOwner(candidates[0], m.payments[0], g.entries)
 	}
 	if f.Class == Resolvable {
 		f.Class, f.Detail = r.checkExcluded(candidates[0], g)
+	}
+	if f.Class == Agrees && g.isChargedInFull() {
+		f.Class, f.Detail = r.checkExcludedReturn(g, f.Detail)
 	}
 	return f
 }
@@ -155,7 +158,7 @@ func (r *Result) classifyOne(e *Entry, m movements) (Class, string) {
 		return Differs, "on the statement, but recorded as failed"
 	case m.net != e.Amount:
 		return Differs, "another amount"
-	case m.payments[0].isDateNamed && m.payments[0].isBefore(e.At):
+	case m.payments[0].isDateNamed && m.payments[0].isBefore(e.At), m.payments[0].isBefore(e.At.Add(-maxBookingDelay)):
 		return Differs, "the row is dated before the effect"
 	case e.standing == unknown:
 		return Resolvable, ""
@@ -201,8 +204,12 @@ func (r *Result) describeIncoming(row *Row) string {
 // findReturnWord returns a word of the row that suggests a return. A word in the operation's name or
 // in the key describes the action itself, which can be a refund.
 func (r *Result) findReturnWord(e *Entry, row *Row) string {
+	return r.findReturnWordIn(e, row.Text+" "+row.kind)
+}
+
+func (r *Result) findReturnWordIn(e *Entry, text string) string {
 	own := normalize(string(r.Operation) + " " + e.Key)
-	for word := range strings.FieldsFuncSeq(normalize(row.Text+" "+row.kind), func(c rune) bool { return !isWordRune(c) }) {
+	for _, word := range splitWords(normalize(text)) {
 		for _, stem := range returnStems {
 			if strings.HasPrefix(word, stem) && !strings.Contains(own, stem) {
 				return word

@@ -130,6 +130,7 @@ func Compare(entries []*Entry, s *Statement, o Options) (*Result, error) {
 		}
 	}
 	r.checkLikeness(groups)
+	r.checkAgreements()
 	r.checkPartialKeys(ix)
 	r.findRespellings(entries)
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(a.firstLine(), b.firstLine()) })
@@ -172,6 +173,9 @@ func (r *Result) groupEntries(entries []*Entry) (*index, []*group) {
 func (r *Result) assign(row *Row, named []*group) {
 	if len(named) == 0 {
 		r.unmatched = append(r.unmatched, row)
+	}
+	if len(named) == 1 {
+		r.statement.markTexts(row, named[0].entries[0])
 	}
 	if row.isExcluded {
 		r.Excluded += min(len(named), 1)

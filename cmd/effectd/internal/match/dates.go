@@ -24,40 +24,29 @@ const (
 )
 
 var (
-	// dateColumns are in order of preference.
-	dateColumns = []string{"booking date", "posting date", "buchungstag", "buchungsdatum", "transaction date", "payment date", "date", "datum",
-		"created date (utc)", "created (utc)", "created utc", "created", "created at", "timestamp", "value date", "wertstellung"}
-	otherDate   = regexp.MustCompile(`(?i)invoice|order|due|birth|expir|period|statement|rechnung|fällig`)
 	timeOfDay   = regexp.MustCompile(`,?[ T]\d\d?:.*`)
 	dateLayouts = []string{"2006-1-2", "2006/1/2", "2006.1.2", "2006.1.2.", "20060102", "2.1.2006", "2.1.06", "2/1/2006", "1/2/2006", "2/1/06", "1/2/06", "2-1-2006",
-		"1-2-2006", "2 Jan 2006", "2 Jan 06", "2-Jan-2006", "2-Jan-06", "Jan 2, 2006", "2 January 2006", "January 2, 2006"}
+		"1-2-2006", "2 Jan 2006", "2 Jan 06", "2-Jan-2006", "2-Jan-06", "Jan 2, 2006", "2 January 2006", "January 2, 2006",
+		"2006 1 2", "2. 1. 2006", "2006. 1. 2.", "2006年1月2日", "2006년 1월 2일", "2Jan2006", "2/Jan/2006", "Jan 2 2006", "20060102150405"}
 )
 
-// findDateColumn returns the column of the booking date, by its name or else by its first cell, or -1.
-func findDateColumn(f *table.File, keys []int) int {
-	for _, name := range dateColumns {
-		if i, err := f.Column(name); err == nil && !slices.Contains(keys, i) {
-			return i
-		}
-	}
-	var first table.Row
-	for first = range f.Rows() {
-		break
-	}
-	for i, name := range f.Columns[:min(len(f.Columns), len(first.Cells))] {
-		if !slices.Contains(keys, i) && !otherDate.MatchString(name) && looksLikeDate(first.Cells[i]) {
-			return i
-		}
-	}
-	return -1
+func looksLikeDate(cell string) bool {
+	_, isDate := latestReading(cell)
+	return isDate
 }
 
-// looksLikeDate excludes plain digits, which may be an account number.
-func looksLikeDate(cell string) bool {
-	return strings.ContainsAny(cell, "-./ ") && slices.ContainsFunc(dateLayouts, func(layout string) bool {
-		_, err := time.Parse(layout, dayOf(cell))
-		return err == nil
-	})
+// latestReading returns the last day that a cell can mean. It excludes plain digits, which may be an account number.
+func latestReading(cell string) (latest time.Time, isDate bool) {
+	if !strings.ContainsAny(cell, "-./ 年") {
+		return latest, false
+	}
+	text := dayOf(cell)
+	for _, layout := range dateLayouts {
+		if day, err := time.Parse(layout, text); err == nil && isPlausible(day) && day.After(latest) {
+			latest = day
+		}
+	}
+	return latest, !latest.IsZero()
 }
 
 func dayOf(cell string) string { return timeOfDay.ReplaceAllString(cell, "") }
@@ -116,13 +105,27 @@ func (d dateReader) read(cell string) (span, error) {
 	return span{events.InstantOf(day.Add(-firstZone)), events.InstantOf(day.Add(24*time.Hour + lastZone))}, nil
 }
 
+var fullYear = regexp.MustCompile(`\b(19[7-9]|20\d)\d\b`)
+
+// endOfYear returns the last time that a date with one year in it can mean, or zero.
+func endOfYear(cell string) events.Instant {
+	years := fullYear.FindAllString(cell, 2)
+	if len(years) != 1 {
+		return 0
+	}
+	year, _ := time.Parse("2006", years[0])
+	return events.InstantOf(year.AddDate(1, 0, 0).Add(lastZone))
+}
+
 func isPlausible(t time.Time) bool { return t.Year() >= 1970 && t.Year() <= 2200 }
 
 // readTime reads a time whose zone is known. A full hour is not exact, because exports pad a day with one.
 func (d dateReader) readTime(cell string) (_ time.Time, isExact bool) {
-	const unixDigits = 10
-	if seconds, err := strconv.ParseInt(cell, 10, 64); err == nil {
-		return time.Unix(seconds, 0), len(cell) == unixDigits
+	const unixDigits, unixMilliDigits = 10, 13
+	if n, err := strconv.ParseInt(cell, 10, 64); err == nil && len(cell) == unixMilliDigits {
+		return time.UnixMilli(n), true
+	} else if err == nil {
+		return time.Unix(n, 0), len(cell) == unixDigits
 	}
 	at, err := time.Parse(time.RFC3339, strings.Replace(cell, " ", "T", 1))
 	if err != nil && d.isUTC {

@@ -15,7 +15,7 @@
 //	T7  A line that is left out, by --where or as a footer, is still searched for keys, so that it neither
 //	    hides the return of an unknown effect nor passes for a missing row.
 //	    Nor does a row with the effect's amount and a part of its key.
-//	T8  A charged effect's row that seems pending or incoming may agree, but then a warning names it.
+//	T8  A charged effect's row that seems pending or incoming does not agree.
 //	T9  Two payments with one cost, whose steps or keys differ only in their spelling, may agree, but then a
 //	    warning names them. Only a person can tell whether they are one invoice.
 //

@@ -1,51 +1,40 @@
 package match
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
 
-// A Doubt names the rows that agree by key and amount, although one column suggests that they paid nothing.
-type Doubt struct {
-	Column, Value string
-	Lines         []int
-}
-
-// Doubts examines the payments that agree (invariant T8). It returns one doubt for each column and value.
-func (r *Result) Doubts() (doubts []*Doubt) {
-	s, payments := r.statement, r.chargedPayments()
-	traits := s.findLabels(slices.DeleteFunc(slices.Clone(payments), func(row *Row) bool { return row.isMarked }))
-	byCell := map[[2]string]*Doubt{}
-	for _, row := range payments {
-		column := r.findDoubtfulColumn(row, traits)
-		if column < 0 {
-			continue
-		}
-		cell := [2]string{s.columns[column], row.cells[column]}
-		if byCell[cell] == nil {
-			byCell[cell] = &Doubt{Column: cell[0], Value: cell[1]}
-			doubts = append(doubts, byCell[cell])
-		}
-		byCell[cell].Lines = append(byCell[cell].Lines, row.Line)
+// checkAgreements withdraws the agreement of a charge with a row that may have paid nothing (invariant T8).
+func (r *Result) checkAgreements() {
+	payments := map[*Finding][]*Row{}
+	var unmarked []*Row
+	for i := range r.Findings {
+		f := &r.Findings[i]
+		payments[f] = r.chargedPayments(f)
+		unmarked = append(unmarked, slices.DeleteFunc(slices.Clone(payments[f]), func(row *Row) bool { return row.isMarked })...)
 	}
-	return doubts
-}
-
-// chargedPayments returns the payments that agree with a charge, except those that both sides show as returned.
-func (r *Result) chargedPayments() (payments []*Row) {
-	for _, f := range r.Findings {
-		if f.Class != Agrees || !slices.ContainsFunc(f.Entries, func(e *Entry) bool { return e.standing == charged }) {
-			continue
-		}
-		m := r.sortRows(f.Rows)
-		for _, row := range m.payments {
-			isReturned := len(m.returns) > 0 && row.isMarked && hasReturnStem(r.statement.columns[row.markColumn]+" "+row.cells[row.markColumn])
-			if !isReturned && row.refunded == 0 {
-				payments = append(payments, row)
+	traits := r.statement.findLabels(unmarked)
+	for f, rows := range payments {
+		for _, row := range rows {
+			if class, detail := r.checkAgreement(f.Entries[0], row, traits); class != Agrees && f.Class != Differs {
+				f.Class, f.Detail = class, detail
 			}
 		}
 	}
-	return payments
+}
+
+// chargedPayments returns the payments that agree with a charge, except those that both sides show as returned.
+func (r *Result) chargedPayments(f *Finding) []*Row {
+	if f.Class != Agrees || !slices.ContainsFunc(f.Entries, func(e *Entry) bool { return e.standing == charged }) {
+		return nil
+	}
+	m := r.sortRows(f.Rows)
+	return slices.DeleteFunc(m.payments, func(row *Row) bool {
+		isReturned := len(m.returns) > 0 && row.isMarked && hasReturnStem(r.statement.columns[row.markColumn]+" "+row.cells[row.markColumn])
+		return isReturned || row.refunded > 0
+	})
 }
 
 // findLabels describes the columns that may hold a status or a direction.
@@ -60,26 +49,28 @@ func (s *Statement) findLabels(rows []*Row) (traits []trait) {
 	return traits
 }
 
-// findDoubtfulColumn returns the column that speaks against a payment, or -1.
-//
-// That is a column with a known word, or with a rare value where most agreeing rows share another.
-// Parties, purposes and kinds of transfer are not compared.
-func (r *Result) findDoubtfulColumn(row *Row, traits []trait) int {
+// checkAgreement looks for a known word, and for a rare value where most agreeing rows share another. Parties,
+// purposes and kinds of transfer are not compared.
+func (r *Result) checkAgreement(e *Entry, row *Row, traits []trait) (Class, string) {
+	s := r.statement
 	switch {
 	case row.isMarked:
-		return row.markColumn
+		return Differs, row.doubt
+	case r.findReturnWordIn(e, row.kind) != "" && !s.declaredPaid[row.kind]:
+		return Differs, fmt.Sprintf("the row may be a return, because its type is %.80q; if that means a completed payment, pass it to --paid-status", row.kind)
 	case row.flow == incoming && !r.collects:
-		return row.flowColumn
+		return Ambiguous, r.describeIncoming(row)
 	}
 	for _, t := range traits {
 		switch value := t.valueOf(row.cells[t.column]); {
-		case !t.standsOut(value), value == anyDate, r.statement.paid[value]:
-		case slices.Contains(kindColumns, normalize(r.statement.columns[t.column])) && !hasReturnStem(value): // such as an instant transfer
+		case !t.standsOut(value), value == anyDate, s.paid[value]:
+		case slices.Contains(kindColumns, normalize(s.columns[t.column])) && !hasReturnStem(value): // such as an instant transfer
 		default:
-			return t.column
+			return Ambiguous, fmt.Sprintf("the row's %s is %.80q, which is unusual among the rows that agree; if that means a completed "+
+				"payment, pass it to --paid-status", s.columns[t.column], row.cells[t.column])
 		}
 	}
-	return -1
+	return Agrees, ""
 }
 
 // standsOut reports whether the value of a counted row is unusual among the other rows.

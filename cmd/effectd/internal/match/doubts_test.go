@@ -8,12 +8,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func TestDoubtfulRowThatAgreesIsNamed(t *testing.T) {
+func TestDoubtfulRowDoesNotAgree(t *testing.T) {
 	for column, want := range map[string]string{
-		"Info=gebucht|Declined|Umsatz vorgemerkt": "{Info Declined [3]}{Info Umsatz vorgemerkt [4]}",
+		"Info=gebucht|Declined|Umsatz vorgemerkt": "differs 3,differs 4,",
 
-		"Info=Pending|Pending": "{Info Pending [2 3]}", "Storno=|ja": "{Storno ja [3]}", "Direction=IN": "{Direction IN [2]}",
-		"Irány=T|J|T": "{Irány J [3]}", "Irány=J|T|T|T|J": "{Irány J [2 6]}", "Type=Transfer|Transfer|Reversal": "{Type Reversal [4]}",
+		"Info=Pending|Pending": "differs 2,differs 3,", "Storno=|ja": "differs 3,", "Direction=IN": "ambiguous 2,",
+		"Irány=T|J|T": "ambiguous 3,", "Irány=J|T|T|T|J": "ambiguous 2,ambiguous 6,", "Type=Transfer|Transfer|Reversal": "differs 4,",
 		"Irány=T|T|T": "", "Payee=Acme|Acme|Beta": "", "Kuka=a|b|c": "", "Kuka=a|a|b|c|d": "", "Fee=||0.10": "",
 		"Status=Paid|Paid|Booked": "", "Type=Transfer|Transfer|Instant": "",
 	} {
@@ -28,11 +28,13 @@ func TestDoubtfulRowThatAgreesIsNamed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, d := range r.Doubts() {
-			got += fmt.Sprint(*d)
+		for _, f := range r.Findings {
+			if f.Class != Agrees {
+				got += fmt.Sprintf("%s %d,", f.Class, f.Rows[0].Line)
+			}
 		}
 		if got != want {
-			t.Errorf("%s: doubts = %q, want %q", column, got, want)
+			t.Errorf("%s: findings = %q, want %q", column, got, want)
 		}
 	}
 }

@@ -79,9 +79,6 @@ func (x export) check(t *testing.T, agreeing int) {
 		if err != nil {
 			continue
 		}
-		for _, d := range r.Doubts() {
-			t.Errorf("%s: doubt = %v, want none", c.name, *d)
-		}
 		if got := r.Findings[len(r.Findings)-1].Class; !strings.Contains(c.want, string(got)) || r.Summarize().Counts[Agrees] < agreeing {
 			t.Errorf("%s: findings =\n%swant %d that agree, and the last to be %s", c.name, r.FindingsCSV(), agreeing, c.want)
 		}

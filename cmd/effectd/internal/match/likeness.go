@@ -57,7 +57,8 @@ func (t *trait) valueOf(cell string) string {
 func (s *Statement) newTrait(column int) trait {
 	name := s.columns[column]
 	return trait{column: column, isDate: dateName.MatchString(name), isAmount: amountName.MatchString(name) && !labelName.MatchString(name),
-		isQualifier: otherStatusColumns[normalize(name)] || slices.Contains(directionColumns, normalize(name))}
+		isQualifier: column != s.status && isStatusName(name) && !regionName.MatchString(name) ||
+			slices.Contains(directionColumns, normalize(name))}
 }
 
 // findTraits describes the examples in each column that holds no key or amount, and that --where does not name.
@@ -103,7 +104,9 @@ func (t *trait) holdsLabels(name string) bool {
 	return len(t.counts) <= min(maxLabels, t.total/minExamples) && t.counts[anyAmount] == 0
 }
 
-func isDetail(name string) bool { return detailName.MatchString(name) && !labelName.MatchString(name) }
+func isDetail(name string) bool {
+	return (partyName.MatchString(name) || purposeName.MatchString(name)) && !labelName.MatchString(name)
+}
 
 // describeDifference returns how a row is unlike the rows that agree, or "".
 func (s *Statement) describeDifference(row *Row, traits []trait) string {

@@ -21,16 +21,20 @@ const (
 //
 // The row resolves nothing in these cases:
 //   - It is dated before the send or more than [maxBookingDelay] after it.
+//   - Another of its dates is much older than the send.
 //   - An effect of another operation has that key and amount.
 //   - The step was sent with several idempotency keys, because an attempt was replaced.
 //   - A request with that key was stopped by --already-sent.
 //   - The effect was sent after a restore, and no date shows that the row is newer than the restore.
-func checkOwner(e *Entry, row *Row, others []*Entry) (Class, string) {
-	switch {
+func (r *Result) checkOwner(e *Entry, row *Row, others []*Entry) (Class, string) {
+	switch old := r.statement.findOldDate(e, row); {
 	case row.isBefore(e.At):
 		return Differs, "the row is dated before the effect"
 	case row.date.earliest > e.At.Add(maxBookingDelay):
 		return Ambiguous, fmt.Sprintf("the row may be a later payment, because it is dated more than %d days after the effect", maxBookingDays)
+	case old >= 0:
+		return Ambiguous, fmt.Sprintf("the row may be an earlier payment, because its %s is %.80q; if another column has the booking date, "+
+			"pass it to --date-column", r.statement.columns[old], row.cells[old])
 	case e.rival != "":
 		return Ambiguous, "the row also fits an effect of the operation " + string(e.rival)
 	case slices.ContainsFunc(others, e.isAttemptWithOtherKey):

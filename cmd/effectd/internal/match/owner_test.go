@@ -22,7 +22,7 @@ func TestOtherColumnsAreEvidence(t *testing.T) {
 		"time=2026-03-17T08:30:00Z": Differs, "time=2026-03-17T08:59:00Z": Resolvable, "time=2026-03-17T00:00:00Z": Resolvable,
 		"created_utc=2026-03-17 08:30:00": Differs, "Date=2026-03-17 08:30:00": Resolvable, "created=1773738000": Resolvable,
 		"Invoice date=2026-02-17": Resolvable, "Account=20260217": Resolvable,
-		"State=DECLINED": Ambiguous, "Info=Umsatz vorgemerkt": Ambiguous, "State=COMPLETED": Resolvable, "State=TX": Resolvable,
+		"State=DECLINED": Differs, "Info=Umsatz vorgemerkt": Ambiguous, "State=COMPLETED": Resolvable, "State=TX": Resolvable,
 	} {
 		name, cell, _ := strings.Cut(column, "=")
 		r, err := compare([]wire.Effect{newEffect("unknown", "INV-1", 1250)}, "Text;Amount;"+name+"\nINV-1;-12.50;"+cell, Options{}, Layout{Now: sent.Time()})

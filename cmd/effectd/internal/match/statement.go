@@ -36,20 +36,24 @@ type Row struct {
 	remark           string // why the row is not booked
 	doubt            string // why the row proves nothing, although it counts as booked
 	date             span
-	isDateNamed      bool // the user has named the date's column
+	yearEnd          events.Instant // of a date in which only the year is readable
+	isDateNamed      bool           // the user has named the date's column
 	status           status
 	mayBeCut         bool
 	flow             flow
 	flowColumn       int
 	markColumn       int
-	isMarked         bool  // a cell has a word such as Pending
+	isMarked         bool  // a cell marks it as unpaid, as Pending does
 	hasOpenStatus    bool  // its status means neither a payment nor a failure
 	isExcluded       bool  // by --where
 	isNote           bool  // a balance or a disclaimer, unless it names an effect
 	fault            error // why a note cannot be read as a row
 }
 
-func (r *Row) isBefore(at events.Instant) bool { return r.HasDate() && r.date.latest < at }
+func (r *Row) isBefore(at events.Instant) bool {
+	latest := cmp.Or(r.date.latest, r.yearEnd)
+	return latest != 0 && latest < at
+}
 
 // HasDate reports whether the row's booking date is known.
 func (r *Row) HasDate() bool { return r.date.latest != 0 }
@@ -75,9 +79,12 @@ type Statement struct {
 
 	rows                      []*Row
 	columns                   []string
-	compared                  []int   // the columns in which a payment must be like the rows that agree
-	paid                      wordSet // the statuses of a payment
-	declaredPaid              wordSet // those that --paid-status names
+	roles                     []role
+	status                    int                // its column, or -1
+	dates                     map[int]dateReader // by column; the booking date is one of them
+	compared                  []int              // the columns in which a payment must be like the rows that agree
+	paid                      wordSet            // the statuses of a payment
+	declaredPaid              wordSet            // those that --paid-status names
 	hasCredits, hasSignColumn bool
 	selectsIncoming           bool
 }
@@ -91,9 +98,11 @@ type rowReader struct {
 	status, currency, direction, kind, refunded int
 	captured, dispute                           int
 	amounts, credits, refunds                   *table.Amounts
-	dates                                       dateReader
+	dates                                       map[int]dateReader
+	roles                                       []role
 	where                                       selection
-	paid                                        wordSet
+	paid, declaredPaid                          wordSet
+	allowsEmptyStatus                           bool
 }
 
 // ReadStatement reads a statement. It fails at the first row that is incomplete or unreadable, because that
@@ -103,15 +112,13 @@ func ReadStatement(f *table.File, l Layout) (*Statement, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Statement{KeyColumns: len(r.keys), columns: labelColumns(f), paid: r.paid, declaredPaid: wordSet{}, hasCredits: r.credit >= 0}
-	for _, status := range l.PaidStatuses {
-		s.declaredPaid[normalize(status)] = normalize(status) != ""
-	}
+	s := &Statement{KeyColumns: len(r.keys), columns: labelColumns(f), roles: r.roles, status: r.status, dates: r.dates, paid: r.paid,
+		declaredPaid: r.declaredPaid, hasCredits: r.credit >= 0}
 	if s.rows, err = r.readAll(); err != nil {
 		return nil, err
 	}
 	for i := range f.Columns {
-		if r.where[i] == nil && !slices.Contains(r.keys, i) && !slices.Contains([]int{r.amount, r.credit, r.refunded, r.date}, i) {
+		if r.where[i] == nil && !r.isKeyOrAmount(i) && (i != r.date || !r.requiresDate()) {
 			s.compared = append(s.compared, i)
 		}
 	}
@@ -182,19 +189,26 @@ func newRowReader(f *table.File, l Layout) (_ *rowReader, err error) {
 	if r.where, err = newSelection(f, l.Where); err != nil {
 		return nil, err
 	}
-	r.findDirections()
+	samples := sampleColumns(f)
+	if r.status < 0 { // some banks fill such a column only in a row that is not booked
+		r.status, r.allowsEmptyStatus = r.findStatus(samples), true
+	}
 	r.collectPaidStatuses()
+	r.findDirections()
+	for _, name := range f.Columns {
+		r.roles = append(r.roles, roleOf(name))
+	}
 	if r.credit >= 0 && r.credit == r.amount {
 		return nil, f.Errorf(f.HeaderLine, "the column %q cannot hold both the payments and the credits; omit --credit-column", l.CreditColumn)
 	}
 	if slices.Contains(r.keys, r.amount) || slices.Contains(r.keys, r.credit) {
 		return nil, f.Errorf(f.HeaderLine, "the column %q cannot hold both the key and the amount", l.KeyColumn)
 	}
-	if r.date < 0 && l.By.CanRecur() {
-		r.date = findDateColumn(f, r.keys)
-	}
+	r.dates = map[int]dateReader{}
 	if r.date >= 0 {
-		r.dates = newDateReader(f, r.date, l.Now)
+		r.dates[r.date] = newDateReader(f, r.date, l.Now)
+	} else {
+		r.findDates(samples)
 	}
 	if r.amount < 0 {
 		return r, nil
@@ -208,6 +222,13 @@ func newRowReader(f *table.File, l Layout) (_ *rowReader, err error) {
 	return r, err
 }
 
+func (r *rowReader) isKeyOrAmount(column int) bool {
+	return slices.Contains(r.keys, column) || column == r.amount || column == r.credit || column == r.refunded
+}
+
+// requiresDate reports whether a row with an unreadable date proves nothing.
+func (r *rowReader) requiresDate() bool { return r.DateColumn != "" || r.By.CanRecur() }
+
 func (r *rowReader) findDirections() {
 	for _, name := range slices.Concat(directionColumns, signColumns, looseDirectionColumns) {
 		if i, err := r.file.Column(name); err == nil && !slices.Contains(r.directions, i) {
@@ -218,12 +239,12 @@ func (r *rowReader) findDirections() {
 
 // collectPaidStatuses accepts a status that --where selects, unless it is known to mean something else.
 func (r *rowReader) collectPaidStatuses() {
-	r.paid = maps.Clone(paidStatuses)
+	r.paid, r.declaredPaid = maps.Clone(paidStatuses), wordSet{}
 	for status := range r.where[r.status] {
-		r.paid[status] = !unpaidMarks[status] && !hasReturnStem(status)
+		r.paid[status] = !isUnpaid(status) && !hasReturnStem(status)
 	}
 	for _, status := range r.PaidStatuses {
-		r.paid[normalize(status)] = true
+		r.paid[normalize(status)], r.declaredPaid[normalize(status)] = true, normalize(status) != ""
 	}
 }
 
@@ -249,7 +270,7 @@ func (r *rowReader) read(cells table.Row, row *Row) error {
 		row.status, row.remark = status, fmt.Sprintf("the row's %s is %q", r.file.Columns[column], cells.Cells[column])
 		row.hasOpenStatus = status == unclear && column == r.status
 		row.kind += " " + word(cells, r.status)
-		if row.hasOpenStatus && !unpaidMarks[word(cells, column)] {
+		if row.hasOpenStatus && !isUnpaid(word(cells, column)) {
 			row.remark += "; if that means a completed payment, pass it to --paid-status"
 		} else if column == r.amount && r.credit < 0 {
 			row.remark += "; if credits have their own column, pass --credit-column"
@@ -257,13 +278,13 @@ func (r *rowReader) read(cells table.Row, row *Row) error {
 		if open := new(Row); row.hasOpenStatus && r.readAmounts(cells, open) == nil {
 			row.openAmount = open.amount
 		}
-		r.readMarks(cells, row)
+		r.readLabels(cells, row)
 		return nil
 	}
 	if err := r.readAmounts(cells, row); err != nil {
 		return err
 	}
-	if r.readMarks(cells, row); row.isMarked && !strings.ContainsAny(word(cells, r.date), "0123456789") {
+	if r.readLabels(cells, row); row.isMarked && !strings.ContainsAny(word(cells, r.date), "0123456789") {
 		return nil // a pending row may lack its date
 	}
 	return r.readDate(cells, row)
@@ -298,34 +319,22 @@ func (r *rowReader) readDate(cells table.Row, row *Row) (err error) {
 		return nil
 	}
 	row.isDateNamed = r.DateColumn != ""
-	if row.date, err = r.dates.read(cells.Cells[r.date]); err == nil {
+	if row.date, err = r.dates[r.date].read(cells.Cells[r.date]); err == nil {
 		return nil
 	}
 	if row.isDateNamed {
 		return r.file.CellErrorf(cells, r.date, "%v", err)
 	}
-	row.doubt = fmt.Sprintf("the row's %s %v", r.file.Columns[r.date], err)
+	row.yearEnd = endOfYear(cells.Cells[r.date])
+	if r.requiresDate() && !row.isMarked {
+		row.doubt = fmt.Sprintf("the row's %s %v", r.file.Columns[r.date], err)
+	}
 	return nil
 }
 
-// readMarks finds a row's direction, and a status in a column whose name, such as State or Info, can
-// mean something else.
-func (r *rowReader) readMarks(cells table.Row, row *Row) {
-	for i, cell := range cells.Cells {
-		if slices.Contains(r.keys, i) {
-			continue
-		}
-		switch mark := normalize(cell); {
-		case unpaidMarks[mark] && !r.paid[mark]:
-			row.isMarked, row.markColumn = true, i
-			row.doubt = fmt.Sprintf("the row may not be a payment, because its %s is %q", r.file.Columns[i], cell)
-		case cancellationColumns[strings.ToLower(r.file.Columns[i])] && !denials[mark]:
-			row.isMarked, row.markColumn = true, i
-			row.doubt = fmt.Sprintf("the row may be reversed, because its %s is %q", r.file.Columns[i], cell)
-		case incomingMarks[mark] && row.amount >= 0:
-			row.flow, row.flowColumn = incoming, i
-		}
-	}
+// readLabels finds a row's marks and its direction.
+func (r *rowReader) readLabels(cells table.Row, row *Row) {
+	r.readMarks(row)
 	for _, i := range slices.Backward(r.directions) {
 		switch mark := word(cells, i); {
 		case row.amount < 0 && slices.Contains(looseDirectionColumns, normalize(r.file.Columns[i])): // C can stand for a check
@@ -345,7 +354,7 @@ func (r *rowReader) hasRefund(cells table.Row) bool {
 func (r *rowReader) statusOf(cells table.Row) (_ status, column int) {
 	currency := word(cells, r.currency)
 	switch {
-	case voidStatuses[word(cells, r.status)]:
+	case voidStatuses[word(cells, r.status)] && !r.isPaid(cells):
 		return void, r.status
 	case r.status >= 0 && !r.isPaid(cells):
 		return unclear, r.status
@@ -370,7 +379,7 @@ func (r *rowReader) isPaid(cells table.Row) bool {
 	if strings.HasSuffix(status, "refunded") && r.hasRefund(cells) {
 		return true
 	}
-	return r.paid[status]
+	return r.paid[status] || status == "" && r.allowsEmptyStatus
 }
 
 // mayBeCut reports whether the file ends in a cell whose beginning could pass for another value, as
@@ -390,6 +399,8 @@ func (r *rowReader) mayBeCut(cells table.Row) bool {
 		return separator < 0 || len(cell)-separator-1 != r.Currency.Exponent
 	case r.direction:
 		return !inflows[word(cells, last)] && !outflows[word(cells, last)]
+	case r.status:
+		return cells.Cells[last] == ""
 	case r.kind, r.refunded, r.captured, r.dispute:
 		return true
 	case r.date:

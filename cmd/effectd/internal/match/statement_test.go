@@ -48,7 +48,7 @@ func TestRowMustBeLikeThoseThatAgree(t *testing.T) {
 		{"Balance", "1.00|2.00|", "", "ambiguous"},
 		{"Direction", "IN|IN|IN", "Direction=in", "resolvable"},
 		{"Direction", "OUT|OUT|IN", "Direction=IN", "unlike most payments"},
-		{"Durum", "Tamam|Bekliyor|Bekliyor", "", "ambiguous"},
+		{"Durum", "Tamam|Bekliyor|Bekliyor", "", `differs: the row's Durum is "Bekliyor"`},
 		{"Info", "ok|Pending|Pending", "", "ambiguous"},
 		{"Country;Card", "IN;credit|IN;credit|IN;credit", "", "resolvable"},
 		{"Fee;Valuta;Rest", "0;17.03.2026;1.00|0;17.03.2026;1.00|1;18.03.2026;2", "", "resolvable"},

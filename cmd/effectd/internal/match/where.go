@@ -74,6 +74,16 @@ func (r *Result) checkExcluded(e *Entry, g *group) (Class, string) {
 	return Resolvable, ""
 }
 
+// checkExcludedReturn is like [Result.checkExcluded] for a charge that agrees. A failed attempt returns nothing.
+func (r *Result) checkExcludedReturn(g *group, detail string) (Class, string) {
+	e := g.entries[slices.IndexFunc(g.entries, func(e *Entry) bool { return e.standing == charged })]
+	moved := slices.DeleteFunc(slices.Clone(g.excluded), func(row *Row) bool { return row.status == void })
+	if class, cause := r.checkExcluded(e, &group{excluded: moved}); class == Ambiguous {
+		return class, cause
+	}
+	return Agrees, detail
+}
+
 // mayBePayment trusts a row's sign only if the selected rows show the sign of a payment.
 func (r *Result) mayBePayment(row *Row) bool {
 	switch {
