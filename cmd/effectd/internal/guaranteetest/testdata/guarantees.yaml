@@ -618,9 +618,9 @@
       tests: [cmd/effectd/internal/match.TestRowAmongMixedRowsThatAgree]
 
     - guarantee: >-
-        `match` warns of a pending or incoming row that agrees
+        `match` lets no pending or incoming row agree with a charge
       code: [cmd/effectd/internal/match/doubts.go]
-      tests: [cmd/effectd/internal/match.TestDoubtfulRowThatAgreesIsNamed]
+      tests: [cmd/effectd/internal/match.TestDoubtfulRowDoesNotAgree]
 
     - guarantee: A row with the amount and a part of the key is not listed as missing
       code: [cmd/effectd/internal/match/parts.go]

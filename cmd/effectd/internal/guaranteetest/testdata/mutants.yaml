@@ -2196,12 +2196,12 @@ unusual status settles:
   new: "t.isQualifier {"
   test: cmd/effectd/internal/match.TestRowAmongMixedRowsThatAgree
 
-pending row agrees silently:
-  guarantee: "`match` warns of a pending or incoming row that agrees"
+pending row agrees:
+  guarantee: "`match` lets no pending or incoming row agree with a charge"
   file: cmd/effectd/internal/match/doubts.go
-  old: "return row.markColumn"
-  new: "return -1"
-  test: cmd/effectd/internal/match.TestDoubtfulRowThatAgreesIsNamed
+  old: "return Differs, row.doubt"
+  new: "return Agrees, row.doubt"
+  test: cmd/effectd/internal/match.TestDoubtfulRowDoesNotAgree
 
 misspelled row is missing:
   guarantee: A row with the amount and a part of the key is not listed as missing
