@@ -7,10 +7,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/effectd/effectd/dispatcher/internal/procgroup"
 )
 
 var errNoCgroup = errors.New("this process is not running in a cgroup v2 that allows it to create child cgroups")
@@ -110,11 +113,15 @@ func (g *cgroup) start(cmd *exec.Cmd) error {
 	return cmd.Start()
 }
 
-func (g *cgroup) kill() { _ = os.WriteFile(g.filePath("cgroup.kill"), []byte("1"), 0) }
+func (g *cgroup) kill() {
+	discardUnsentOnExit(g.listProcesses())
+	_ = os.WriteFile(g.filePath("cgroup.kill"), []byte("1"), 0)
+}
 
 func (g *cgroup) wait() runResult {
+	defer procgroup.Tie(g.cmd.Process.Pid)()
 	waitExited(g.cmd.Process.Pid)
-	out := runResult{containedBy: HeldByCgroup, killed: g.countProcesses()}
+	out := runResult{containedBy: HeldByCgroup, killed: len(g.listProcesses())}
 	g.kill()
 	out.outputErr = g.cmd.Wait()
 	out.status = g.cmd.ProcessState.Sys().(syscall.WaitStatus)
@@ -125,13 +132,17 @@ func (g *cgroup) wait() runResult {
 	return out
 }
 
-// countProcesses counts the processes in the group and its descendants.
-func (g *cgroup) countProcesses() (n int) {
+// listProcesses returns the processes in the group and its descendants.
+func (g *cgroup) listProcesses() (pids []int) {
 	g.walk(func(dir string) {
 		list, _ := os.ReadFile(filepath.Join(dir, "cgroup.procs"))
-		n += strings.Count(string(list), "\n")
+		for field := range strings.FieldsSeq(string(list)) {
+			if pid, err := strconv.Atoi(field); err == nil {
+				pids = append(pids, pid)
+			}
+		}
 	})
-	return n
+	return pids
 }
 
 // waitEmpty waits until the cgroup and its descendants contain no processes. It returns false on

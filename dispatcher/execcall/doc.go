@@ -24,6 +24,8 @@
 //	    the program halfway through its work.
 //	X8  The program gets only the call's environment and inherits none from this process.
 //	X9  Details describe the error, but never include request or response values.
+//	X10 Before it kills a process, the run makes the process's sockets discard their unsent
+//	    bytes, if the system allows pidfd_getfd(2).
 //
 // Results by cause:
 //
@@ -44,6 +46,7 @@
 //
 // Limitations: a process with write access to other cgroups can leave its group, and a process that
 // a daemon starts on the program's behalf is not part of the run. If this process is killed, the
-// program is killed too, but its descendants in a cgroup survive until [EndLeft]. All of these can
-// still act, which is why the program receives its deadline.
+// program's process group is killed too, but its other descendants in a cgroup survive until
+// [EndLeft]. All of these can still act, which is why the program receives its deadline. The kernel
+// also goes on sending for a socket that the program has closed itself.
 package execcall

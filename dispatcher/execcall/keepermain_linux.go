@@ -69,16 +69,18 @@ type processTree struct {
 func (t *processTree) supervise(program int) (out supervisorStatus) {
 	var killTick <-chan time.Time
 	var timeout <-chan time.Time
-	startKilling := func() {
+	startKilling := func(pids []int) {
 		if killTick == nil {
+			discardUnsentOnExit(pids)
 			killTick, timeout = time.Tick(2*time.Millisecond), time.After(killTimeout)
 		}
 	}
 	for {
 		ended, none := reap(program, &out.status)
 		if ended {
-			out.killed = len(descendantPIDs())
-			startKilling()
+			left := descendantPIDs()
+			out.killed = len(left)
+			startKilling(left)
 		}
 		if none {
 			out.allExited = true
@@ -94,7 +96,7 @@ func (t *processTree) supervise(program int) (out supervisorStatus) {
 		case <-killTick:
 		case <-t.canceled:
 			t.canceled = nil
-			startKilling()
+			startKilling(descendantPIDs())
 		case <-timeout:
 			return out
 		}

@@ -7,6 +7,8 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
+
+	"github.com/effectd/effectd/internal/socket"
 )
 
 var errDeadline = errors.New("the deadline passed before the first byte was sent")
@@ -43,7 +45,8 @@ type connection struct {
 	tcp           *countingConn
 	stream        net.Conn // the TCP connection, or a TLS connection on top of it
 	origin        *originState
-	writtenBefore int64 // number of bytes written to the connection before the current request
+	writtenBefore int64       // number of bytes written to the connection before the current request
+	isSending     atomic.Bool // the current request has passed its last check
 	// certificateRequested is true if a TLS 1.3 server has requested a client certificate and has
 	// not yet responded to a request on this connection.
 	certificateRequested bool
@@ -85,6 +88,11 @@ func (c *connection) send(ctx context.Context, wire []byte, opts Options) error 
 	if cert := opts.Client.Certificate; cert != nil && cert.Leaf != nil && !now.Before(cert.Leaf.NotAfter) {
 		return errors.New("the client certificate in tls.cert expired at " + cert.Leaf.NotAfter.UTC().Format(time.RFC3339))
 	}
+	if err := socket.ResetOnClose(c.tcp.Conn); err != nil { // this process may be killed (invariant H5)
+		return err
+	}
+	socket.GiveUpAfter(c.tcp.Conn, opts.Deadline.Sub(now))
+	c.isSending.Store(true)
 	_, err := c.stream.Write(wire)
 	return err
 }
@@ -100,8 +108,8 @@ func (c *connection) interruptWrite() { _ = c.tcp.SetWriteDeadline(pastDeadline)
 // normal close would still deliver the bytes that the kernel has buffered (invariant H5). It does
 // not send a TLS close_notify alert, because doing so could block.
 func (c *connection) close(complete bool) {
-	if tcp, ok := c.tcp.Conn.(*net.TCPConn); ok && !complete {
-		_ = tcp.SetLinger(0)
+	if !complete {
+		_ = socket.ResetOnClose(c.tcp.Conn) // fails only if the connection has ended
 	}
 	_ = c.tcp.Close()
 }

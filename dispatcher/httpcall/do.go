@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/internal/socket"
 )
 
 // Do sends the request at most once and returns an [Answer] that reports only what is known for
@@ -75,8 +76,13 @@ func exchange(ctx context.Context, conn *connection, r *request, opts Options) (
 		written <- err
 	}()
 	answer, closes, err := receive(conn.stream, r.method, opts)
-	conn.interruptWrite()
+	// A service that has answered with a success may still be reading the request.
+	isSuccess := err == nil && answer.Status <= 299 && conn.isSending.Load()
+	if !isSuccess {
+		conn.interruptWrite()
+	}
 	writeErr := <-written
+	conn.isSending.Store(false)
 	switch {
 	case conn.certificateRequested && isCertificateRejection(err):
 		conn.origin.certificateAccepted.Store(false)
@@ -93,13 +99,28 @@ func exchange(ctx context.Context, conn *connection, r *request, opts Options) (
 	}
 	conn.certificateRequested = false
 	conn.origin.certificateAccepted.Store(true)
+	if writeErr == nil { // the send has not ended while the kernel can still deliver a part (invariant H5)
+		writeErr = socket.AwaitDelivery(ctx, conn.tcp.Conn)
+	}
 	switch {
+	case isSuccess && errors.Is(writeErr, os.ErrDeadlineExceeded):
+		return newCutOffAnswer(ctx, answer, opts), connBroken
 	case writeErr != nil:
 		return answer, connBroken
-	case closes:
+	}
+	socket.CloseNormally(conn.tcp.Conn)
+	if closes {
 		return answer, connFinished
 	}
 	return answer, connReusable
+}
+
+// newCutOffAnswer returns the result of a call that discards a part of its request after an early
+// success, which may have depended on that part.
+func newCutOffAnswer(ctx context.Context, early Answer, opts Options) Answer {
+	reason, _ := interruptReason(ctx, opts)
+	return Answer{Sent: Lost, Status: early.Status, Reason: reason, Partial: &Partial{Headers: early.Headers, Body: early.Body},
+		Detail: "the service responded early, and had not received the whole request when the send ended"}
 }
 
 func newNotSentAnswer(err error) Answer {

@@ -21,8 +21,9 @@
 //	    of the request, and a server does not read a request until the handshake is done.
 //	H4  The result is Answered only for a complete, well-formed response within the size
 //	    limits. Once the first byte has been sent, any other result is Lost.
-//	H5  After an incomplete exchange, the connection is reset so that no buffered bytes
-//	    are delivered after the deadline.
+//	H5  The kernel delivers no byte of the request after Do has returned, or this process
+//	    has died. From the first byte until the exchange is complete and the peer has
+//	    acknowledged the whole request, any close resets the connection.
 //	H6  Redirects, retries, cookies, decompression and "Expect: 100-continue" are not
 //	    supported. Only the [Client] determines whether a proxy is used and whether
 //	    connections are reused; neither the environment nor the service can enable them.
@@ -60,6 +61,7 @@
 //	bytes after the end of the response          Lost adapter_error  the framing is unreliable
 //	any complete response, even 3xx, 4xx or 5xx  Answered            the contract interprets it
 //	complete response before the Write ends      Answered            the service has decided
+//	early 2xx, and the request is then cut off   Lost timeout        it may have needed the rest
 //
 // If a body is delimited only by the end of the connection, the result is Answered when the
 // connection closes cleanly (RFC 9112, section 8). That does not prove that the body is complete, so

@@ -40,6 +40,8 @@
 //	    remove any secrets from it.
 //	P9  A call that is still running at its deadline is canceled. The cancellation proves
 //	    nothing, so the result is Lost.
+//	P10 On Linux, a stdio server's process group dies with this process, so that it cannot read a
+//	    call from its pipe afterwards.
 //
 // See docs/reference/adapters.md for the result of each kind of failure.
 package mcpcall

@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/effectd/effectd/dispatcher/internal/procgroup"
 	"github.com/effectd/effectd/events"
 )
 
@@ -88,10 +89,12 @@ func startProcess(pool *Pool, server Server) (*process, error) {
 func (p *process) run(started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	err := p.cmd.Start()
-	if started <- err; err != nil {
+	if err := p.cmd.Start(); err != nil {
+		started <- err
 		return
 	}
+	defer procgroup.Tie(p.cmd.Process.Pid)()
+	started <- nil
 	_ = p.cmd.Wait() // formatExitReport gets the exit status from ProcessState
 	p.killGroup()
 	// Set a read deadline, because a process outside the killed group could keep the pipe open.

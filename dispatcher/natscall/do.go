@@ -107,9 +107,11 @@ func (s *session) request(ctx context.Context, call Call, opts Options) Answer {
 	if ctx.Err() != nil {
 		return newNotSentAnswer(context.Cause(ctx))
 	}
-	if !opts.Now().Before(opts.Deadline) {
+	left := opts.Deadline.Sub(opts.Now())
+	if left <= 0 {
 		return newNotSentAnswer(errDeadline)
 	}
+	s.socket.giveUpAfter(left)
 	err := s.nc.PublishMsg(&nats.Msg{Subject: call.Subject, Reply: s.replies.Subject, Header: call.Header, Data: call.Body})
 	if err == nil {
 		err = s.flush(ctx)

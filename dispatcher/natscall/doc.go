@@ -17,8 +17,8 @@
 //	    no byte was sent, the server refused the request, or there were no responders.
 //	N4  A reply is valid only if it contains the effect ID and a status. Messages without the
 //	    ID are ignored, such as an ack from a stream that captures the subject.
-//	N5  The connection is reset at the deadline, so any bytes that this machine has buffered
-//	    are discarded and never delivered.
+//	N5  The connection is reset at the deadline, and if this process dies, so any bytes that
+//	    this machine has buffered are discarded and never delivered.
 //	N6  The inbox cannot be guessed, so an executor can reply only to requests it received.
 //	N7  [Answer.Detail] describes the error, but never includes values from the request or
 //	    the reply.

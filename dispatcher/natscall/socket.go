@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	tcp "github.com/effectd/effectd/internal/socket"
 )
 
 // A socket is the network connection underneath a call's NATS client. It counts the bytes written,
@@ -54,8 +56,19 @@ func (s *socket) trackConn(c net.Conn, err error) (net.Conn, error) {
 		_ = c.Close()
 		return nil, net.ErrClosed
 	}
+	if err := tcp.ResetOnClose(c); err != nil { // this process may be killed (invariant N5)
+		_ = c.Close()
+		return nil, err
+	}
 	s.raw = c
 	return &countingConn{Conn: c, written: &s.written}, nil
+}
+
+// giveUpAfter limits how long the kernel retransmits if this process hangs.
+func (s *socket) giveUpAfter(d time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	tcp.GiveUpAfter(s.raw, d)
 }
 
 // abort closes the socket and discards any unsent data that the kernel has buffered (invariant N5).
@@ -65,9 +78,6 @@ func (s *socket) abort() {
 	s.aborted = true
 	if s.raw == nil {
 		return
-	}
-	if tcp, ok := s.raw.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0)
 	}
 	_ = s.raw.SetDeadline(time.Unix(1, 0))
 	_ = s.raw.Close()
