@@ -99,9 +99,19 @@ func (s *Server) notify(ctx context.Context, m *message, in *session) error {
 	return resp.Body.Close()
 }
 
+// post posts a request. It leaves no bytes of a lost call in the kernel (invariant R5).
+func (s *Server) post(ctx context.Context, c *call, in *session) (resp *http.Response, err error) {
+	if !c.isRepeatable() {
+		var end func(isAnswered bool)
+		ctx, end = s.sockets.track(ctx)
+		defer func() { end(err == nil) }()
+	}
+	return s.do(ctx, http.MethodPost, s.headerFor(c.message, in), c.text)
+}
+
 // exchange posts a request once, and delivers the server's messages up to the response.
 func (s *Server) exchange(ctx context.Context, c *call, in *session) (*message, error) {
-	resp, err := s.do(ctx, http.MethodPost, s.headerFor(c.message, in), c.text)
+	resp, err := s.post(ctx, c, in)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@
 //	    status alone proves nothing.
 //	R3  No error contains a token, a header's value, or the path or query of the server's URL.
 //	R4  Tokens are renewed under a file lock, and stored before they are used.
+//	R5  The kernel does not go on sending a call after it has failed, or the guard has died.
 package remote
 
 import (
@@ -16,6 +17,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"sync"
@@ -53,6 +55,7 @@ type Server struct {
 	incoming chan upstream.Message
 	renewing chan struct{} // a lock for replacing an expired session
 
+	sockets   busySockets
 	transport atomic.Pointer[http.Transport]
 	url       atomic.Pointer[url.URL]
 	session   atomic.Pointer[session] // nil before initialize
@@ -94,6 +97,7 @@ func New(o Options) (*Server, error) {
 	s := &Server{header: o.Header, incoming: make(chan upstream.Message, 16), renewing: make(chan struct{}, 1), barrier: make(chan struct{})}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.transport.Store(http.DefaultTransport.(*http.Transport).Clone())
+	s.sockets.calls = map[net.Conn]int{}
 	s.url.Store(u)
 	close(s.barrier)
 	if o.Header["Authorization"] == nil {
