@@ -17,6 +17,12 @@
 //
 // A file with tests of these two tiers, or with their helpers, needs `//go:build system || soak`.
 //
+// # A lossy path
+//
+// TestPaymentsOverALossyPathAreMadeOnce sends 1,000 payments through a network that drops packets,
+// a cache that keeps 404s, and a router that answers for an absent bank. It kills the node four
+// times while requests are in its sockets. The bank does not detect duplicates.
+//
 // # A quarter of invoices
 //
 // Two tests each pay 900 invoices at a bank that keeps its own record, and does not detect
