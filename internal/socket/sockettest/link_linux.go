@@ -15,6 +15,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/effectd/effectd/events/wait"
 )
 
 const (
@@ -100,15 +102,10 @@ func (l *Link) SpareNewConnections() { removeFilter(l.listener) }
 // AwaitStuck waits until at least n connections have dropped a packet, and returns their number.
 func (l *Link) AwaitStuck(n int) int {
 	l.t.Helper()
-	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(5 * time.Millisecond) {
-		stuck := l.countStuck()
-		if stuck >= n {
-			return stuck
-		}
-		if time.Now().After(deadline) {
-			l.t.Fatalf("connections that have dropped a packet = %d, want %d", stuck, n)
-		}
+	if !wait.Until(l.t.Context(), waitTimeout, 5*time.Millisecond, func() bool { return l.countStuck() >= n }) {
+		l.t.Fatalf("connections that have dropped a packet = %d, want %d", l.countStuck(), n)
 	}
+	return l.countStuck()
 }
 
 func (l *Link) countStuck() (n int) {
