@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/dispatcher/socket/sockettest"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/internal/socket/sockettest"
 )
 
 // When the node kills a program, the kernel does not go on delivering its requests (invariant X10).

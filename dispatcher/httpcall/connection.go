@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/effectd/effectd/internal/socket"
+	"github.com/effectd/effectd/dispatcher/socket"
 )
 
 var errDeadline = errors.New("the deadline passed before the first byte was sent")

@@ -6,8 +6,8 @@ import (
 	"os"
 	"strings"
 
+	"github.com/effectd/effectd/dispatcher/socket"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/internal/socket"
 )
 
 // Do sends the request at most once and returns an [Answer] that reports only what is known for

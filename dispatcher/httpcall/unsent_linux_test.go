@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/dispatcher/prooftest"
-	"github.com/effectd/effectd/internal/socket/sockettest"
+	"github.com/effectd/effectd/dispatcher/socket/sockettest"
 )
 
 // newLargeCall returns a call whose packets a lossy link drops.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
-	"github.com/effectd/effectd/internal/socket/sockettest"
+	"github.com/effectd/effectd/dispatcher/socket/sockettest"
 )
 
 func TestUnsentCallDiesWithTheProcess(t *testing.T) {

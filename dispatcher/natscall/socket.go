@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	tcp "github.com/effectd/effectd/internal/socket"
+	tcp "github.com/effectd/effectd/dispatcher/socket"
 )
 
 // A socket is the network connection underneath a call's NATS client. It counts the bytes written,

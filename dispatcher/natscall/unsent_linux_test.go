@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/dispatcher/socket/sockettest"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/internal/socket/sockettest"
 )
 
 // newLossyCall returns a call through the link at the address, which drops its packets.

@@ -28,9 +28,15 @@
         - embedded/internal/recoverytest.TestRepeatedKillsUnderLoad (system)
 
     - guarantee: One send is one request on the wire, with no retry, redirect or delayed buffer
-      code: [dispatcher/httpcall/, dispatcher/natscall/, dispatcher/execcall/, dispatcher/filewrite/]
+      code: [dispatcher/httpcall/, dispatcher/natscall/, dispatcher/execcall/, dispatcher/filewrite/, dispatcher/socket/]
       tests:
         - dispatcher/httpcall.TestCloseWithoutResponseIsNotRetried
+        - dispatcher/httpcall.TestUnsentRequestDiesWithTheProcess
+        - dispatcher/httpcall.TestEarlyAnswerLeavesNothingToSend
+        - dispatcher/natscall.TestUnsentRequestDiesWithTheProcess
+        - dispatcher/execcall.TestUnsentRequestDiesWithTheProgram
+        - cmd/effectd/internal/guard/remote.TestUnsentCallDiesWithTheProcess
+        - cmd/effectd/internal/servicetest.TestPaymentsOverALossyPathAreMadeOnce (system)
         - dispatcher/natscall.TestNoBytesArriveAfterDeadline
         - dispatcher/execcall.TestProgramIsNotStartedAfterDeadline
         - dispatcher/filewrite.TestOneConcurrentCreateSucceeds

@@ -365,6 +365,20 @@ claim of a crashed process counts as not sent:
   new: "tx.settleWithEvidence(e, events.SystemActor, Result{Outcome: events.OutcomeNoEffect, Reason: events.ReasonNotSent, Evidence: events.Evidence{Source: \"ledger\", At: tx.in.At}}, settleOptions{})"
   test: embedded/internal/recoverytest.TestInvariantsHoldAtEveryCrashPoint
 
+request outlives a killed node:
+  guarantee: One send is one request on the wire
+  file: dispatcher/httpcall/connection.go
+  old: err := socket.ResetOnClose(c.tcp.Conn)
+  new: err := error(nil)
+  test: dispatcher/httpcall.TestUnsentRequestDiesWithTheProcess
+
+request outlives an early answer:
+  guarantee: One send is one request on the wire
+  file: dispatcher/httpcall/do.go
+  old: writeErr = socket.AwaitDelivery(ctx, conn.tcp.Conn)
+  new: writeErr = nil
+  test: dispatcher/httpcall.TestEarlyAnswerLeavesNothingToSend
+
 lost request is resent:
   guarantee: One send is one request on the wire
   file: dispatcher/httpcall/do.go

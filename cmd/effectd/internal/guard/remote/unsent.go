@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/effectd/effectd/internal/socket"
+	"github.com/effectd/effectd/dispatcher/socket"
 )
 
 // deliveryGrace is how long the bytes of a lost call may stay in a connection that other calls share.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/internal/socket/sockettest"
+	"github.com/effectd/effectd/dispatcher/socket/sockettest"
 )
 
 // forEachProtocol runs a test against a server that reads each request, and never responds.
