@@ -257,11 +257,25 @@ func (s *State) sendCutoff(e *Effect, c *operation.Contract) absenceTerm {
 		}
 		over = max(over, ended)
 	}
+	if c.Kind == operation.KindNATS { // an executor may begin a request until then, even if its sender is gone
+		over = max(over, e.lastSendDeadline())
+	}
 	// The missing history may contain a resubmission, for as long as the service retains the key.
 	if s.precedesGap(e) && c.Reconcile.ResubmitSameKey {
 		over = max(over, e.Claim.IdempotencyUntil)
 	}
 	return absenceTerm{from: over}
+}
+
+// lastSendDeadline returns the latest deadline of e's claim and of its resubmissions.
+func (e *Effect) lastSendDeadline() events.Instant {
+	last := e.Claim.deadline()
+	for _, a := range e.Attempts {
+		if a.Method == events.MethodResubmitSameKey {
+			last = max(last, a.Deadline)
+		}
+	}
+	return last
 }
 
 // copySendCutoff tells from when no other copy of the ledger can send an effect, because it has expired in
