@@ -1,10 +1,10 @@
-# A template for a card payment service that supports idempotency keys. It is not based on a real
-# service, so test its guarantees with "effectd operation probe". For Stripe, start from stripe-payment.
+# A template for a card payment service. It is not based on a real service, so test it with
+# "effectd operation probe". For Stripe, start from stripe-payment.
 #
 # Sources:
 # [assumed] None. Confirm each rule with this mark in your service's documentation, or remove the rule.
 name: card-payment
-version: 1
+version: 2
 description: Charge a customer's card.
 input:
   type: object
@@ -16,7 +16,7 @@ input:
 resource: customer/${payload.customer}
 exposes: [customer, amount]
 cost: {usd_cents: payload.amount}
-expires: 24h # The idempotency key's retention would end a longer permit.
+expires: 24h
 keep_trying: true
 timeout: 30s
 # This allows about 32 sends a second if each takes 0.5 s.
@@ -29,8 +29,9 @@ adapter:
   headers: {Authorization: "Bearer ${secret.PAYMENTS_KEY}"}
   body: '{"customer": payload.customer, "amount": payload.amount, "currency": "usd", "metadata": {"effect": idempotency_key}}'
 secrets: [PAYMENTS_KEY]
-# Use a probe to verify that the service charges once per key and rejects a key reused with different parameters.
-idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
+# Each request has an Idempotency-Key header. If your service documents that it charges once per key, uncomment
+# the next line, enter its terms, and test them with a probe.
+# idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
 # The error codes are examples, and are read from "error.code". List your service's codes instead, but only
 # those that prove a refusal. A code that the service adds later then leaves the effect unknown.
 # The tests of response.text accept an error that has no code, such as a gateway's page.
@@ -97,4 +98,5 @@ reconcile:
     - when: response.status == 200 && !response.text.contains(idempotency_key) && has(response.json.data)
       not_found: true
   not_found_is_conclusive: false
-  resubmit_same_key: true
+  # Uncomment this only after the probe has confirmed "idempotency". A service that ignores the key charges twice.
+  # resubmit_same_key: true

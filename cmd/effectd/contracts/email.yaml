@@ -1,10 +1,10 @@
-# A template for a mail service that supports idempotency keys. It is not based on a real service,
-# so test its guarantees with "effectd operation probe". For Resend, start from resend-email.
+# A template for a mail service. It is not based on a real service, so test it with
+# "effectd operation probe". For Resend, start from resend-email.
 #
 # Sources:
 # [assumed] None. Confirm each rule with this mark in your service's documentation, or remove the rule.
 name: email
-version: 1
+version: 2
 description: Send an e-mail.
 input:
   type: object
@@ -20,7 +20,7 @@ resource: mailbox/${payload.to}
 payload: protected
 exposes: [to, subject]
 cost: {emails: "1"}
-expires: 24h # The idempotency key's retention would end a longer permit.
+expires: 24h
 keep_trying: true
 timeout: 30s
 # This allows about 128 sends a second if each takes 0.5 s.
@@ -33,9 +33,9 @@ adapter:
   headers: {Authorization: "Bearer ${secret.MAIL_KEY}"}
   body: '{"from": "effects@yours.example", "to": [payload.to], "subject": payload.subject, "text": payload.text}'
 secrets: [MAIL_KEY]
-# Verify this with a probe. Many mail services, such as Mailpit, ignore the key, so resubmit_same_key
-# would send a second message. If yours does, remove the "idempotency" and "reconcile" sections.
-idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
+# Each request has an Idempotency-Key header, which many mail services, such as Mailpit, ignore. If yours documents
+# that it sends once per key, uncomment the next line, enter its terms, and test them with a probe.
+# idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
 # The error codes are examples, and are read from "name". List your service's codes instead, but only
 # those that prove a refusal. A code that the service adds later then leaves the effect unknown.
 # The tests of response.text accept an error that has no code, such as a gateway's page.
@@ -63,4 +63,5 @@ outcomes:
       && (!response.text.contains('":')
       || response.json.name in ["validation_error", "missing_required_field", "invalid_from_address", "not_found"])
     outcome: no_effect
-reconcile: {resubmit_same_key: true}
+# Uncomment this only after the probe has confirmed "idempotency". A service that ignores the key sends a second mail.
+# reconcile: {resubmit_same_key: true}

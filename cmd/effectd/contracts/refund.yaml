@@ -1,10 +1,10 @@
 # A template for refunding a charge made with card-payment on this ledger. It is not based on a real
-# service, so test its guarantees with "effectd operation probe". For Stripe, start from stripe-refund.
+# service, so test it with "effectd operation probe". For Stripe, start from stripe-refund.
 #
 # Sources:
 # [assumed] None. Confirm each rule with this mark in your service's documentation, or remove the rule.
 name: refund
-version: 1
+version: 2
 description: Give a customer money back.
 input:
   type: object
@@ -23,7 +23,7 @@ conditions:
   - when: payload.amount <= references.charge.cost.usd_cents
     message: A refund cannot be larger than its payment.
 cost: {usd_cents: payload.amount}
-expires: 24h # The idempotency key's retention would end a longer permit.
+expires: 24h
 keep_trying: true
 timeout: 30s
 # This allows about 32 sends a second if each takes 0.5 s.
@@ -37,8 +37,9 @@ adapter:
   # The charge ID comes from the referenced effect, which approvers can see, and not from the producer.
   body: '{"charge": references.charge.provider_ref, "amount": payload.amount, "metadata": {"effect": idempotency_key}}'
 secrets: [PAYMENTS_KEY]
-# Use a probe to verify that the service refunds once per key and rejects a key reused with different parameters.
-idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}
+# Each request has an Idempotency-Key header. If your service documents that it refunds once per key, uncomment
+# the next line, enter its terms, and test them with a probe.
+# idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch: rejected}
 # The error codes are examples, and are read from "error.code". List your service's codes instead, but only
 # those that prove a refusal. A code that the service adds later then leaves the effect unknown.
 # The tests of response.text accept an error that has no code, such as a gateway's page.
@@ -99,4 +100,5 @@ reconcile:
     - when: response.status == 200 && !response.text.contains(idempotency_key) && has(response.json.data)
       not_found: true
   not_found_is_conclusive: false
-  resubmit_same_key: true
+  # Uncomment this only after the probe has confirmed "idempotency". A service that ignores the key refunds twice.
+  # resubmit_same_key: true

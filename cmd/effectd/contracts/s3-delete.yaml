@@ -7,11 +7,11 @@
 #
 # Sources:
 # [deletes] https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-deletes.html
-# [guide]   Amazon S3 User Guide (https://github.com/awsdocs/amazon-s3-userguide): DeleteMarker, RESTAuthentication
+# [guide]   Amazon S3 User Guide (https://github.com/awsdocs/amazon-s3-userguide): DeleteMarker
 # [sdk]     github.com/aws/aws-sdk-go-v2/service/s3 v1.119.2: DeleteObjectInput.IfMatch, and the error codes in types.Error
 # [minio]   https://github.com/minio/minio at RELEASE.2025-01-20T14-49-07Z, cmd/object-handlers.go and handler-api.go
 name: s3-delete
-version: 1
+version: 2
 description: Delete an object from S3.
 input:
   type: object
@@ -75,17 +75,9 @@ reconcile:
   query:
     method: HEAD
     url: https://your-bucket.s3.us-east-1.amazonaws.com/${payload.key}
-  # A missing object proves nothing, because another client may have deleted it. An unchanged ETag
-  # proves nothing either, because the same bytes may have been stored again. For a versioned bucket,
-  # add "version_id" to the precondition. If that version is still current, the effect is
-  # settled as no_effect. That is wrong if the object was deleted and then undeleted, because removing
-  # the delete marker makes the same version current again, and leaves no trace for the query.
+  # The query's result is only a hint for the operator. If the object is missing, another client may have
+  # deleted it. If it has the same ETag, it may have been stored again. Even the same version proves nothing,
+  # because removing the delete marker makes it current again, and leaves no trace. [guide DeleteMarker]
   rules:
-    # A deletion would have made a delete marker the current version. [guide DeleteMarker]
-    - when: >-
-        response.status == 200 && precondition.?version_id.orValue("null") != "null"
-        && response.headers["x-amz-version-id"] == precondition.version_id
-      not_found: true
-  # S3 refuses a request whose timestamp is more than 15 minutes old. [guide]
-  not_found_is_conclusive: true
-  settling_window: 20m
+    - {when: response.status == 200 && response.headers.etag == precondition.etag, not_found: true}
+  not_found_is_conclusive: false

@@ -1,5 +1,4 @@
-# Refunds a payment that stripe-payment made on this ledger, or any PaymentIntent of the account. Put a
-# test key into secrets/STRIPE_KEY first.
+# Refunds a payment that stripe-payment made on this ledger. Put a test key into secrets/STRIPE_KEY first.
 #
 # Sources:
 # [api]         Stripe's OpenAPI document, version 2026-08-26.dahlia, /v1/refunds
@@ -12,26 +11,22 @@
 # [approvals]   https://docs.stripe.com/account/approvals
 # [refunds]     https://docs.stripe.com/refunds
 name: stripe-refund
-version: 1
+version: 2
 description: Refund all or part of a Stripe payment.
 input:
   type: object
-  required: [amount]
+  required: [payment, amount]
   additionalProperties: false
   properties:
     payment: {type: string, format: effect-ref, description: The effect id of the payment.}
-    payment_intent: {type: string, pattern: "^pi_[A-Za-z0-9_]+$", maxLength: 255, description: "Instead of payment: Stripe's ID of a payment that effectd did not make."}
     amount: {type: integer, minimum: 1, maximum: 99999999, description: In cents.}
-resource: "payment/${has(payload.payment) ? references.payment.provider_ref : payload.payment_intent}"
-exposes: [payment, payment_intent, amount]
+resource: "payment/${references.payment.provider_ref}"
+exposes: [payment, amount]
 # These do not limit the sum of several refunds. If you rename stripe-payment, change its name here.
-# Only Stripe checks a payment_intent. To refund only this ledger's payments, add payment to "required".
 conditions:
-  - when: has(payload.payment) != has(payload.payment_intent)
-    message: Name either payment or payment_intent.
-  - when: '!has(payload.payment) || (references.payment.operation == "stripe-payment" && references.payment.outcome == "succeeded")'
+  - when: references.payment.operation == "stripe-payment" && references.payment.outcome == "succeeded"
     message: Only a successful payment can be refunded.
-  - when: '!has(payload.payment) || payload.amount <= references.payment.cost.usd_cents'
+  - when: payload.amount <= references.payment.cost.usd_cents
     message: A refund cannot be larger than its payment.
 cost: {usd_cents: payload.amount}
 expires: 24h # The idempotency key's retention would end a longer permit.
@@ -47,7 +42,7 @@ adapter:
   headers: {Authorization: "Bearer ${secret.STRIPE_KEY}", Stripe-Version: 2026-08-26.dahlia}
   encoding: form
   body: >-
-    {"payment_intent": has(payload.payment) ? references.payment.provider_ref : payload.payment_intent,
+    {"payment_intent": references.payment.provider_ref,
     "amount": payload.amount, "metadata": {"effect": idempotency_key}}
 secrets: [STRIPE_KEY, STRIPE_REFUND_WEBHOOK_SECRET]
 # Stripe retains an idempotency key for at least 24 hours. It does not execute a concurrent request
@@ -102,12 +97,12 @@ outcomes:
 reconcile:
   # Refunds cannot be searched by metadata, so the query lists the payment's refunds. [api]
   query:
-    url: "https://api.stripe.com/v1/refunds?payment_intent=${has(payload.payment) ? references.payment.provider_ref : payload.payment_intent}&limit=100"
+    url: "https://api.stripe.com/v1/refunds?payment_intent=${references.payment.provider_ref}&limit=100"
     headers: {Authorization: "Bearer ${secret.STRIPE_KEY}", Stripe-Version: 2026-08-26.dahlia}
     next: >-
       response.json.has_more
       ? "https://api.stripe.com/v1/refunds?payment_intent="
-      + (has(payload.payment) ? references.payment.provider_ref : payload.payment_intent)
+      + references.payment.provider_ref
       + "&limit=100&starting_after=" + response.json.data[size(response.json.data) - 1].id : null
   rules:
     - when: >-

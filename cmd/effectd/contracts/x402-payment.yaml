@@ -8,8 +8,9 @@
 # [spec]    https://github.com/coinbase/x402 at dd927a26, specs/x402-specification-v2.md
 # [example] The same repository, examples/typescript/facilitator/basic/index.ts
 # [evm]     The npm package @x402/evm 2.29.0, src/exact/facilitator
+# [go]      The Go module github.com/x402-foundation/x402/go/v2 v2.33.0, mechanisms/evm/exact/facilitator
 name: x402-payment
-version: 1
+version: 2
 description: Pay for a resource with a signed authorization.
 input:
   type: object
@@ -69,6 +70,16 @@ outcomes:
       "permit2_allowance_required", "permit2_simulation_failed", "permit2_insufficient_balance", "permit2_proxy_not_deployed",
       "insufficient_funds", "invalid_network", "invalid_payment_requirements", "invalid_scheme", "unsupported_scheme",
       "invalid_x402_version", "invalid_exact_evm_payload_signature", "invalid_exact_evm_payload_recipient_mismatch"]
+    outcome: no_effect
+    result: '{"errorReason": response.json.errorReason}'
+  # The facilitator for Go has further errors that precede the broadcast. [go verifyEIP3009, settleEIP3009,
+  # VerifyPermit2, SettlePermit2] Do not add invalid_exact_evm_failed_to_execute_transfer, which follows it.
+  - when: >-
+      response.status in [200, 400] && response.json.success == false && response.json.?transaction.orValue("") == ""
+      && response.json.errorReason in ["invalid_exact_evm_payload", "invalid_exact_evm_required_amount",
+      "invalid_exact_evm_payload_missing_signature", "invalid_exact_evm_signature_format",
+      "invalid_exact_evm_failed_to_get_network_config", "invalid_exact_evm_payload_undeployed_smart_wallet",
+      "invalid_exact_evm_verification_failed"]
     outcome: no_effect
     result: '{"errorReason": response.json.errorReason}'
   # Verification also rejects an invalid gas sponsorship. [evm verifyPermit2]

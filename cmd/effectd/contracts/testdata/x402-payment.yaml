@@ -22,3 +22,16 @@
 - status: 429
   body: '{"transaction": "0x12ab"}'
   proves: unknown
+
+- status: 400
+  body: '{"success": false, "errorReason": "invalid_exact_evm_payload", "transaction": ""}'
+  proves: no_effect
+
+- status: 400
+  body: '{"success": false, "errorReason": "invalid_exact_evm_required_amount", "transaction": ""}'
+  proves: no_effect
+
+- status: 400
+  body: '{"success": false, "errorReason": "invalid_exact_evm_failed_to_execute_transfer", "transaction": ""}'
+  proves: unknown
+  note: the broadcast may have reached the chain

@@ -43,3 +43,36 @@
 - status: 429
   proves: no_effect, retryable
   note: it comes from a gateway in front of the facilitator
+
+- status: 400
+  body: '{"success": false, "errorReason": "invalid_exact_evm_payload", "transaction": ""}'
+  proves: no_effect
+
+- status: 400
+  body: '{"success": false, "errorReason": "invalid_exact_evm_required_amount", "transaction": ""}'
+  proves: no_effect
+
+- status: 400
+  body: '{"success": false, "errorReason": "invalid_exact_evm_payload_missing_signature", "transaction": ""}'
+  proves: no_effect
+
+- status: 400
+  body: '{"success": false, "errorReason": "invalid_exact_evm_signature_format", "transaction": ""}'
+  proves: no_effect
+
+- status: 400
+  body: '{"success": false, "errorReason": "invalid_exact_evm_failed_to_get_network_config", "transaction": ""}'
+  proves: no_effect
+
+- status: 400
+  body: '{"success": false, "errorReason": "invalid_exact_evm_payload_undeployed_smart_wallet", "transaction": ""}'
+  proves: no_effect
+
+- status: 400
+  body: '{"success": false, "errorReason": "invalid_exact_evm_verification_failed", "transaction": ""}'
+  proves: no_effect
+
+- status: 400
+  body: '{"success": false, "errorReason": "invalid_exact_evm_failed_to_execute_transfer", "transaction": ""}'
+  proves: unknown
+  note: the broadcast may have reached the chain

@@ -53,7 +53,16 @@ var outdatedExamples = []struct {
 	{"refund", []string{"references.charge", `404] && !response.text.lowerAscii().contains("idempoten") outcome: no_effect`}, acceptsAnyCode},
 	{"email", []string{"payload.subject", `422] && !response.text.lowerAscii().contains("idempoten") outcome: no_effect`}, acceptsAnyCode},
 	{"delete-object", []string{"method: DELETE", `{when: "response.status in [400, 403]", outcome: no_effect}`}, acceptsAnyCode},
+	{"card-payment", []string{"# Use a probe to verify that the service charges once per key", "resubmit_same_key: true"}, assumesIdempotency},
+	{"refund", []string{"# Use a probe to verify that the service refunds once per key", "resubmit_same_key: true"}, assumesIdempotency},
+	{"email", []string{"such as Mailpit, ignore the key, so resubmit_same_key", "resubmit_same_key: true"}, assumesIdempotency},
+	{"s3-delete", []string{"method: DELETE", `response.headers["x-amz-version-id"] == precondition.version_id`, "not_found_is_conclusive: true"},
+		"records no_effect for a deletion that was undone"},
+	{"stripe-refund", []string{"/v1/refunds", "!has(payload.payment) || payload.amount <= references.payment.cost"},
+		"skips its conditions for a payment_intent"},
 }
+
+const assumesIdempotency = "assumes that the service acts once per key, so that a resubmission can repeat the action"
 
 const acceptsAnyCode = "records no_effect whatever the error's code, although a service can add one for an action that it performs later"
 

@@ -13,6 +13,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events/testkit"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // recipeExports has a file for each recipe of the manual. KEY is the identifier that the service has
@@ -32,7 +33,7 @@ var recipeExports = map[string]struct{ operation, payload, file string }{
 	"Stripe's itemized balance report": {"stripe-payment", `{"customer":"cus_2","payment_method":"pm_1","amount":1250}`,
 		"balance_transaction_id,created_utc,currency,gross,fee,net,reporting_category,description,payment_metadata[effect]\n" +
 			"txn_1,DAY 00:00:00,usd,12.50,0.66,11.84,charge,,KEY\n"},
-	"The refunds in that report": {"stripe-refund", `{"payment_intent":"pi_1","amount":1250}`,
+	"The refunds in that report": {"stripe-refund", `{"payment":"PAID","amount":1250}`,
 		"balance_transaction_id,created_utc,currency,gross,fee,net,reporting_category,description,refund_metadata[effect]\n" +
 			"txn_2,DAY 00:00:00,usd,-12.50,0.00,-12.50,refund,,KEY\n"},
 	"PayPal's activity": {"paypal-payout", `{"receiver":"erin@example.com","amount":1250}`,
@@ -41,6 +42,7 @@ var recipeExports = map[string]struct{ operation, payload, file string }{
 }
 
 // startRecipeService reports the identifier in each request, and leaves the request's outcome unknown.
+// Only the customer cus_paid gets a result.
 func startRecipeService(t *testing.T, keys chan<- string) (url string) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/oauth2/token", func(w http.ResponseWriter, _ *http.Request) {
@@ -53,6 +55,10 @@ func startRecipeService(t *testing.T, keys chan<- string) (url string) {
 			Items   [1]struct {
 				ID string `json:"sender_item_id"`
 			} `json:"items"`
+		}
+		if r.PostFormValue("customer") == "cus_paid" {
+			fmt.Fprint(w, `{"id":"pi_1","status":"succeeded","amount_received":1250}`)
+			return
 		}
 		metadata := r.PostFormValue("metadata[effect]")
 		json.UnmarshalRead(r.Body, &body)
@@ -85,6 +91,8 @@ func TestMatchRecipesOfTheManual(t *testing.T) {
 	}
 	serve(t, b.dir)
 	b.do("task", "open", "shop", "-b", "USD=500", "--holder", "producer").want(t, 0)
+	paid := decodeJSON[wire.Effect](t, b.do("submit", "-t", "shop", "-o", "stripe-payment", "--wait", "terminal", "--json",
+		`{"customer":"cus_paid","payment_method":"pm_1","amount":1250}`).want(t, 0))
 	for _, recipe := range recipes {
 		x, exists := recipeExports[recipe[1]]
 		words := csv.NewReader(strings.NewReader(recipe[2]))
@@ -93,9 +101,9 @@ func TestMatchRecipesOfTheManual(t *testing.T) {
 		if err != nil || !exists {
 			t.Fatalf("%s: error = %v, want flags, and an entry in recipeExports", recipe[0], err)
 		}
-		b.do("submit", "-t", "shop", "-o", x.operation, "--run-id", "r", "--step", recipe[1], x.payload, "--wait", "terminal").want(t, 3)
+		b.do("submit", "-t", "shop", "-o", x.operation, "--run-id", "r", "--step", recipe[1], strings.Replace(x.payload, "PAID", string(paid.EffectID), 1), "--wait", "terminal").want(t, 3)
 		file := writeTempFile(t, "export.csv", strings.NewReplacer("KEY", <-keys, "DAY", time.Now().Format(time.DateOnly)).Replace(x.file))
 		b.do(append([]string{"match", file, "-o", x.operation, "--settle", "--yes"}, flags...)...).wantStdout(t, "settled 1 effect")
 	}
-	b.do("submit", "-t", "shop", "-o", "stripe-refund", `{"amount":5}`).want(t, 1).wantStderr(t, "payment_intent")
+	b.do("submit", "-t", "shop", "-o", "stripe-refund", `{"amount":5}`).want(t, 1).wantStderr(t, "payment")
 }

@@ -275,7 +275,7 @@ func TestOperationProbe(t *testing.T) {
 	keepsKeys := httptest.NewServer(&idempotentService{responses: map[string]storedResponse{}})
 	defer keepsKeys.Close()
 	probeOf := func(url string, flags ...string) cmdResult {
-		_, file := createContractDir(t, strings.ReplaceAll(contractText(t, "email"), "https://mail.example", url), "MAIL_KEY", "secret")
+		_, file := createContractDir(t, strings.ReplaceAll(confirmedTemplate(t, "email"), "https://mail.example", url), "MAIL_KEY", "secret")
 		const payload = `{"to":"erin@example.com","subject":"Hello","text":%q}`
 		return effectd(t, append([]string{"operation", "probe", file, "--payload", fmt.Sprintf(payload, "one"), "--other-payload", fmt.Sprintf(payload, "two")}, flags...)...)
 	}

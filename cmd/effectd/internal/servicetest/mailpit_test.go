@@ -15,7 +15,7 @@ func TestProbeFindsThatMailpitIgnoresKeys(t *testing.T) {
 	mailpit := apiClient{base: "http://" + address}
 	startServer(t, newServerCommand(t.TempDir(), installedPath(t, "conda/bin/mailpit"), "--listen", address, "--smtp", freeAddress(),
 		"--database", "mail.db", "--disable-version-check", "--smtp-disable-rdns"), mailpit.newHealthCheck("/readyz"))
-	n := newNode(t, map[string]string{"MAIL_KEY": "mail-service-key"}, editContract(t, readBundledContract(t, "email"),
+	n := newNode(t, map[string]string{"MAIL_KEY": "mail-service-key"}, editContract(t, readBundledContract(t, "email"), "# idempotency:", "idempotency:",
 		"https://mail.example/emails", mailpit.base+"/api/v1/send", "response.json.id", "response.json.ID",
 		`"effects@yours.example"`, `{"email": "effects@yours.example"}`, "[payload.to]", `[{"email": payload.to}]`))
 

@@ -112,7 +112,7 @@ func TestS3ContractsAgainstMinIO(t *testing.T) {
 	})
 
 	t.Run("delete", func(t *testing.T) {
-		n := startNode(t, s3Secrets, editContract(t, remove, "/private", "/versioned", "settling_window: 20m", "settling_window: 0s"))
+		n := startNode(t, s3Secrets, editContract(t, remove, "/private", "/versioned"))
 		store.call(t, 200, "PUT", "/versioned", "")
 		store.call(t, 200, "PUT", "/versioned?versioning=", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
 		// A GET of this object would exceed the response size limit.
@@ -125,7 +125,14 @@ func TestS3ContractsAgainstMinIO(t *testing.T) {
 		}
 		storeAndDelete("plain", noLoss).wantSummary("completed")
 		store.call(t, 404, "HEAD", "/versioned/plain", "")
-		n.reconcile(storeAndDelete("kept", loseRequest).wantResponseLost()).wantSummary("no_effect")
+		n.reconcile(storeAndDelete("kept", loseRequest).wantResponseLost()).wantSummary("unknown")
+
+		// Removing the delete marker makes the deleted version current again.
+		undone := storeAndDelete("undone", loseResponse).wantResponseLost()
+		marker := store.call(t, 404, "HEAD", "/versioned/undone", "").header.Get("X-Amz-Version-Id")
+		store.call(t, 204, "DELETE", "/versioned/undone?versionId="+marker, "")
+		store.call(t, 200, "HEAD", "/versioned/undone", "")
+		n.reconcile(undone).wantSummary("unknown")
 
 		e := storeAndDelete("restored", loseResponse).wantResponseLost()
 		store.call(t, 200, "PUT", "/versioned/restored", large)

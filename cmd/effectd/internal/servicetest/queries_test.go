@@ -115,9 +115,9 @@ func TestBundledQueriesIgnoreUnrelatedRecords(t *testing.T) {
 		{contract: "s3-put", pages: pages{newPageResponse(200, "", "etag", "e1", "x-amz-meta-effect", "{key}")}, want: "completed e1"},
 		{contract: "s3-put", pages: pages{newPageResponse(200, "", "etag", "e1")}, want: "not found"},
 		{contract: "s3-put", pages: pages{newPageResponse(404, "")}, want: "not found"},
-		{contract: "s3-delete", pages: pages{newPageResponse(200, "", "etag", `"e1"`, "x-amz-version-id", "v1")}, want: "no_effect"},
-		{contract: "s3-delete", pages: pages{newPageResponse(200, "", "etag", `"e1"`, "x-amz-version-id", "v2")}, want: "nothing"},
-		{contract: "s3-delete", pages: pages{newPageResponse(200, "", "etag", `"e1"`)}, want: "nothing"},
+		{contract: "s3-delete", pages: pages{newPageResponse(200, "", "etag", `"e1"`, "x-amz-version-id", "v1")}, want: "not found"},
+		{contract: "s3-delete", pages: pages{newPageResponse(200, "", "etag", `"e2"`, "x-amz-version-id", "v2")}, want: "nothing"},
+		{contract: "s3-delete", pages: pages{newPageResponse(200, "", "etag", `"e1"`)}, want: "not found"},
 		{contract: "s3-delete", pages: pages{newPageResponse(404, "")}, want: "nothing"},
 
 		{contract: "kubernetes-delete", pages: pages{newPageResponse(200, `{"metadata": {"uid": "u1"}}`)}, want: "no_effect"},

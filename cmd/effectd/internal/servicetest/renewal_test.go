@@ -97,10 +97,11 @@ func TestRenewedTokenKeepsReconciliationWorking(t *testing.T) {
 			service.ServeHTTP(w, r)
 		}
 	}), nil)
-	contract := editContract(t, disableAutoReconcile(readSingleAttemptContract(t, "card-payment")), cardServiceURL, relay.url) + "\ncredential_identity: shop\n"
+	contract := editContract(t, disableAutoReconcile(readSingleAttemptContract(t, "card-payment")), cardServiceURL, relay.url,
+		"# idempotency:", "idempotency:", "# resubmit_same_key:", "resubmit_same_key:") + "\ncredential_identity: shop\n"
 	n := startNode(t, map[string]string{"PAYMENTS_KEY": formatRenewedToken(0)}, contract,
 		editContract(t, contract, "name: card-payment", "name: echo", "/v1/charges", "/echo"),
-		editContract(t, contract, "name: card-payment", "name: conclusive", "not_found_is_conclusive: false", "not_found_is_conclusive: true\n  settling_window: 0s"),
+		editContract(t, contract, "name: card-payment", "name: conclusive", "not_found_is_conclusive: false", "not_found_is_conclusive: true\n  settling_window: 1ms"),
 		editContract(t, contract, "name: card-payment", "name: approved"))
 	t.Cleanup(func() { n.wantNotStored(renewedTokenPrefix) })
 	agent.dir = filepath.Join(n.dir, "secrets")

@@ -41,7 +41,6 @@ func TestStripeContractsAgainstStripeMock(t *testing.T) {
 	paid := n.submit("stripe-payment", payload).wantSummary("completed")
 	refund := fmt.Sprintf(`{"payment":%q,"amount":200}`, paid.EffectID)
 	n.submit("stripe-refund", refund).wantSummary("accepted")
-	n.submit("stripe-refund", `{"payment_intent":"pi_123","amount":200}`).wantSummary("accepted")
 	// Check that stripe-mock rejects an invalid request. This shows that the requests that
 	// succeeded above were valid.
 	n.submit("misspelled", payload).wantSummary("no_effect")
