@@ -143,6 +143,8 @@ func (n *Node) reportConfigProblem(message string) {
 	if message == "" {
 		n.monitor.Clear(check)
 	} else {
-		n.monitor.Raise(monitor.Problem{Check: check, Message: message})
+		// In the data directory, `policy apply` fails instead.
+		isWarning := !n.dir.Options.Watch && n.dir.Home.ConfigName() == ""
+		n.monitor.Raise(monitor.Problem{Check: check, Message: message, Warning: isWarning})
 	}
 }

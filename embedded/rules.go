@@ -59,6 +59,13 @@ func VersionWarnings(h *home.Home, contracts []*operation.Contract, registered [
 	return append(found.Older, found.Weaker...)
 }
 
+// UnappliedOperations describes the operations whose version in force is newer than their files, or that
+// have no file. Loading the files does not change that.
+func UnappliedOperations(h *home.Home, contracts []*operation.Contract, registered []*aggregate.Operation) []string {
+	retired, _ := h.Retired() // LoadRetired reports the error
+	return rulesync.CompareVersions(contracts, retired, registered).Unapplied()
+}
+
 // ReadPolicy parses a policy file and validates it against the contracts in the configuration
 // directory. It does not require a running node or access to the log.
 func ReadPolicy(h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) {

@@ -94,6 +94,8 @@ type Reload struct {
 	Loaded []string `json:"loaded,omitempty"`
 	// Warnings lists possible mistakes in the operation versions that the reload registered.
 	Warnings []string `json:"warnings,omitempty"`
+	// Unapplied describes each operation whose rules in force are not those of its files after the reload.
+	Unapplied []string `json:"unapplied,omitempty"`
 	// RequestResults lists the results of the most recent requests, oldest first.
 	RequestResults []RequestResult `json:"request_results,omitempty"`
 	// IgnoredQuorums explains why the policy's @approvals and @approvers annotations are not enforced.

@@ -27,6 +27,7 @@ func (s *Syncer) LoadEdits(ctx context.Context, only []events.OperationName) (_ 
 	} else {
 		err = s.loadAll(ctx, false)
 	}
+	s.reportProblems()
 	s.announceAgain()
 	return nodefile.Reload{Loaded: s.changes.loaded, Warnings: s.changes.warnings(s.cfg.Ledger.State()), Later: s.result.Later}, err
 }

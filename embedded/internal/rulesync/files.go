@@ -107,8 +107,8 @@ func (s *Syncer) readFiles(sel selection) (p proposal, err error) {
 	if sel.withOperations && len(errs) == 0 {
 		s.changes.versions = CompareVersions(p.contracts, p.retired, s.cfg.Ledger.State().Operations())
 		s.doubtful = nil
-		if len(s.changes.versions.Older) > 0 {
-			s.doubtful = slices.Clone(p.contracts)
+		if len(s.changes.versions.Unapplied()) > 0 {
+			s.doubtful = append([]*operation.Contract{}, p.contracts...)
 		}
 	}
 	return p, errors.Join(errs...)

@@ -52,6 +52,7 @@ func (s *Syncer) ApplyRequests(ctx context.Context, prepare func() error) error 
 	if err == nil {
 		errs = append(errs, s.addTokens(ctx))
 	}
+	s.reportProblems()
 	return errors.Join(append(errs, s.cfg.Announce(s.result))...)
 }
 

@@ -101,7 +101,7 @@ type Syncer struct {
 	refusal  error           // the error in result.Refused, while that is set
 	changes  changes         // what the current load has recorded so far
 	withheld []string        // the files that the last full load skipped; see [home.Basis.Withheld]
-	// doubtful has the contracts of the last full load if one was older than the version in force.
+	// doubtful has the contracts of the last full load if another version stayed in force, and is otherwise nil.
 	doubtful []*operation.Contract
 
 	isAnnounced bool // [Syncer.Announce] has been called
@@ -135,6 +135,7 @@ func (s *Syncer) Reload(ctx context.Context) error {
 			"have all ended only when effectd ledger status no longer warns that they are being checked")
 	}
 	s.logVersionWarnings()
+	s.result.Unapplied = s.listUnapplied()
 	s.result.Reloads++
 	s.result.Refused = ""
 	if err != nil {

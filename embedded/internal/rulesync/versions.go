@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // A VersionComparison describes the operation files that may not do what their author expects.
@@ -17,26 +18,38 @@ type VersionComparison struct {
 	// Older describes each operation whose newest file has a lower version than the one in force, as
 	// after a revert in Git. Loading such a file changes nothing for a request that names no version.
 	Older []string
+	// Missing describes each operation that is in force without any file.
+	Missing []string
 	// Weaker describes each new version that lacks a safeguard of the version that it replaces.
 	Weaker []string
 }
+
+// Unapplied describes where the rules in force are not those of the files, even after a load.
+func (v VersionComparison) Unapplied() []string { return slices.Concat(v.Older, v.Missing) }
 
 // CompareVersions compares the files with the registered versions, before the files are loaded.
 func CompareVersions(files []*operation.Contract, retired []home.Retired, registered []*aggregate.Operation) (found VersionComparison) {
 	newest := newestByName(files)
 	highest := map[events.OperationName]int64{}
 	var active []*operation.Contract
+	withoutFile := map[events.OperationName][]int64{}
 	for _, o := range registered {
 		c := o.Contract
 		highest[c.Name] = max(highest[c.Name], c.Version)
 		file := newest[c.Name]
-		if file == nil || o.Retired {
-			continue
-		}
-		// A retirement in the same load puts an older file in force, but does not excuse a weaker one.
-		if c.Version <= file.Version || !slices.Contains(retired, home.Retired{Operation: c.Name, Version: c.Version}) {
+		switch isRetiring := slices.Contains(retired, home.Retired{Operation: c.Name, Version: c.Version}); {
+		case o.Retired:
+		case file == nil:
+			if !isRetiring && needsFile(c) {
+				withoutFile[c.Name] = append(withoutFile[c.Name], c.Version)
+			}
+		case c.Version <= file.Version || !isRetiring:
+			// A retirement in the same load puts an older file in force, but does not excuse a weaker one.
 			active = append(active, c)
 		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(withoutFile)) {
+		found.Missing = append(found.Missing, describeMissing(name, withoutFile[name]))
 	}
 	inForce := newestByName(active)
 	for _, name := range slices.Sorted(maps.Keys(inForce)) {
@@ -50,6 +63,11 @@ func CompareVersions(files []*operation.Contract, retired []home.Retired, regist
 		}
 	}
 	return found
+}
+
+// needsFile is false for the operations that `guard` and `wrap` have written, which an owner need not keep.
+func needsFile(c *operation.Contract) bool {
+	return c.Name != wire.GuardOperation && c.Name != wire.GuardAllowedOperation && c.Wrapped == nil
 }
 
 func newestByName(contracts []*operation.Contract) map[events.OperationName]*operation.Contract {
@@ -67,7 +85,17 @@ func describeOlder(file, inForce *operation.Contract, next int64) string {
 	if lost := listLostSafeguards(file, inForce); lost != "" {
 		text += ", and lacks " + lost
 	}
-	return fmt.Sprintf("%s; to apply this file, set \"version: %d\" in it, or else restore the newer file", text, next)
+	return fmt.Sprintf("%s; to apply this file, set \"version: %d\" in it; to keep version %d, run effectd policy fetch; to end that version "+
+		"and cancel its unsent effects, run: effectd operation retire %s %[3]d", text, next, inForce.Version, file.Name)
+}
+
+func describeMissing(name events.OperationName, versions []int64) string {
+	text := fmt.Sprintf("operation %s has no file, but version %d stays in force; to restore the file, run effectd policy fetch; to end the operation",
+		name, slices.Max(versions))
+	if len(versions) > 1 {
+		text += fmt.Sprintf(", retire its %d active versions; for the oldest", len(versions))
+	}
+	return fmt.Sprintf("%s, run: effectd operation retire %s %d", text, name, slices.Min(versions))
 }
 
 // listLostSafeguards names the safeguards that only `before` has, with their consequences.
@@ -89,7 +117,7 @@ func listLostSafeguards(before, after *operation.Contract) string {
 
 // logVersionWarnings logs the comparison of the last load. The caller must hold s.mu.
 func (s *Syncer) logVersionWarnings() {
-	for _, warning := range slices.Concat(s.changes.versions.Older, s.changes.versions.Weaker) {
+	for _, warning := range slices.Concat(s.changes.versions.Unapplied(), s.changes.versions.Weaker) {
 		s.cfg.Logger.Warn("possible mistake in an operation file", "warning", warning)
 	}
 }

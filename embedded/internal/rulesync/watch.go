@@ -20,11 +20,11 @@ const (
 	pollsPerRetry = 60
 )
 
-// Run reports the problems of a separate configuration directory until ctx is canceled. With
+// Run reports the problems of the files that other nodes or programs can cause, until ctx is canceled. With
 // [Config.Watch], it also applies new revisions.
 func (s *Syncer) Run(ctx context.Context) {
 	var previous, loaded watchState
-	for polls := 1; s.reportsProblems() && wait.For(ctx, watchInterval); polls++ {
+	for polls := 1; (s.hasConfigDir() || s.isLogShared()) && wait.For(ctx, watchInterval); polls++ {
 		s.mu.Lock()
 		if s.cfg.Watch && s.cfg.Home.HoldsRules() && s.checkWritable() == nil {
 			// Wait until two polls agree. The kubelet, for example, links a new file only after it has
@@ -63,13 +63,14 @@ func (s *Syncer) applyWatchedFiles(ctx context.Context) bool {
 	return true
 }
 
-// reportsProblems reports whether the status includes the problems of the files. Files in the data
-// directory are applied by commands, which print those problems themselves.
-func (s *Syncer) reportsProblems() bool { return s.cfg.Watch || s.cfg.Home.ConfigName() != "" }
+// hasConfigDir reports whether the status includes every problem of the files. Files in the data
+// directory are applied by commands, which print most problems themselves.
+func (s *Syncer) hasConfigDir() bool { return s.cfg.Watch || s.cfg.Home.ConfigName() != "" }
 
 // reportProblems reports the invalid, outdated and ignored files. The caller must hold s.mu.
 func (s *Syncer) reportProblems() {
-	if !s.reportsProblems() {
+	if !s.hasConfigDir() {
+		s.cfg.ReportProblem(strings.Join(s.listOtherVersions(), "; "))
 		return
 	}
 	problems := s.cfg.Home.IgnoredFiles()
@@ -84,10 +85,26 @@ func (s *Syncer) reportProblems() {
 			problems = append(problems, describeWithheld(file))
 		}
 	}
-	if s.doubtful != nil { // a retirement may since have put the file in force
-		problems = append(problems, CompareVersions(s.doubtful, nil, s.cfg.Ledger.State().Operations()).Older...)
+	s.cfg.ReportProblem(strings.Join(append(problems, s.listOtherVersions()...), "; "))
+}
+
+// listOtherVersions describes the operations whose version in force is not in the files of the last full
+// load. It compares them again, because that version may have been retired since. The caller must hold s.mu.
+func (s *Syncer) listOtherVersions() []string {
+	if s.doubtful == nil {
+		return nil
 	}
-	s.cfg.ReportProblem(strings.Join(problems, "; "))
+	return CompareVersions(s.doubtful, nil, s.cfg.Ledger.State().Operations()).Unapplied()
+}
+
+// listUnapplied describes the operation files that the last full load has not put in force. The caller must
+// hold s.mu.
+func (s *Syncer) listUnapplied() []string {
+	all := s.listOtherVersions()
+	for _, file := range s.withheld {
+		all = append(all, describeWithheld(file))
+	}
+	return all
 }
 
 // summarize returns one line of a refusal, because the details can show the rules of any tenant.

@@ -46,11 +46,11 @@ func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error)
 }
 
 // CheckNewVersions examines the contracts that are not registered yet, as a reload does. It returns
-// an error for expressions that can never be evaluated, and warnings for the other findings.
-// It also returns those versions.
+// an error for expressions that can never be evaluated and for a version with two definitions, and
+// warnings for the other findings. It also returns those versions.
 func CheckNewVersions(ctx context.Context, h *home.Home, contracts []*operation.Contract) (added []*operation.Contract, warnings []string, err error) {
 	known, _ := readRegisteredVersions(ctx, h) // if the log cannot be read, every version is examined
-	var errs []error
+	errs := []error{embedded.SameVersions(contracts, func(v embedded.OperationVersion) events.Digest { return known[v] })}
 	for _, c := range contracts {
 		if known[embedded.OperationVersion{Name: c.Name, Number: c.Version}] != "" {
 			continue

@@ -3,6 +3,7 @@ package datadir
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
@@ -11,17 +12,20 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 )
 
-// VersionWarnings returns [embedded.VersionWarnings] for the running node, or else for the log. It
-// returns none if neither can be read.
-func VersionWarnings(ctx context.Context, h *home.Home, contracts []*operation.Contract) []string {
-	if len(contracts) == 0 {
-		return nil
+// CompareVersions returns [embedded.UnappliedOperations] and the other [embedded.VersionWarnings] for the
+// running node, or else for the log. It returns none if neither can be read.
+func CompareVersions(ctx context.Context, h *home.Home, contracts []*operation.Contract) (unapplied, warnings []string) {
+	if !h.HoldsRules() {
+		return nil, nil
 	}
 	target := connect.Target{Data: h.Dir()}
 	listed, err := listOperations(ctx, target)
 	var registered []*aggregate.Operation
 	for _, o := range listed { // the list does not show whether a payload is protected
 		c := &operation.Contract{Name: o.Name, Version: o.Version, Units: o.Units}
+		if o.Wrapped != nil {
+			c.Wrapped = &operation.Wrapped{}
+		}
 		if o.Unique != nil {
 			c.Unique = &operation.Unique{Key: o.Unique.Key}
 		}
@@ -31,7 +35,14 @@ func VersionWarnings(ctx context.Context, h *home.Home, contracts []*operation.C
 		registered, err = readOperationsFromLog(ctx, target)
 	}
 	if err != nil {
-		return nil
+		return nil, nil
 	}
-	return embedded.VersionWarnings(h, contracts, registered)
+	unapplied = embedded.UnappliedOperations(h, contracts, registered)
+	return unapplied, slices.DeleteFunc(embedded.VersionWarnings(h, contracts, registered), func(w string) bool { return slices.Contains(unapplied, w) })
+}
+
+// IsRegistered reports whether the running node, or else the log, shows that a version is registered.
+func IsRegistered(ctx context.Context, h *home.Home, v embedded.OperationVersion) bool {
+	known, _ := readRegisteredVersions(ctx, h) // after an error, it has the versions that were read
+	return known[v] != ""
 }

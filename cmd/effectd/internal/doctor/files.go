@@ -249,7 +249,11 @@ func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operat
 		all = append(all, newWarningDiagnosis("operations", w, ""))
 	}
 	if err == nil { // otherwise, the newest file may be missing from the contracts
-		for _, w := range datadir.VersionWarnings(ctx, h, contracts) {
+		unapplied, warnings := datadir.CompareVersions(ctx, h, contracts)
+		for _, says := range unapplied {
+			all = append(all, newFaultDiagnosis("operations", says, ""))
+		}
+		for _, w := range warnings {
 			all = append(all, newWarningDiagnosis("operations", w, ""))
 		}
 	}

@@ -170,6 +170,11 @@ func TestOlderAndWeakerOperationFilesAreReported(t *testing.T) {
 		r := effectd(t, append(args, "--data", dir)...).want(t, 0)
 		return r.out + r.err
 	}
+	fail := func(args ...string) string {
+		t.Helper()
+		r := effectd(t, append(args, "--data", dir)...).want(t, 1)
+		return r.out + r.err
+	}
 	wantAll := func(got string, wanted ...string) {
 		t.Helper()
 		for _, want := range wanted {
@@ -186,12 +191,12 @@ func TestOlderAndWeakerOperationFilesAreReported(t *testing.T) {
 	wantAll(do("policy", "apply"), "drops safeguards of version 1: the cost in usd_cents", `"unique" (`, `"payload: protected" (`)
 
 	writeFileInDir(t, dir, "operations/refund.yaml", refundFile(1, refundRules))
-	wantAll(do("policy", "apply"), older, `set "version: 3"`)
-	wantAll(do("doctor"), older)
+	wantAll(fail("policy", "apply"), older, `set "version: 3"`)
+	wantAll(fail("doctor"), older)
 	node.signalAndWait(t, syscall.SIGTERM)
 	wantAll(node.errs.String(), "drops safeguards", older)
-	wantAll(do("policy", "apply"), older)
-	wantAll(do("doctor"), older)
+	wantAll(fail("policy", "apply"), older)
+	wantAll(fail("doctor"), older)
 
 	node = serve(t, dir)
 	writeFileInDir(t, dir, "retired.yaml", "retired: [{operation: refund, version: 2}]\n")
@@ -213,9 +218,10 @@ func TestStatusReportsARevertedFileOfAConfigurationDirectory(t *testing.T) {
 	for _, step := range []struct {
 		version    int
 		isReported bool
-	}{{2, false}, {1, true}, {3, false}} {
+		exit       int
+	}{{2, false, 0}, {1, true, 1}, {3, false, 0}} {
 		writeFileInDir(t, config, "operations/refund.yaml", refundFile(step.version, ""))
-		effectd(t, "policy", "apply", "--data", dir).want(t, 0)
+		effectd(t, "policy", "apply", "--data", dir).want(t, step.exit)
 		status := effectd(t, "ledger", "status", "--json", "--data", dir).out
 		if got := strings.Contains(status, "stays in force"); got != step.isReported {
 			t.Errorf("version %d: reported = %v, want %v:\n%s", step.version, got, step.isReported, status)

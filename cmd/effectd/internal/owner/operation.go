@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -164,8 +165,8 @@ func (c *operationRetireCmd) Run(e *cli.Env) error {
 }
 
 // applyRetirement tells the running node to retire the version. If no node is
-// running, applyRetirement returns false. In that case it also checks that the version is defined
-// by an operation file, because retiring an undefined version would make the node fail at its next
+// running, applyRetirement returns false. In that case it also checks that the version is registered
+// or has an operation file, because retiring an undefined version would make the node fail at its next
 // startup.
 func (c *operationRetireCmd) applyRetirement(e *cli.Env, h *home.Home, retired home.Retired) (known bool, err error) {
 	_, err = nodectl.RequestChange(e, h, home.Request{Retire: []home.Retired{retired}})
@@ -180,6 +181,9 @@ func (c *operationRetireCmd) applyRetirement(e *cli.Env, h *home.Home, retired h
 		if k.Name == retired.Operation && k.Version == retired.Version {
 			return false, nil
 		}
+	}
+	if datadir.IsRegistered(e.Ctx, h, embedded.OperationVersion{Name: retired.Operation, Number: retired.Version}) {
+		return false, nil
 	}
 	return false, errors.New("no node is running, and no file in " + h.OperationsDir() + " defines this version")
 }

@@ -224,18 +224,35 @@ func (c *policyCheckCmd) Run(e *cli.Env) error {
 		warnings = append(warnings, fmt.Sprintf("%s:%d: %s", file, w.Line, w.Says))
 	}
 	warnings = append(warnings, datadir.AnnotationWarnings(h, file, p, e.Now())...)
+	var unapplied []string
+	if c.File == "" { // otherwise, only that file is in question
+		unapplied, _ = datadir.CompareVersions(e.Ctx, h, contracts)
+	}
 	e.Show(struct {
 		File       string   `json:"file"`
 		Policies   int      `json:"policies"`
 		Operations int      `json:"operations"`
 		Warnings   []string `json:"warnings"`
-	}{file, p.Len(), len(contracts), warnings}, func(out *cli.Page) {
+		Unapplied  []string `json:"unapplied,omitempty"`
+	}{file, p.Len(), len(contracts), warnings, unapplied}, func(out *cli.Page) {
 		for _, w := range warnings {
 			out.Line("warning: " + out.AddConnectionFlags(w))
 		}
 		out.Line(file + ": " + words.Count(p.Len(), "policy", "policies") + ", valid for " + words.Count(len(contracts), "contract", "contracts"))
 	})
-	return nil
+	return reportUnapplied(e, "the files are valid, but applying them would leave these operations different from their files", unapplied)
+}
+
+// reportUnapplied makes a command that has printed its result fail, if any operations differ from their files.
+func reportUnapplied(e *cli.Env, summary string, unapplied []string) error {
+	if len(unapplied) == 0 {
+		return nil
+	}
+	e.Note("error: %s:", summary)
+	for _, says := range unapplied {
+		e.Note("  %s", cli.Sanitize(says))
+	}
+	return cli.ExitRefused
 }
 
 // policyWarnings returns warnings about parts of a policy that are valid but are probably mistakes.
@@ -305,11 +322,16 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 		if _, _, err = c.read(e, h, h.PolicyFile()); err == nil {
 			var added []*operation.Contract
 			added, node.Warnings, err = datadir.CheckNewVersions(e.Ctx, h, contracts)
-			node.Warnings = slices.Concat(node.Warnings, listCutoffWarnings(e, h, added), datadir.VersionWarnings(e.Ctx, h, contracts))
+			node.Warnings = slices.Concat(node.Warnings, listCutoffWarnings(e, h, added))
 		}
 	}
 	if err != nil {
 		return err
+	}
+	if len(node.Unapplied) == 0 { // a node before 0.11.0 does not list them
+		var weaker []string
+		node.Unapplied, weaker = datadir.CompareVersions(e.Ctx, h, contracts)
+		node.Warnings = slices.Concat(node.Warnings, weaker)
 	}
 	if known {
 		if err := c.checkOutdated(e, h, node); err != nil {
@@ -323,7 +345,7 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 	}
 	warnings := append(datadir.Warnings(contracts), datadir.SettingsWarnings(h)...)
 	for _, w := range node.Warnings {
-		if !slices.Contains(warnings, w) {
+		if !slices.Contains(warnings, w) && !slices.Contains(node.Unapplied, w) {
 			warnings = append(warnings, w)
 		}
 	}
@@ -347,7 +369,9 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 		Later []string `json:"later,omitempty"`
 		// Loaded describes every change that the node recorded in the log.
 		Loaded []string `json:"loaded,omitempty"`
-	}{digest, node.PolicyRevision, known && node.PolicyRevision != before.PolicyRevision, known, node.AlsoChanged, node.Later, node.Loaded}, func(p *cli.Page) {
+		// Unapplied describes each operation whose rules in force are not those of its files.
+		Unapplied []string `json:"unapplied,omitempty"`
+	}{digest, node.PolicyRevision, known && node.PolicyRevision != before.PolicyRevision, known, node.AlsoChanged, node.Later, node.Loaded, node.Unapplied}, func(p *cli.Page) {
 		p.Field("policy", h.PolicyFile())
 		p.Field("sha256", string(digest))
 		switch {
@@ -370,7 +394,10 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 	} else if b, _ := h.Basis(); !known && b.Policy.Number > 0 && b.Policy.SHA256 != digest {
 		noteDeniedRequests(e, h, b.Policy.Number, false)
 	}
-	return nil
+	if !known {
+		return reportUnapplied(e, "the next start loads the other files, but these operations will differ from their files", node.Unapplied)
+	}
+	return reportUnapplied(e, "the other files were loaded, but these operations differ from their files", node.Unapplied)
 }
 
 // changesPolicy reports whether a reload would replace the running node's policy with the file's.
