@@ -63,6 +63,9 @@ type Config struct {
 	// AwaitReady is called before an effect is dispatched, and blocks during a short wait that must not
 	// count toward the send's timeout. It must return when ctx is canceled. It may be nil.
 	AwaitReady func(ctx context.Context)
+	// Withholds reports whether an admitted effect must not be claimed for now. Like a paused effect, it
+	// then takes no slot, and [Dispatcher.LookAfter] queues it again. It may be nil.
+	Withholds func(s *aggregate.State, e *aggregate.Effect) bool
 	// ReadLog is [eventlog.Log.Read]. A new leader reads the latest entries, from which it restores
 	// the holds of resources and tasks. If ReadLog is nil, it counts their failures from zero.
 	ReadLog func(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
@@ -92,6 +95,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Held == nil {
 		c.Held = func() string { return "" }
+	}
+	if c.Withholds == nil {
+		c.Withholds = func(*aggregate.State, *aggregate.Effect) bool { return false }
 	}
 	if c.AwaitReady == nil {
 		c.AwaitReady = func(context.Context) {}

@@ -89,6 +89,9 @@ func (d *Dispatcher) dispatchIfDue(ctx context.Context, ticket scheduler.Ticket)
 	if d.remainingDelay(state, e) > 0 { // the ledger's clock has fallen behind the scheduler's
 		return actionPause
 	}
+	if d.cfg.Withholds(state, e) {
+		return actionPause
+	}
 	if d.cfg.Held() != "" {
 		return actionRetry
 	}

@@ -149,6 +149,7 @@ func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, r wire.At
 	if outage != nil {
 		reply.Items = append(reply.Items, outage.item())
 	}
+	reply.Items = append(reply.Items, n.sending.gate.listHeldSends()...)
 	return reply, nil
 }
 

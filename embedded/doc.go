@@ -54,7 +54,8 @@
 //	M4  Before an effect is sent, the log position of its claim is fsynced to the anchor.
 //	M5  Before anything is dispatched, the spool is replayed and any effects that earlier
 //	    incarnations claimed without recording a result are marked as unknown. A new leader
-//	    also first lets the corrections that are already queued stop their old requests.
+//	    also first lets the corrections that are already queued stop their old requests. While
+//	    the leader cannot read a correction, it holds the sends that the correction could stop.
 //	M6  At shutdown, a node hands over, and then accepts no new work and grants no claim. It serves
 //	    other requests until its sends have ended, and stops the writer last.
 //	M7  After a clean shutdown, the anchor points to the end of the log.

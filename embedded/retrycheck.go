@@ -2,11 +2,13 @@ package embedded
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/attention"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -18,12 +20,14 @@ func (n *Node) deferToNewerRequest(retry endpoint.Serve) endpoint.Serve {
 		request, _ := wire.Decode[wire.RetryRequest](r.Body) // the handler refuses an invalid one
 		s := n.newestState().Reading()
 		e := s.Effect(request.EffectID)
+		if s.Unread() != nil {
+			return nil, wire.NewError(wire.LedgerUnavailable, "the node cannot read the effect; repeat the request")
+		}
 		if !s.MaySee(aggregate.Caller(r.Caller), e) || s.Verdict(e.ID, aggregate.Conditions{}, n.ledger.Instant()).Superseded != nil {
 			return retry(ctx, r)
 		}
-		producer := aggregate.Caller{Tenant: e.Tenant, Principal: e.Principal}
 		step := wire.GetRequest{RunID: e.Prepared.Context.RunID, CausalID: e.FirstCausalID()}
-		switch newest, err := n.findNewestRequest(ctx, n.newRequestQuery(producer, step), true, false); {
+		switch newest, err := n.findNewestRequest(ctx, n.newRequestQuery(producerOf(e), step), true, false); {
 		case err != nil:
 			return nil, wire.NewError(wire.LedgerUnavailable, "the node cannot read the queued requests of this step; repeat the request")
 		case newest.IsQueued:
@@ -33,8 +37,53 @@ func (n *Node) deferToNewerRequest(retry endpoint.Serve) endpoint.Serve {
 			return nil, wire.NewError(wire.IllegalTransition, "the effect cannot be retried, because its producer has since queued a different "+
 				"request for the step, which was denied; if the earlier request is right, first run effectd dismiss --cause denied --reason TEXT")
 		}
+		if refusal := n.readCorrectionsOf(ctx, s, e); refusal != nil {
+			return nil, refusal
+		}
 		return retry(ctx, r)
 	}
+}
+
+// deferToCorrections wraps the handler of `effect.reconcile`, because a resubmission sends the old request
+// without a claim.
+func (n *Node) deferToCorrections(reconcile endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		request, _ := wire.Decode[wire.ReconcileRequest](r.Body) // the handler refuses an invalid one
+		if request.Method != events.MethodResubmitSameKey {
+			return reconcile(ctx, r)
+		}
+		s := n.newestState().Reading()
+		e := s.Effect(request.EffectID)
+		if s.Unread() != nil {
+			return nil, wire.NewError(wire.LedgerUnavailable, "the node cannot read the effect; repeat the request")
+		}
+		if s.MaySee(aggregate.Caller(r.Caller), e) {
+			if refusal := n.readCorrectionsOf(ctx, s, e); refusal != nil {
+				return nil, refusal
+			}
+		}
+		return reconcile(ctx, r)
+	}
+}
+
+// readCorrectionsOf lets the queued corrections of e's producer stop their old requests. It returns a
+// refusal if one that could stop e is unread.
+func (n *Node) readCorrectionsOf(ctx context.Context, s *aggregate.State, e *aggregate.Effect) *wire.Error {
+	if !isCorrectable(s, e) || n.ledger.Distrusted() != "" { // the handler reports an untrusted ledger
+		return nil
+	}
+	reading, cancel := context.WithTimeout(ctx, requestStatusTimeout)
+	defer cancel()
+	n.sending.gate.await(reading) // for the restored requests
+	err := cmp.Or(reading.Err(), n.queue.intake.LogStopsOf(reading, producerOf(e)))
+	if _, hold := n.sending.gate.current(); hold != nil && hold.covers(e, n.ledger.Instant()) {
+		err = cmp.Or(err, hold.damage, hold.queues.Err)
+	}
+	if err != nil {
+		return wire.NewError(wire.LedgerUnavailable, "nothing was sent, because the node has not read the request queue to its end, and "+
+			"the rest may have a correction of this step ("+err.Error()+"); repeat the request")
+	}
+	return nil
 }
 
 // readCorrectionsFirst makes `ledger.resume` wait until the queued corrections have stopped their old
@@ -43,7 +92,7 @@ func (n *Node) readCorrectionsFirst(resume endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reading, cancel := context.WithTimeout(ctx, wire.DefaultWait)
 		defer cancel()
-		if err := n.queue.intake.LogStops(reading, r.Caller.Tenant); err != nil {
+		if err := n.queue.intake.LogStops(reading, r.Caller.Tenant); err != nil && n.ledger.Distrusted() == "" {
 			refusal := wire.NewError(wire.LedgerUnavailable, "nothing was resumed, because the node has not read the request queue to its "+
 				"end, and the rest may have corrections ("+err.Error()+"); repeat the request to continue reading")
 			if reading.Err() != nil { // only the time was too short

@@ -71,7 +71,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 		Self: n.self, Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
 		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.claimsBlockedReason, ShutdownBudget: budget,
 		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
-		AwaitReady: s.gate.await, ReadLog: n.store.log.Read, Logger: n.logger, Tracer: tracer(d.Options),
+		AwaitReady: s.gate.await, Withholds: s.gate.holds, ReadLog: n.store.log.Read, Logger: n.logger, Tracer: tracer(d.Options),
 	}, s.gate, n.store, results)
 	s.reconciler = reconciler.New(reconciler.Config{
 		WallClock: func() events.Instant { return n.dir.Options.Private.Clock().Wall },
@@ -110,7 +110,7 @@ func (s *sender) Enable() { s.enableOnce.Do(func() { close(s.enabled) }) }
 // reconcile automatically queries services for the outcomes of unknown effects, if their operations
 // enable automatic reconciliation.
 func (s *sender) reconcile(ctx context.Context) {
-	s.gate.await(ctx) // a resubmission also sends the old request
+	s.gate.await(ctx) // an absence leads to another attempt of the old request
 	if ctx.Err() == nil {
 		s.reconciler.Run(ctx, time.Second/4)
 	}

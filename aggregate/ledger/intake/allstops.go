@@ -1,16 +1,21 @@
 package intake
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/intake/internal/repair"
 	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -20,15 +25,66 @@ const (
 	// firstListingTimeout is short, because a stream that is electing a leader drops requests silently.
 	firstListingTimeout = time.Second
 	stopsRetryInterval  = 100 * time.Millisecond
+	// offPollInterval is how often the corrections of a queue that is off are read.
+	offPollInterval = 2 * maxPollInterval
 )
 
-// LogAllStops is like [Intake.LogStops] for every tenant, and also for the restored requests. It
-// retries until `patience` has passed since the first failure. A queue that is disabled or missing
-// has no corrections.
+// UnreadQueues lists the queues that may have a correction whose stop is not in the log. The zero value
+// lists none.
+type UnreadQueues struct {
+	Err     error // the first cause
+	IsAll   bool
+	Callers map[aggregate.Caller]bool
+}
+
+// Has reports whether the list includes a principal's queue.
+func (u UnreadQueues) Has(c aggregate.Caller) bool { return u.IsAll || u.Callers[c] }
+
+func (u *UnreadQueues) add(c aggregate.Caller, err error) {
+	if u.Callers == nil {
+		u.Callers = map[aggregate.Caller]bool{}
+	}
+	u.Callers[c], u.Err = true, cmp.Or(u.Err, err)
+}
+
+// TryAllStops is like [Intake.LogStops] for every tenant, and also for the restored requests. It allows the
+// stream more time for each of the caller's consecutive `failures`.
+func (i *Intake) TryAllStops(ctx context.Context, restored []archive.Message, failures int) UnreadQueues {
+	saved := i.logRestoredStops(ctx, restored)
+	unread := i.logQueuedStops(ctx, min(firstListingTimeout<<min(failures, 3), apiTimeout), func(aggregate.Caller) bool { return true })
+	for c := range saved.Callers {
+		unread.add(c, saved.Err)
+	}
+	return unread
+}
+
+// AwaitStall returns when the workers may not be reading new corrections, or ctx is canceled.
+func (i *Intake) AwaitStall(ctx context.Context) {
+	if i.Off() != "" {
+		wait.For(ctx, offPollInterval)
+		return
+	}
+	select {
+	case <-i.stalls:
+	case <-ctx.Done():
+	}
+}
+
+// noteStall wakes [Intake.AwaitStall].
+func (i *Intake) noteStall() {
+	select {
+	case i.stalls <- struct{}{}:
+	default:
+	}
+}
+
+// LogAllStops repeats [Intake.TryAllStops] until `patience` has passed since the first failure.
+//
+// Deprecated: Use [Intake.TryAllStops], which also returns the queues that are unread.
 func (i *Intake) LogAllStops(ctx context.Context, restored []archive.Message, patience time.Duration) error {
 	var giveUp <-chan time.Time
-	for timeout := firstListingTimeout; i.canLogStops() && i.Off() == ""; timeout = min(2*timeout, apiTimeout) {
-		err := errors.Join(i.logRestoredStops(ctx, restored), i.logQueuedStops(ctx, timeout))
+	for failures := 0; ; failures++ {
+		err := i.TryAllStops(ctx, restored, failures).Err
 		if err == nil {
 			return nil
 		}
@@ -46,49 +102,61 @@ func (i *Intake) LogAllStops(ctx context.Context, restored []archive.Message, pa
 			return err
 		}
 	}
-	return nil
 }
 
-func (i *Intake) logRestoredStops(ctx context.Context, restored []archive.Message) error {
+func (i *Intake) logRestoredStops(ctx context.Context, restored []archive.Message) (unread UnreadQueues) {
 	for _, m := range restored {
 		c, isValid := callerFromSubject(m.Subject)
-		if !isValid {
+		if !isValid || unread.Has(c) {
 			continue
 		}
 		if refusal := (&worker{Intake: i, caller: c}).logStop(ctx, newRequest(c, m.Header, m.Data, m.Time, m.Seq)); refusal != nil {
-			return refusal
+			unread.add(c, refusal)
 		}
 	}
-	return nil
+	return unread
 }
 
-func (i *Intake) logQueuedStops(ctx context.Context, listingTimeout time.Duration) error {
-	listing, cancel := context.WithTimeout(ctx, listingTimeout)
-	defer cancel()
-	_, state, err := i.listWaitingSubjects(listing)
-	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		return nil
+// logQueuedStops logs the stops of some principals' queues. A failure in one queue does not affect the others.
+func (i *Intake) logQueuedStops(ctx context.Context, listingTimeout time.Duration, includes func(aggregate.Caller) bool) (unread UnreadQueues) {
+	if !i.canLogStops() {
+		return unread
 	}
+	listed, err := i.listWholeQueue(ctx, listingTimeout)
 	if err != nil {
-		return err
+		return UnreadQueues{Err: fmt.Errorf("list the requests in the stream %s: %w", wire.RequestStream, err), IsAll: true}
 	}
-	return i.logStopsOf(ctx, state, func(events.Tenant) bool { return true })
-}
-
-// logStopsOf logs the stops of the listed queues of some tenants. A failure in one queue does not
-// affect the others.
-func (i *Intake) logStopsOf(ctx context.Context, listed jetstream.StreamState, includes func(events.Tenant) bool) error {
+	var mu sync.Mutex
 	var reading errgroup.Group
 	reading.SetLimit(concurrentQueues)
 	for subject := range listed.Subjects {
 		c, isValid := callerFromSubject(subject)
-		if !isValid || !includes(c.Tenant) {
+		if !isValid || !includes(c) {
 			continue
 		}
 		reading.Go(func() error {
-			_, err := (&worker{Intake: i, caller: c}).logStops(ctx, listed.LastSeq, math.MaxInt)
-			return err
+			if _, err := (&worker{Intake: i, caller: c}).logStops(ctx, listed.LastSeq, math.MaxInt); err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				unread.add(c, err)
+			}
+			return nil
 		})
 	}
-	return reading.Wait()
+	_ = reading.Wait()
+	return unread
+}
+
+// listWholeQueue fails while a repair holds requests outside the stream. A stream that is lost has none.
+func (i *Intake) listWholeQueue(ctx context.Context, timeout time.Duration) (jetstream.StreamState, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if err := repair.CheckWhole(ctx, i.js); err != nil {
+		return jetstream.StreamState{}, err
+	}
+	_, state, err := i.listWaitingSubjects(ctx)
+	if err == nil || errors.Is(err, jetstream.ErrStreamNotFound) {
+		err = repair.CheckWhole(ctx, i.js)
+	}
+	return state, err
 }

@@ -35,7 +35,7 @@
 //	I14 A correction stops the old request before it is denied, and while it or an earlier request
 //	    of its principal waits. If the queue has several of one step, all do so before the first is
 //	    decided. That changes neither the order of decisions nor the queue. A new leader logs the
-//	    stops of every queue before it sends anything.
+//	    stops of every queue before it sends anything, and again whenever a worker stalls.
 //	I15 Before a node makes room in a full queue, it records that the queue was full.
 //	I16 A bearer token's denials are rationed, because its caller got each as a reply. They leave half
 //	    of the bounded queue free and, after the first few, a quarter of each limit of the stream.

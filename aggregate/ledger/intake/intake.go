@@ -29,8 +29,9 @@ type Intake struct {
 
 	indexes *indexes
 
-	stops       superseder // nil if the ledger is not one
-	stopCursors *sync.Map  // aggregate.Caller → *stopCursor, while the principal has a worker
+	stops       superseder    // nil if the ledger is not one
+	stopCursors *sync.Map     // aggregate.Caller → *stopCursor, while the principal has a worker
+	stalls      chan struct{} // see [Intake.AwaitStall]
 
 	states stateSource // nil if the ledger is not one
 }
@@ -46,7 +47,7 @@ func New(ctx context.Context, js jetstream.JetStream, c Config, l acceptor, d *D
 	stops, _ := l.(superseder)
 	states, _ := l.(stateSource)
 	i := &Intake{js: js, ledger: inBatches(l), stops: stops, stopCursors: &sync.Map{}, states: states, denials: d, log: log, config: c,
-		calls:   make(chan struct{}, maxConcurrentCalls),
+		calls: make(chan struct{}, maxConcurrentCalls), stalls: make(chan struct{}, 1),
 		indexes: &indexes{reader: reader, denials: newDenialIndex(reader)}}
 	if d.Off() == "" { // Attach may raise the limits of a full queue (invariant I15)
 		looking, cancel := context.WithTimeout(ctx, apiTimeout)
@@ -102,7 +103,7 @@ func (i *Intake) Run(ctx context.Context) { i.run(ctx, nil) }
 
 func (i *Intake) run(ctx context.Context, restoring map[aggregate.Caller]chan struct{}) {
 	for n := 0; i.Off() != ""; n++ {
-		if backoff(ctx, n) != nil {
+		if backoff(ctx, min(n, 4)) != nil {
 			return
 		}
 	}
@@ -123,6 +124,7 @@ func (i *Intake) run(ctx context.Context, restoring map[aggregate.Caller]chan st
 			stream, state, err := i.listWaitingSubjects(ctx)
 			if err != nil {
 				failures++
+				i.noteStall()
 				if failures == 1 && ctx.Err() == nil {
 					i.log.Warn("cannot list the queued requests; retrying", "error", err)
 				}

@@ -96,6 +96,7 @@ func (w *worker) recordAcceptance(ctx context.Context, step stepKey) error {
 		if err == nil {
 			return nil
 		}
+		w.noteStall()
 		if n == 0 && ctx.Err() == nil {
 			w.log.Warn("cannot record that a request was accepted after a denial; retrying", "principal", w.caller.Actor(), "error", err)
 		}

@@ -127,6 +127,7 @@ func (w *worker) restore(ctx context.Context, r *request, logStops func() error)
 			_, err = w.resolve(ctx, r)
 			return err
 		}
+		w.noteStall()
 		if n == 0 && ctx.Err() == nil {
 			w.log.Warn("cannot process a restored request yet; retrying", "error", err)
 		}

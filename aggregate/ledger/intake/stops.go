@@ -2,6 +2,7 @@ package intake
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -37,14 +38,12 @@ func (i *Intake) canLogStops() bool { return i.stops != nil && i.stops.CanSupers
 // LogStops returns when the corrections that are now in a tenant's queues have stopped their old requests. If
 // ctx ends first, the next call continues where this one ended.
 func (i *Intake) LogStops(ctx context.Context, tenant events.Tenant) error {
-	if !i.canLogStops() || i.Off() != "" {
-		return nil
-	}
-	_, state, err := i.listWaitingSubjects(ctx)
-	if err != nil {
-		return err
-	}
-	return i.logStopsOf(ctx, state, func(t events.Tenant) bool { return t == tenant })
+	return i.logQueuedStops(ctx, apiTimeout, func(c aggregate.Caller) bool { return c.Tenant == tenant }).Err
+}
+
+// LogStopsOf is like [Intake.LogStops] for the queue of one principal.
+func (i *Intake) LogStopsOf(ctx context.Context, producer aggregate.Caller) error {
+	return i.logQueuedStops(ctx, apiTimeout, func(c aggregate.Caller) bool { return c == producer }).Err
 }
 
 // logStops reads the principal's undecided requests up to the sequence number `last`, and logs their stops. It
@@ -71,6 +70,9 @@ func (w *worker) logStops(ctx context.Context, last uint64, batches int) (hasMor
 			if r.seq > last {
 				return false, nil
 			}
+			if err := w.checkTrusted(r); err != nil {
+				return false, err
+			}
 			if refusal := w.logStop(ctx, r); refusal != nil {
 				return false, refusal
 			}
@@ -79,6 +81,17 @@ func (w *worker) logStops(ctx context.Context, last uint64, batches int) (hasMor
 		plan = plan.following(batch)
 	}
 	return false, nil
+}
+
+// checkTrusted fails for a correction in a stream that is unfit for use, because it may not be its producer's.
+func (w *worker) checkTrusted(r *request) error {
+	if !r.isCorrection() {
+		return nil
+	}
+	if off := w.stream.Off(); off != "" {
+		return errors.New(off)
+	}
+	return nil
 }
 
 // orderCorrections reads the rest of the queue if the batch has a correction. If a step has several, it logs the

@@ -63,6 +63,7 @@ func (w *worker) drain(ctx, removal context.Context) {
 		if w.decided != before {
 			failures = 0
 		}
+		w.noteStall()
 		w.log.Warn("cannot process a queued request; retrying", "principal", w.caller.Actor(), "error", err)
 		if backoff(ctx, failures) != nil {
 			return
@@ -238,10 +239,15 @@ func (w *worker) deny(ctx context.Context, r *request, refusal *wire.Error) *wir
 
 // awaitNextTry passes the time after the nth temporary refusal of a request, by reading ahead or by sleeping.
 func (w *worker) awaitNextTry(ctx context.Context, refusal *wire.Error, n int) error {
-	if w.canLogStops() && !isUnavailable(refusal.Code) {
+	if isUnavailable(refusal.Code) {
+		w.noteStall()
+	} else if w.canLogStops() {
 		// After an error, the next round continues where this one stopped.
-		if hasMore, _ := w.logStops(ctx, math.MaxUint64, batchesPerReadAhead); hasMore {
+		switch hasMore, err := w.logStops(ctx, math.MaxUint64, batchesPerReadAhead); {
+		case hasMore:
 			return nil
+		case err != nil:
+			w.noteStall()
 		}
 	}
 	return backoff(ctx, n)

@@ -38,6 +38,7 @@ var findingTitles = map[string]string{
 	"policy":            "The waiting effects are being checked against a new policy",
 	"projection":        "A node is rebuilding its state from the log",
 	"queue":             "A queued request expired before it was decided",
+	"queue_corrections": "Sends are held for unread corrections",
 	"queue_full":        "The request queue has been full",
 	"queue_missing":     "The request queue is missing",
 	"queue_off":         "The request queue is off or unsafe",
