@@ -74,17 +74,23 @@ func (s *correctionSite) setSources(stream string, sources ...*jetstream.StreamS
 	testnode.Must(s, site.DiscardResult(s.js.UpdateStream(s.Context(), c)))
 }
 
-func (s *correctionSite) reportsHold() bool {
-	return slices.ContainsFunc(s.Status().Troubles, func(line string) bool { return strings.Contains(line, heldForCorrections) })
+func (s *correctionSite) reportsHold(cause string) bool {
+	return slices.ContainsFunc(s.Status().Troubles, func(line string) bool {
+		return strings.Contains(line, heldForCorrections) && strings.Contains(line, cause)
+	})
 }
 
-// awaitHold waits until the status and the list of what needs attention report that e is held because of `cause`.
+// awaitHold waits until the status reports that e is held because of `cause`.
 func (s *correctionSite) awaitHold(e wire.Effect, cause string) {
 	s.Helper()
-	testnode.Eventually(s, "the hold is reported", func() bool { return s.reportsHold() || s.GetEffect(e.EffectID).State != wire.StateAdmitted })
+	testnode.Eventually(s, "the hold is reported", func() bool { return s.reportsHold(cause) || s.GetEffect(e.EffectID).State != wire.StateAdmitted })
 	if got := s.GetEffect(e.EffectID); got.State != wire.StateAdmitted {
 		s.Fatalf("state = %s with %d cents charged, want the effect held", got.State, s.service.TotalCharged())
 	}
+}
+
+func (s *correctionSite) wantHoldInAttention(cause string) {
+	s.Helper()
 	items := testnode.MustCall(s, s.UserClient("operator").Attention).Items
 	if !slices.ContainsFunc(items, func(i wire.AttentionItem) bool {
 		return strings.Contains(i.Message, heldForCorrections) && strings.Contains(i.Message, cause)
@@ -115,13 +121,14 @@ func TestCorrectionInQueueThatIsOffHoldsOnlyItsProducer(t *testing.T) {
 	s.Start()
 
 	s.awaitHold(wrong, "mirrors or sources")
+	s.wantHoldInAttention("mirrors or sources")
 	s.awaitCharged(30)
 	s.submit("producer", "new", 1)
 	s.awaitCharged(30 + 1)
 
 	s.setSources(wire.RequestStream)
 	s.awaitCharged(30 + 1 + 20 + 5)
-	testnode.Eventually(t, "the hold is no longer reported", func() bool { return !s.reportsHold() })
+	testnode.Eventually(t, "the hold is no longer reported", func() bool { return !s.reportsHold("") })
 }
 
 // denyQueueAPI makes the server drop the node's requests to the given API subjects, and no others.
@@ -181,6 +188,7 @@ func TestDamagedRestoredRequestsHoldEarlierSteps(t *testing.T) {
 	s.Start()
 
 	s.awaitHold(earlier, file)
+	s.wantHoldInAttention(file)
 	s.submit("producer", "new", 1)
 	s.awaitCharged(1)
 	testnode.Must(t, os.Remove(file))
