@@ -239,6 +239,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
 	writes[wire.LedgerResume] = n.resumeHolds(writes[wire.LedgerResume])
 	maps.Copy(writes, commands.ServeCalls(n.sending.effects))
 	writes[wire.EffectRetry] = n.deferToNewerRequest(writes[wire.EffectRetry])
+	writes[wire.EffectReconcile] = n.deferToCorrections(writes[wire.EffectReconcile])
 	writes[wire.LedgerResume] = n.readCorrectionsFirst(writes[wire.LedgerResume])
 	writes[wire.EffectSubmit] = n.readEarlierCorrections(writes[wire.EffectSubmit])
 	reads[wire.EffectList] = n.withOmissionsOfLog(reads[wire.EffectList])

@@ -804,8 +804,9 @@
         - aggregate/ledger/intake.TestCorrectionsOfOneStepAreReadBeforeTheFirstIsDecided
 
     - guarantee: A new leader reads the queued corrections before it sends
-      code: [embedded/correctiongate.go, aggregate/ledger/intake/allstops.go]
+      code: [embedded/correctiongate.go, embedded/correctionhold.go, aggregate/ledger/intake/allstops.go]
       tests:
+        - embedded/internal/recoverytest.TestCorrectionInQueueThatIsOffHoldsOnlyItsProducer
         - embedded/internal/effecttest.TestStartReadsQueuedCorrectionsFirst
         - embedded/internal/clustertest.TestSuccessorReadsQueuedCorrectionsFirst
 

@@ -1323,10 +1323,17 @@ waiting queue is not read ahead:
 
 new leader sends before it reads the queue:
   guarantee: A new leader reads the queued corrections
-  file: embedded/correctiongate.go
-  old: "read(ctx)"
-  new: "_ = read"
+  file: embedded/correctionhold.go
+  old: "hold.queues = n.queue.intake.TryAllStops(ctx, restored, failures)"
+  new: "_ = restored"
   test: embedded/internal/effecttest.TestStartReadsQueuedCorrectionsFirst
+
+unread correction holds nothing:
+  guarantee: A new leader reads the queued corrections
+  file: embedded/correctionhold.go
+  old: "return !isFresh && h.queues.Has(producerOf(e))"
+  new: "return isFresh && false"
+  test: embedded/internal/recoverytest.TestCorrectionInQueueThatIsOffHoldsOnlyItsProducer
 
 withdrawn step is reissued:
   guarantee: An operator reissues only a step
