@@ -28,7 +28,10 @@ func (i *Intake) RunRepairs(ctx context.Context, logFormat func() int, report fu
 func (i *Intake) denyInDoubt(ctx context.Context, requests []*repair.Request) error {
 	var all []archive.Message
 	for _, r := range requests {
-		all = append(all, archive.Message{Seq: r.AckedSeq, Time: events.InstantOf(r.Time), Subject: r.Subject, Data: r.Data})
+		all = append(all, archive.Message{Seq: r.AckedSeq, Time: events.InstantOf(r.Time), Subject: r.Subject, Header: r.Header, Data: r.Data})
+	}
+	if unread := i.logRestoredStops(ctx, all); unread.Err != nil { // invariant I14
+		return unread.Err
 	}
 	return denyAll(ctx, i.js, i.indexes.denials, i.denials.now(), "a repair of the queue found this request only in a copy that may be outdated", all)
 }

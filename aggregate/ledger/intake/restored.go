@@ -112,7 +112,11 @@ func (w *worker) restore(ctx context.Context, r *request, logStops func() error)
 	for n := 0; ; n++ {
 		isDecided, err := w.isRestoredDecided(ctx, w.caller, r.body, r.Since)
 		if err == nil && isDecided {
-			return nil
+			refusal := w.logStop(ctx, r) // a recovery denies without the log
+			if refusal == nil {
+				return nil
+			}
+			err = refusal
 		}
 		if err == nil && r.isCorrection() {
 			err = logStops()
@@ -151,10 +155,17 @@ func (i *Intake) isRestoredDecided(ctx context.Context, c aggregate.Caller, body
 }
 
 // DenyOutdated stores a denial for each request from an outdated copy of the queue, unless the
-// request already has one. The caller then removes the requests.
+// request already has one. The caller then removes the requests, and restores those for which
+// [IsCorrection] is true, because they have yet to stop their old requests (invariant I14).
 func DenyOutdated(ctx context.Context, js jetstream.JetStream, now events.Instant, requests []archive.Message) error {
 	denials := newDenialIndex(&streamReader{js: js, calls: make(chan struct{}, 1)})
 	return denyAll(ctx, js, denials, now, "the queue was restored from an older copy than the log", requests)
+}
+
+// IsCorrection reports whether a saved request replaces an effect.
+func IsCorrection(m archive.Message) bool {
+	c, isValid := callerFromSubject(m.Subject)
+	return isValid && newRequest(c, m.Header, m.Data, m.Time, m.Seq).isCorrection()
 }
 
 func denyAll(ctx context.Context, js jetstream.JetStream, denials *denialIndex, now events.Instant, why string, requests []archive.Message) error {

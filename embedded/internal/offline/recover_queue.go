@@ -172,6 +172,13 @@ func (rec *recovery) recoverQueue(ctx context.Context, js jetstream.JetStream, k
 		return err
 	}
 	rec.deniedRequests = len(outdated)
+	if len(restored) > 0 {
+		rec.recreated = slices.DeleteFunc(rec.recreated, func(s string) bool { return s == wire.RequestStream })
+	}
+	corrections := slices.DeleteFunc(outdated, func(m archive.Message) bool { return !intake.IsCorrection(m) })
+	if err := saveRestoredRequests(file, append(corrections, restored...)); err != nil {
+		return err
+	}
 	for _, m := range queued {
 		// Erase the request if possible, because it may contain a protected payload.
 		if stream.SecureDeleteMsg(ctx, m.Seq) != nil {
@@ -180,11 +187,14 @@ func (rec *recovery) recoverQueue(ctx context.Context, js jetstream.JetStream, k
 			}
 		}
 	}
-	if len(restored) == 0 {
+	return nil
+}
+
+func saveRestoredRequests(file string, requests []archive.Message) error {
+	if len(requests) == 0 {
 		return os.RemoveAll(file)
 	}
-	rec.recreated = slices.DeleteFunc(rec.recreated, func(s string) bool { return s == wire.RequestStream })
-	return archive.ReplaceMessages(file, restored)
+	return archive.ReplaceMessages(file, requests)
 }
 
 // countRestoredRequests returns the number of restored requests that can be read. The leader
