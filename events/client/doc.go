@@ -90,4 +90,6 @@
 //	C11 A connection that has gone silent is replaced within 30 seconds.
 //	C12 For Once, a failure to connect proves that nothing was done only if it has observed that try,
 //	    and no other connection of the function. A socket whose handshake or CONNECT failed carried no request.
+//	C13 A returned HTTP response proves a success only if it is 2xx, and no 301 or 302 has turned its
+//	    request into a GET.
 package client

@@ -39,7 +39,8 @@ func WithWait(d time.Duration) OnceOption { return func(o *onceCall) { o.wait = 
 // operation must have `reconcile: {by_caller: true}`.
 //
 // Returning false proves nothing. If check returns [ErrNotFound] instead, and the operation also has
-// `not_found_is_conclusive` and a `settling_window` that has passed, Once calls its function again.
+// `not_found_is_conclusive` and a positive `settling_window` that has passed, Once calls its
+// function again.
 func WithCheck[T any](check func(context.Context) (value T, found bool, err error)) OnceOption {
 	return func(o *onceCall) { o.check = check }
 }
@@ -92,6 +93,9 @@ type onceCall struct {
 // later call try again, unless it also wraps a timeout, a lost connection or another sign that the
 // service may have acted. See also [WithNotConnected]. The function must pass its context to its
 // requests, to [IdempotencyKey] and to nested calls.
+//
+// A nil error is a success, unless the value is, wraps or contains an HTTP response that is not 2xx.
+// Once then returns the value with [ErrOutcomeUnknown].
 //
 // If the function was not called, the error is a [*OnceError]. If the outcome cannot be reported
 // within 30 seconds, Once logs a warning and still returns the function's result. A done context

@@ -33,6 +33,9 @@ func settleByCheck[T any](ctx context.Context, o *onceCall, check checkFunc[T]) 
 	case !found:
 		return zero, false, newUnknownError(o.effect)
 	}
+	if failure := findFailedResponse(value); failure != nil {
+		return zero, false, fmt.Errorf("%w; the check returned %w, which proves nothing", newUnknownError(o.effect), failure)
+	}
 	err = o.finish(ctx, wire.FinishRequest{Found: true, Outcome: events.OutcomeSucceeded, Result: storableResult(o, value)})
 	if err == nil && !isDone(o.effect) {
 		err = errors.New("the ledger has conflicting evidence")

@@ -3,6 +3,7 @@ package client
 import (
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -34,11 +35,22 @@ func (c refusalCodes) describeDoubt(protocol string, code int64, isDecline bool)
 	return fmt.Sprintf("the %s code %d", protocol, code)
 }
 
+// grpcOwnMessage matches the statuses that grpc-go creates itself, as for a reset stream or a proxy's page.
+// Only their text distinguishes them from those of the service.
+var grpcOwnMessage = regexp.MustCompile(`stream terminated by RST_STREAM|unexpected HTTP status code|(^|desc = )(transport|grpc): `)
+
+func describeForeignCode(protocol string, code any) string {
+	return fmt.Sprintf("the %s code %v, which the service is not known to have sent", protocol, code)
+}
+
 // describeCodeDoubt is [describeDoubt] for an error that has a code of gRPC or SMTP.
 func describeCodeDoubt(err error, isDecline bool) (doubt string, hasCode bool) {
 	// The names are constants here, or else the linker would keep every method of the program.
 	if status := callGetter(reflect.ValueOf(err).MethodByName("GRPCStatus")); status.Kind() == reflect.Pointer && !status.IsNil() {
 		if code := callGetter(status.MethodByName("Code")); code.CanUint() {
+			if message := callGetter(status.MethodByName("Message")); grpcOwnMessage.MatchString(message.String()) {
+				return describeForeignCode("gRPC", code.Uint()), true
+			}
 			return grpcRefusals.describeDoubt("gRPC", int64(code.Uint()), isDecline), true
 		}
 	}
@@ -62,7 +74,10 @@ func describeRPCDoubt(err error, isDecline bool) string {
 		return "" // the method of a nil pointer may panic
 	}
 	var number int64
-	switch code := callGetter(reflect.ValueOf(err).MethodByName("Code")); {
+	code := callGetter(reflect.ValueOf(err).MethodByName("Code"))
+	switch {
+	case code.Kind() == reflect.String && isFromIntermediary(err):
+		return describeForeignCode("RPC", code.String())
 	case code.Kind() == reflect.String:
 		number = twirpCodes[code.String()]
 	case code.Kind() == reflect.Uint32 && code.Uint() < 100: // a higher one is a status, or the service's own
@@ -71,7 +86,29 @@ func describeRPCDoubt(err error, isDecline bool) string {
 	if number == 0 {
 		return ""
 	}
-	return grpcRefusals.describeDoubt("RPC", number, isDecline)
+	doubt := grpcRefusals.describeDoubt("RPC", number, isDecline)
+	if doubt == "" && code.Kind() == reflect.Uint32 && !isFromService(err) {
+		return describeForeignCode("RPC", number)
+	}
+	return doubt
+}
+
+// isFromIntermediary reports whether Twirp has derived the code of err from a proxy's HTTP status.
+func isFromIntermediary(err error) bool {
+	twirp, ok := err.(interface{ Meta(string) string }) //nolint:errorlint // the caller unwraps
+	return ok && twirp.Meta("http_error_from_intermediary") != ""
+}
+
+// isFromService reports whether Connect has received the code of err. Its client also reports
+// invalid_argument for a response that it cannot decode.
+func isFromService(err error) bool {
+	if e, ok := err.(interface{ IsRemote() bool }); ok { //nolint:errorlint // the caller unwraps
+		return e.IsRemote()
+	}
+	if isWire := fieldOf(err, "wireErr"); isWire.Kind() == reflect.Bool { // version 1 has only a function for this
+		return isWire.Bool()
+	}
+	return reflect.ValueOf(err).MethodByName("GRPCStatus").IsValid() // see [describeCodeDoubt]
 }
 
 func smtpCodeOf(err error) (_ int64, isSMTP bool) {

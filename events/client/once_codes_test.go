@@ -126,7 +126,7 @@ func TestOnceSharedCodeCases(t *testing.T) {
 		}
 		_, name, _ := strings.Cut(c.Name, "gRPC ")
 		for library, err := range map[string]error{
-			"Connect": &codedError[connectCode]{code: connectCode(c.GRPC)},
+			"Connect": &connectError{codedError[connectCode]{code: connectCode(c.GRPC)}, true},
 			"Twirp":   &codedError[twirpCode]{code: twirpCode(strings.Replace(strings.ToLower(name), "cancelled", "canceled", 1))},
 		} {
 			t.Run(c.Name+" from "+library, func(t *testing.T) {

@@ -24,6 +24,7 @@ func perform[T any](ctx context.Context, o *onceCall, do func(context.Context) (
 	}
 	scope := newScope(ctx, o)
 	scope.countInParents(1, 1)
+	tellEnclosingCommands()
 	r := wire.FinishRequest{Outcome: wire.FinishUnknown, Ending: events.EndingAbandoned}
 	stopSigns := o.startSigns(ctx)
 	defer func() {
@@ -49,6 +50,12 @@ func perform[T any](ctx context.Context, o *onceCall, do func(context.Context) (
 		return value, err
 	}
 	if err == nil {
+		if failure := findFailedResponse(value); failure != nil {
+			r.Ending = endingOf(ctx, failure, scope)
+			r.Error = describeError(fmt.Errorf("the function returned %w", failure), scope.sends.hasSent())
+			return value, fmt.Errorf("%w: the function returned %w; do not use another key; ask an operator to check the service's records "+
+				"(effectd settle %s --outcome OUTCOME --source TEXT --reference TEXT)", ErrOutcomeUnknown, failure, o.effect.EffectID)
+		}
 		r = wire.FinishRequest{Outcome: events.OutcomeSucceeded} // first, because a MarshalJSON method can panic
 		r.Result = storableResult(o, value)
 		return value, nil

@@ -2,8 +2,8 @@ package client
 
 import (
 	"cmp"
+	"compress/gzip"
 	"context"
-	stdjson "encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"reflect"
 	"slices"
+	"strings"
 	"syscall"
 )
 
@@ -53,13 +54,16 @@ func findDoubt(err error, isDecline bool, sends *sendWatch) string {
 		return sends.findDoubt(err)
 	}
 	switch err.(type) {
-	case nil, *OnceError, authorityError: // a request to the ledger, and not to the service
+	case nil, *OnceError, authorityError, payloadError: // not about a request to the service
 		return ""
 	case *url.Error, *net.OpError:
 		if e, ok := err.(*url.Error); ok && e.Op == "parse" {
 			return ""
 		}
 		return "a request that got no response"
+	}
+	if _, isSMTP := smtpCodeOf(err); isSMTP && sends.hasSentBody() {
+		return "a mail's refusal, which proves nothing about the call's HTTP request"
 	}
 	doubt := describeDoubt(err, isDecline)
 	if rpcDoubt := describeRPCDoubt(err, isDecline); rpcDoubt != "" {
@@ -106,12 +110,33 @@ func isLostConnection(err error) bool {
 	return slices.Contains(lostConnectionErrors, err) || typeName(err) == "textproto.ProtocolError"
 }
 
+// decodingErrorTypes has the errors of decoders, whose packages need not be imported. The last two are those of
+// protobuf and the AWS SDK.
+var decodingErrorTypes = []string{
+	"json.SyntaxError", "json.UnmarshalTypeError", "json.SemanticError", "jsontext.SyntacticError", "xml.SyntaxError", "xml.UnmarshalError",
+	"flate.CorruptInputError", "http.MaxBytesError", "errors.prefixError", "smithy.DeserializationError",
+}
+
+// isUnreadable reports whether err itself can stem from a response that was too large, or could not be decoded.
+//
+//nolint:errorlint // the caller unwraps
+func isUnreadable(err error) bool {
+	if err == gzip.ErrHeader || err == gzip.ErrChecksum || slices.Contains(decodingErrorTypes, typeName(err)) {
+		return true
+	}
+	if !reflect.Indirect(reflect.ValueOf(err)).IsValid() {
+		return false // the method of a nil pointer may panic
+	}
+	// Only the text shows this in stripe-go, and behind a gRPC gateway, which answers 429.
+	text := err.Error()
+	return strings.HasPrefix(text, "Couldn't deserialize JSON") || strings.Contains(text, "message larger than max")
+}
+
 // describeDoubt is [findDoubt] without the causes of err.
 //
 //nolint:errorlint // the caller unwraps
 func describeDoubt(err error, isDecline bool) string {
 	timeout, canTimeOut := err.(interface{ Timeout() bool })
-	_, isUnreadable := err.(*stdjson.SyntaxError)
 	switch {
 	case canTimeOut && timeout.Timeout():
 		return "a timeout"
@@ -119,7 +144,7 @@ func describeDoubt(err error, isDecline bool) string {
 		return "a cancellation"
 	case isLostConnection(err), err == ErrNoAnswer:
 		return "a lost connection"
-	case isUnreadable:
+	case isUnreadable(err):
 		return "a response that cannot be read"
 	}
 	if doubt, hasCode := describeCodeDoubt(err, isDecline); hasCode {

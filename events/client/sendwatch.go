@@ -199,6 +199,13 @@ func (w *sendWatch) hasSent() bool {
 	return w.hasSentLocked()
 }
 
+// hasSentBody reports whether the function has made an HTTP request that is not a mere read.
+func (w *sendWatch) hasSentBody() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.bodies > 0
+}
+
 func (w *sendWatch) hasSentLocked() bool {
 	return w.hasConn || w.sockets > 0 || w.latest.hasSocket && w.isConcurrent && w.steps == 0
 }

@@ -51,7 +51,7 @@ type Job struct {
 // encoding/json. If decoding fails, the error wraps [ErrNothingDone].
 func (j Job) Payload(into any) error {
 	if err := json.Unmarshal(j.Request.Payload, into, jsonv1.DefaultOptionsV1()); err != nil {
-		return fmt.Errorf("%w: decode payload: %w", ErrNothingDone, err)
+		return payloadError{fmt.Errorf("%w: decode payload: %w", ErrNothingDone, err)}
 	}
 	return nil
 }
@@ -68,10 +68,14 @@ func (j Job) Authority(ctx context.Context) (wire.Authority, error) {
 	return a, err
 }
 
-// An authorityError is a failure of [Job.Authority], which casts no doubt on [ErrNothingDone].
-type authorityError struct{ error }
+// These failures of [Job.Authority] and [Job.Payload] cast no doubt on [ErrNothingDone].
+type (
+	authorityError struct{ error }
+	payloadError   struct{ error }
+)
 
 func (e authorityError) Unwrap() error { return e.error }
+func (e payloadError) Unwrap() error   { return e.error }
 
 // Serve runs an executor for an operation that uses the nats adapter. It is a higher-level form of
 // [Client.Execute], and returns after ctx is done and all started jobs have finished. Jobs run
@@ -83,7 +87,8 @@ func (e authorityError) Unwrap() error { return e.error }
 // stores an error's text as the effect's response, outside the log.
 //
 // As in [Once], those two errors also leave it unknown if their causes, or the requests that were made
-// with the job's context, show that the service may have acted.
+// with the job's context, show that the service may have acted. So does a nil error with an HTTP
+// response that is not 2xx.
 func (c *Client) Serve(ctx context.Context, operation string, do func(context.Context, Job) (result any, err error)) error {
 	return c.execute(ctx, events.OperationName(operation), func(ctx context.Context, r wire.ExecRequest) any {
 		return runJob(ctx, Job{Key: string(r.IdempotencyKey), Request: r, client: c}, do)
@@ -132,6 +137,9 @@ func runJob(ctx context.Context, job Job, do func(context.Context, Job) (any, er
 		if objection := findObjection(scope, findJobDoubt(err, status == StatusDeclined, &scope.sends)); objection != "" {
 			return newJobReply(id, fmt.Errorf("%w (the outcome is unknown, because %s)", err, objection))
 		}
+	}
+	if failure := findFailedResponse(result); failure != nil && (err == nil || !isRejection(failure.StatusCode, status == StatusDeclined)) {
+		return newJobReply(id, errors.Join(err, fmt.Errorf("the outcome is unknown, because the job returned %w", failure)))
 	}
 	if result != nil {
 		encoded, invalid := marshalExact("result", result)
