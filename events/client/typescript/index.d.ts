@@ -379,9 +379,10 @@ export class Declined extends Error {
  *   (await stripe.refunds.create({ charge, amount }, { idempotencyKey })).id);
  * ```
  *
- * Returning is success, even if the value describes an error, like a `Response` with the status 500. The value is stored
+ * Returning is success, except that an HTTP response that is not 2xx throws {@link OutcomeUnknown}. The value is stored
  * if it is `undefined`, or plain JSON of at most 8 KiB. An error from `fn` passes through, and leaves the outcome unknown
- * unless it is {@link NothingDone}, {@link Declined}, or listed in `nothingDone` or `declined`.
+ * unless it is {@link NothingDone}, {@link Declined}, or listed in `nothingDone` or `declined`, and neither its causes
+ * nor the observed requests show that the service may have acted.
  *
  * @param payload the arguments of the action, for policies, approvers and the comparison with an earlier call
  * @throws {AlreadyDone | InProgress | OutcomeUnknown | NeedsApproval | Mismatch} because of the state of the key
@@ -462,6 +463,8 @@ export class InProgress extends TryLater {
 /** The action may have happened. Do not use another key. */
 export class OutcomeUnknown extends Error {
   readonly effect: Effect;
+  /** The failed response that this call's function has returned, if any. */
+  readonly response?: unknown;
 }
 
 /** A person has yet to approve the action. Call again with the same key afterward. */

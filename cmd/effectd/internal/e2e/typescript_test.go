@@ -172,7 +172,8 @@ func runTypeScriptSharedCases(t *testing.T, client string) {
 	}
 	runNodeJSTests(t, client, []string{"EFFECTD_TEST_NATS=" + srv.ClientURL(), "EFFECTD_TEST_CASES=" + cases, fmt.Sprint("EFFECTD_TEST_NOBODY=nats://127.0.0.1:", porttest.Free(t))},
 		"test/cases.test.js", "test/client.test.js", "test/request.test.js", "test/result.test.js")
-	runNodeJSTests(t, client, []string{"EFFECTD_TEST_ONCE_CASES=" + filepath.Join(filepath.Dir(cases), "once.json")}, "test/oncecases.test.js", "test/once.test.js", "test/watch.test.js")
+	runNodeJSTests(t, client, []string{"EFFECTD_TEST_ONCE_CASES=" + filepath.Join(filepath.Dir(cases), "once.json")}, "test/oncecases.test.js", "test/once.test.js", "test/watch.test.js",
+		"test/evidence.test.js")
 }
 
 // shipContract defines an operation that is performed by an executor.

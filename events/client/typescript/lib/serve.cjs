@@ -7,7 +7,9 @@ const { errorText, reportedText } = require("./errortext.cjs");
 const { encode } = require("./json.cjs");
 const { natsLibrary } = require("./load.cjs");
 const { Deadline } = require("./deadline.cjs");
-const { isContradicted } = require("./once/outcome.cjs");
+const { findContradiction } = require("./once/outcome.cjs");
+const { findFailure } = require("./once/returned.cjs");
+const { isLazy } = require("./once/values.cjs");
 const { Watch } = require("./once/watch.cjs");
 
 /** The status codes that an executor can reply with. The contract's rules read them as `response.status`. */
@@ -113,10 +115,15 @@ async function runJob(job, work) {
     throw error;
   }));
   try {
-    return { status: status.done, result: await watch.run(async () => await work({ ...job, authority })) };
+    const result = await watch.run(async () => await work({ ...job, authority }));
+    if (isLazy(result)) throw new Error("the job returned an iterator, a function or promises, which it must run or await itself");
+    const failure = findFailure(result, watch);
+    if (failure) throw new Error(`the job ${failure.description}`);
+    return { status: status.done, result };
   } catch (error) {
     const isClaim = error instanceof NothingDone || error instanceof Declined;
-    if (isClaim && isContradicted(error, watch, harmless)) throw new Error("the error's cause or an earlier request leaves the outcome unknown", { cause: error });
+    const doubt = isClaim && findContradiction(error, watch, harmless);
+    if (doubt) throw new Error(`the error proves nothing, because ${doubt}`, { cause: error });
     if (error instanceof NothingDone) return { status: status.nothingDone, result: { message: error.message.toWellFormed() }, error: reportedText(error) };
     if (error instanceof Declined) return { status: status.declined, result: error.result, error: reportedText(error) };
     throw error;

@@ -162,12 +162,14 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     const { url } = await httpService(t, (response, request) => response.writeHead(Number(request.url.slice(1)), { location: "/429" }).end());
     const executor = await users.executor.serve("ship", async ({ payload: { order } }) => {
       if (order === "timeout") throw new NothingDone("", { cause: new DOMException("", "TimeoutError") });
+      if (order === "returned") return fetch(`${url}503`);
+      if (order === "lazy") return { mails: [Promise.resolve()] };
       for (const status of order.split("-")) await fetch(url + status);
       throw new NothingDone("");
     });
     t.after(() => executor.stop());
     assert.equal((await users.producer.do(ship("200-429"))).outcome, "no_effect");
-    for (const order of ["timeout", "499-429", "500-429", "303"]) assert.equal((await users.producer.do(ship(order))).kind, "unknown", order);
+    for (const order of ["timeout", "returned", "lazy", "499-429", "500-429", "303"]) assert.equal((await users.producer.do(ship(order))).kind, "unknown", order);
   });
 
   test("rejects a copied data directory", async (t) => {

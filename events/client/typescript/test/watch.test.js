@@ -98,7 +98,7 @@ for (const [name, create] of Object.entries(clients)) {
     }
   });
 
-  test(`${name}: a rejection frees no key after a redirect, but does after a read`, async (t) => {
+  test(`${name}: a listed error frees no key after a redirect, but does after a lone response`, async (t) => {
     const node = await setUp(t);
     const { url } = await httpService(t, (response, request) => {
       const status = Number(request.url.slice(1));
@@ -279,12 +279,12 @@ test("an error alone proves nothing, and the call reports why", async (t) => {
   await assert.rejects(node.call(2, assert.fail, { declined: [NotConnected] }), InvalidRequest);
 });
 
-test("the observers exist only while a function with a listing runs", async (t) => {
+test("the observers exist only while a function runs", async (t) => {
   const node = await setUp(t);
   const isObserved = () => ["net.client.socket", "http.client.request.start", "undici:request:create"].some(hasSubscribers);
   assert.equal(await node.call(1, isObserved, listed), true);
-  assert.equal(await node.call(2, isObserved), false);
-  assert.equal(await node.call(3, isObserved, { declined: [RangeError] }), true);
+  assert.equal(await node.call(2, isObserved), true);
+  assert.equal(isObserved(), false);
 });
 
 test("a reported error begins with the type of its root cause", async (t) => {

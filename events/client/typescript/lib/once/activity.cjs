@@ -13,6 +13,11 @@ const { traceOf } = require("./socket.cjs");
 /** The errors with which fetch gave up a new connection, whichever call opened it. */
 const connectErrors = new WeakSet();
 
+const readMethods = new Set(["GET", "HEAD", "OPTIONS", "CONNECT"]);
+
+/** Matches the path at which an SDK renews its OAuth token. */
+const tokenPath = /^[^?]*[/_]token\/?(\?|$)/;
+
 /** The network activity of one run of a function. */
 class Activity {
   /** Whether a request got a redirect or an inconclusive status, or lost part of its response. The refusal of a retry does not undo that. */
@@ -25,6 +30,13 @@ class Activity {
   lastStatus;
   /** The status with which a proxy refused CONNECT, if its agent passed that on as the request's response. @type {number | undefined} */
   proxyStatus;
+  /** The 301 or 302 that a write got, unless a later one was accepted. Clients follow these with a GET. @type {number | undefined} */
+  replacingRedirect;
+  #hasRejectionBesideWrite = false;
+  /** Those of `#requests` that can change something. @type {Set<object>} */
+  #writes = new Set();
+  /** The HTTP requests that have neither a response nor an error. @type {Set<any>} */
+  #unanswered = new Set();
   #hasSentOtherwise = false;
   #hasFetchFailedAfterSend = false;
   #hasPool = false;
@@ -59,6 +71,27 @@ class Activity {
     // A pool may have opened its socket for another call's mail, so only that socket's own error proves anything.
     if (this.#hasPool && [...this.#traces.keys()].filter(({ isWrapped }) => !isWrapped).length > 1) return true;
     return this.#pooledMail.size > 0 || this.#tries.size > 0 || this.#hasTrace(({ state }) => state === "opening");
+  }
+
+  /** Whether a request has left, and is neither answered nor aborted. */
+  get hasRequestInFlight() {
+    return [...this.#unanswered].some(({ aborted, destroyed, res }) => !aborted && !destroyed && !res);
+  }
+
+  /** Whether a request waits for a connection. One of fetch also does so after it was aborted. */
+  get hasWaitingRequest() {
+    return this.#tries.size > 0;
+  }
+
+  /** Whether the service may have accepted a write that the function's error cannot be about. A lone one can be refused in its body. */
+  get hasOtherWrite() {
+    return this.#hasRejectionBesideWrite || this.#writeCount > 1;
+  }
+
+  /** The methods of HTTP/2 streams and the replies to mails are invisible, so all of them count. */
+  get #writeCount() {
+    const mails = [...this.#traces.keys()].filter(({ isSmtp, state }) => isSmtp && state === "sent");
+    return this.#writes.size + this.streamCount + Math.min(1, this.#pooledMail.size) + mails.filter(({ isWrapped }) => !isWrapped).length;
   }
 
   /** The number of HTTP requests that the service may have accepted. */
@@ -197,11 +230,13 @@ class Activity {
   }
 
   /**
-   * @param {object} request
+   * @param {any} request
    * @param {unknown} socket
    */
   #countRequest(request, socket) {
     this.#requests.add(request);
+    this.#unanswered.add(request);
+    if (!readMethods.has(request.method) && !tokenPath.test(request.path)) this.#writes.add(request);
     this.#cover(socket);
     this.lastStatus = undefined;
   }
@@ -211,6 +246,9 @@ class Activity {
    * @param {number} status
    */
   addResponse(request, status) {
+    if (status < 200) return;
+    this.#unanswered.delete(request);
+    if (this.#writes.has(request) && status <= 302) this.replacingRedirect = status > 300 ? status : undefined;
     if (isRedirect(status) && !this.#refusedByProxy.has(request)) this.hasOpenRequest = true;
     if (status < 400) return;
     this.lastStatus = status;
@@ -221,6 +259,8 @@ class Activity {
     } else {
       this.hasRejection = true;
       this.#requests.delete(request);
+      this.#writes.delete(request);
+      this.#hasRejectionBesideWrite ||= this.#writeCount > 0;
     }
   }
 
@@ -235,7 +275,10 @@ class Activity {
       this.#hasFetchFailedAfterSend ||= this.hasSent;
       for (const link of chainOf(error)) this.#seen.add(link);
     }
-    if (!this.hasSent) this.#requests.delete(request);
+    this.#unanswered.delete(request);
+    if (this.hasSent) return;
+    this.#requests.delete(request);
+    this.#writes.delete(request);
   }
 }
 

@@ -8,8 +8,8 @@
 //  O2  Invalid arguments throw before any request. The payload is copied before the first await.
 //  O3  Every grant is reported. If the function has not started, the outcome is no_effect.
 //  O4  Once the function has started, the call ends as the function does. An abort or a failure to
-//      report never hides its value or its error. Only a lazy value is turned into an error, and
-//      only `NotConnected` wraps one.
+//      report never hides its value or its error. Only a lazy value or a failed response is
+//      turned into an error, and only `NotConnected` wraps one.
 //  O5  An error proves that nothing was done only for the innermost call, and only if no nested
 //      call was performed or is still under way.
 //  O6  A value is stored only if it would come back equal. Neither it nor an error's text can cost
@@ -20,14 +20,18 @@
 //  O9  A listed failure to connect frees no key after an observed send. `NotConnected` also requires
 //      that the failed try was observed. With that listing, no other listed error frees a key after
 //      a second request that the service may have accepted.
+//  O10 Evidence overrules the function: a returned response that is not 2xx is no success, and no
+//      error frees a key while an observed request may have acted.
 
-const { AlreadyDone, asTryLater, InProgress, NotConnected, Refusal } = require("../errors.cjs");
+const { AlreadyDone, asTryLater, InProgress, NotConnected, OutcomeUnknown, Refusal } = require("../errors.cjs");
 const { errorText, reportedText } = require("../errortext.cjs");
 const { readArguments } = require("./arguments.cjs");
 const { Begin, isDone } = require("./begin.cjs");
-const { report, resultMember } = require("./finish.cjs");
+const { tellEnclosingCommands } = require("./command.cjs");
+const { report, resultMember, settleCommand } = require("./finish.cjs");
 const { openLink } = require("./link.cjs");
-const { describeStatus, proofOf } = require("./outcome.cjs");
+const { describeStatus, hasRunningRequest, proofOf } = require("./outcome.cjs");
+const { findFailure } = require("./returned.cjs");
 const { Scope } = require("./scope.cjs");
 const { sendSigns } = require("./signs.cjs");
 const { resolveUnknown, unknownError } = require("./unknown.cjs");
@@ -106,14 +110,15 @@ async function perform(call, effect, elapsed) {
   let value;
   call.scope.isPerformed = true;
   rememberFunction(call);
+  tellEnclosingCommands();
   const stopSigns = sendSigns(call, effect);
   try {
-    value = await runFunction(call, effect).finally(stopSigns);
+    value = await call.watch.run(() => call.scope.run(call.fn, effect)).finally(stopSigns);
   } catch (error) {
     const { outcome, isNotConnected, doubt } = proofOf(error, call);
     call.scope.isPerformed = outcome === "unknown";
-    call.scope.isAbandoned = call.scope.isPerformed && wasInterrupted(call);
-    if (doubt) warn(`${call.label} failed with a listed error, but its outcome is unknown, because ${doubt}`);
+    call.scope.isAbandoned = call.scope.isPerformed && wasInterrupted(call, error);
+    if (doubt) warn(`${call.label} failed with an error that would free its key, but its outcome is unknown, because ${doubt}`);
     await reportError(call, effect, { outcome, doubt }, error);
     if (isNotConnected) throw new NotConnected(`${call.label} could not connect, so nothing was done; call again later with the same key (${errorText(error)})`, { cause: error });
     throw error;
@@ -124,24 +129,34 @@ async function perform(call, effect, elapsed) {
     await reportError(call, effect, { outcome: "unknown" }, error);
     throw error;
   }
+  const failure = findFailure(value, call.watch);
+  if (failure) throw await reportFailure(call, effect, failure);
   await report(call, effect, "succeeded", resultMember(call, value));
   return call.options.discardResult ? undefined : value;
 }
 
 /**
- * Any class can wrap a failure to connect or the refusal of a retry, so any listing needs the observers (invariant O9).
+ * Reports a function that has returned although it failed, and returns the call's error (invariant O10).
  *
  * @param {Call} call
  * @param {Effect} effect
+ * @param {import("./returned.cjs").Failure} failure
  */
-function runFunction({ fn, options, scope, watch }, effect) {
-  const start = () => scope.run(fn, effect);
-  return options.nothingDone?.length || options.declined?.length ? watch.run(start) : start();
+async function reportFailure(call, effect, { description, response, status }) {
+  const reported = Object.assign(new OutcomeUnknown(`the function ${description}`), { status });
+  call.scope.isAbandoned = wasInterrupted(call, undefined);
+  await reportError(call, effect, { outcome: "unknown" }, reported);
+  const remedy = `An operator can check the service's records, and then run: ${settleCommand(effect, "OUTCOME")}`;
+  const error = new OutcomeUnknown(`${call.label} may have been performed: ${reported.message}; do not use another key. ${remedy}`, effect);
+  return Object.defineProperty(error, "response", { value: response }); // not enumerable, because it can hold credentials
 }
 
-/** @param {Call} call */
-function wasInterrupted({ options, scope }) {
-  return Boolean(options.signal?.aborted) || scope.hasUnfinishedWork;
+/**
+ * @param {Call} call
+ * @param {unknown} error
+ */
+function wasInterrupted({ options, scope, watch }, error) {
+  return Boolean(options.signal?.aborted) || scope.hasUnfinishedWork || hasRunningRequest(error, watch);
 }
 
 /**

@@ -13,7 +13,7 @@ const { isGreeting, isRejection, smtpReplyOf, twirpVerdictOf, verdictOf } = requ
  * @typedef {object} Proof
  * @property {"no_effect" | "failed" | "unknown"} outcome
  * @property {boolean} [isNotConnected] whether the call throws `NotConnected`
- * @property {string} [doubt] why a listed error leaves the outcome unknown
+ * @property {string} [doubt] why a claim or a listed error leaves the outcome unknown
  */
 
 /** The classes with which Node and fetch report a lost connection, a timeout or a truncated response. */
@@ -34,6 +34,9 @@ const inconclusive = [
 
 /** Matches the messages of the few such errors that have no code: node-fetch's, fetch's and stripe-node's. */
 const inconclusiveMessage = /^(Premature close|socket hang up|terminated$|Invalid JSON received from)/;
+
+/** Matches the message with which a gRPC gateway answers 429 for a response that is too large. */
+const oversizedMessage = /message larger than max/;
 
 const otherSend = "the function lists NotConnected, but made more than one request";
 
@@ -60,16 +63,20 @@ function checkListed(option, types = []) {
 function proofOf(error, call) {
   try {
     const canProve = call.scope.canProveNothingDone(error);
-    if (error instanceof NothingDone) return { outcome: canProve ? "no_effect" : "unknown" };
-    if (error instanceof Declined) return { outcome: canProve ? "failed" : "unknown" };
+    if (error instanceof NothingDone || error instanceof Declined) {
+      const doubt = findContradiction(error, call.watch);
+      if (!canProve || doubt) return { outcome: "unknown", doubt };
+      return { outcome: error instanceof Declined ? "failed" : "no_effect" };
+    }
     const chain = chainOf(error);
     const outcome = canProve ? listedOutcome(chain, call.options) : "unknown";
     const listsNotConnected = call.options.nothingDone?.includes(NotConnected);
     if (outcome === "unknown" && !listsNotConnected) return { outcome };
     if (listsNotConnected && canProve && hasNeverConnected(chain, call.watch)) return { outcome: "no_effect", isNotConnected: true };
     if (!chain.some(isNotConnected) && !call.watch.hasFailedAfterSend) {
-      if (outcome === "unknown" || call.watch.hasOpenRequest) return { outcome: "unknown" };
-      return listsNotConnected && hasOtherSend(chain, call.watch) ? { outcome: "unknown", doubt: otherSend } : { outcome };
+      if (outcome === "unknown") return { outcome };
+      const doubt = listsNotConnected && hasOtherSend(chain, call.watch) ? otherSend : describeOtherRequest(call.watch);
+      return doubt ? { outcome: "unknown", doubt } : { outcome };
     }
     const doubt = canProve ? describeSends(call.watch) : "the function made a nested call, or left work running";
     if (!doubt && outcome !== "unknown") return { outcome };
@@ -122,6 +129,28 @@ function hasOtherSend(chain, { connectionCount, hasDelegated, hasRejection, requ
   return requestCount + others > (hasRejection ? 0 : 1);
 }
 
+/** Returns why a request may have acted, whatever the last response was. @param {Call["watch"]} watch */
+function describeOtherRequest({ hasOpenRequest, hasOtherWrite, hasRequestInFlight, hasWaitingRequest }) {
+  if (hasOpenRequest) return "a request of the function got no response, or an inconclusive one";
+  if (hasRequestInFlight || hasWaitingRequest) return "a request of the function is still running";
+  return hasOtherWrite ? "the function made another request, which the service may have accepted" : undefined;
+}
+
+/**
+ * Reports whether a request can still reach the service after the function has ended, as after `Promise.race`.
+ *
+ * @param {any} error
+ * @param {Call["watch"]} watch
+ */
+function hasRunningRequest(error, { hasRequestInFlight, hasWaitingRequest }) {
+  if (hasRequestInFlight || !hasWaitingRequest) return hasRequestInFlight;
+  try {
+    return !chainOf(error).some(({ name }) => name === "AbortError" || name === "TimeoutError");
+  } catch {
+    return true; // the causes cannot be read
+  }
+}
+
 /** @param {Call["watch"]} watch */
 function describeSends({ hasDelegated, hasSent, hasOpenRequest, mayStillSend }) {
   if (hasSent || hasOpenRequest) return "the function also reached a host, and may have sent a request";
@@ -151,6 +180,7 @@ function describeStatus(error, { lastStatus }) {
 function mayHaveActed(link) {
   if (statusesOf(link).some((status) => !isRejection(status))) return true;
   if (labelsOf(link).some(isInconclusive) || matches(link.message, inconclusiveMessage)) return true;
+  if ([link.message, link.response?.data?.message, link.response?.body].some((text) => matches(text, oversizedMessage))) return true;
   if (followsAnotherRequest(link) || verdictOf(link) === "open") return true;
   const isOpen = isTransportFailure(link) || twirpVerdictOf(link) === "open";
   return isOpen && !chainOf(link).some(isNotConnected);
@@ -229,18 +259,20 @@ function labelsOf(link) {
 }
 
 /**
- * Reports whether an executor's job may have acted, although it has thrown `NothingDone` or `Declined`.
+ * Returns why a function or a job may have acted, although it has thrown `NothingDone` or `Declined`.
  *
  * @param {Error} error
  * @param {Call["watch"]} watch
- * @param {unknown[]} harmless the errors of the job's requests to the ledger
+ * @param {unknown[]} [harmless] the errors of the job's requests to the ledger
  */
-function isContradicted(error, watch, harmless) {
+function findContradiction(error, watch, harmless = []) {
   const excused = harmless.flatMap(chainOf);
-  const causes = chainOf(error).slice(1).filter((link) => !excused.includes(link));
-  if (watch.hasOpenRequest || watch.hasFailedAfterSend || causes.some(mayHaveActed)) return true;
-  if (error instanceof Declined) return causes.some(isUnjudged);
-  return causes.some(isNotConnected) && Boolean(describeSends(watch));
+  const { response, status, statusCode } = /** @type {any} */ (error); // its name is the application's, and shows nothing
+  const causes = [{ response, status, statusCode }, ...chainOf(error).slice(1).filter((link) => !excused.includes(link))];
+  if (causes.some(mayHaveActed)) return "its cause or its response shows that the service may have acted";
+  if (error instanceof Declined && causes.some(isUnjudged)) return "its cause or its response shows that the service has not judged the action";
+  const hasFailedToConnect = watch.hasFailedAfterSend || causes.some(isNotConnected);
+  return (hasFailedToConnect && describeSends(watch)) || describeOtherRequest(watch);
 }
 
-module.exports = { checkListed, describeStatus, isContradicted, proofOf };
+module.exports = { checkListed, describeStatus, findContradiction, hasRunningRequest, proofOf };

@@ -30,6 +30,9 @@ const twirpCodes = [
   "failed_precondition", "aborted", "out_of_range", "unimplemented", "internal", "unavailable", "data_loss", "unauthenticated",
 ];
 
+/** Matches the statuses that grpc-js and grpc-web derive from a reset stream, a proxy's page or a failed login. */
+const grpcOwnMessage = /^(Protocol not secure enough|Received HTTP status code|Http response at|Getting metadata from plugin failed)/;
+
 const nodemailerCodes = new Set(["EAUTH", "EENVELOPE", "EMESSAGE", "EPROTOCOL", "ESTREAM", "ETLS"]);
 
 /** A timeout, a conflict, a failed dependency or a cancellation can follow the action. */
@@ -48,7 +51,7 @@ function isRejection(status) {
  */
 function verdictOf(link) {
   if (isCurl(link)) return "open"; // even a failure to connect can follow a resend or a redirect
-  if (isGrpc(link)) return grpcVerdicts[link.code] ?? "open";
+  if (isGrpc(link)) return (isFromService(link) && grpcVerdicts[link.code]) || "open";
   return isSmtp(link) && !isConnectFailure(link) ? smtpVerdict(link) : undefined;
 }
 
@@ -58,8 +61,10 @@ function verdictOf(link) {
  * @param {any} link
  * @returns {Verdict | undefined}
  */
-function twirpVerdictOf({ code }) {
-  const number = twirpCodes.indexOf(code === "dataloss" ? "data_loss" : code) + 1;
+function twirpVerdictOf({ code, meta }) {
+  if (meta?.http_error_from_intermediary) return "open";
+  const name = typeof code === "string" ? code.toLowerCase() : "";
+  const number = twirpCodes.indexOf(name.replace("dataloss", "data_loss").replace("cancelled", "canceled")) + 1;
   return number === 0 ? undefined : (grpcVerdicts[number] ?? "open");
 }
 
@@ -72,6 +77,20 @@ function isCurl({ isCurlError, name, message }) {
 function isGrpc({ code, details, metadata }) {
   const isStatus = Number.isInteger(code) && code >= 0 && code <= 16;
   return isStatus && (typeof details === "string" || metadata !== undefined);
+}
+
+/**
+ * Reports whether the client has received a gRPC code. Connect also reports INVALID_ARGUMENT for a response that it
+ * cannot decode.
+ *
+ * @param {any} link
+ */
+function isFromService({ code, details, isWireError, message, metadata, name, rawMessage }) {
+  if (name !== "ConnectError" && rawMessage === undefined) return !grpcOwnMessage.test(typeof details === "string" ? details : message);
+  if (typeof isWireError === "boolean") return isWireError;
+  // An older version gives the response's headers only to a received error, and to one for an HTTP status.
+  if (/^HTTP \d+$/.test(rawMessage)) return false;
+  return metadata?.get?.("grpc-status") === String(code) || /^application\/(json|connect\+)/.test(metadata?.get?.("content-type"));
 }
 
 /** @param {any} link */

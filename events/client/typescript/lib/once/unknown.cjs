@@ -7,6 +7,7 @@ const { errorText } = require("../errortext.cjs");
 const { Found, NotFound } = require("./answers.cjs");
 const { addReasons, describeRunning } = require("./begin.cjs");
 const { finish, resend, resultMember, settleCommand } = require("./finish.cjs");
+const { findFailure } = require("./returned.cjs");
 const { isLazy } = require("./values.cjs");
 
 /** @typedef {import("../../wire.js").Effect} Effect */
@@ -53,6 +54,8 @@ function checkAnswer(answer) {
   if (!answer || answer === NotFound) return answer;
   if (!(answer instanceof Found) || answer.value === NotFound) throw new InvalidRequest("check", "must return new Found(value), NotFound, or nothing");
   if (isLazy(answer.value)) throw new InvalidRequest("check", "must await the value before it returns Found");
+  const failure = findFailure(answer.value);
+  if (failure) throw new InvalidRequest("check", `${failure.description}, which proves nothing`);
   return answer;
 }
 

@@ -125,4 +125,4 @@ function isPlain(value) {
   return prototype === null || Array.isArray(prototype) || Object.getPrototypeOf(prototype) === null;
 }
 
-module.exports = { copyPayload, describeLargest, fromStored, isLazy, toStored };
+module.exports = { copyPayload, describeLargest, fromStored, isLazy, isPlain, toStored };

@@ -1,0 +1,194 @@
+// Evidence that overrules what a function returns or throws.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import http from "node:http";
+import http2 from "node:http2";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { test } from "node:test";
+import { Declined, Found, NothingDone, OutcomeUnknown } from "@effectd/client";
+import { setUp } from "./fakenode.js";
+import { closedPort, host, httpService, listen } from "./services.js";
+
+class Listed extends Error {}
+
+/** Returns the URL of a service that answers /N with the status N, and hangs up for /lost. A redirect leads to /200. */
+async function statusService(t) {
+  const answer = (response, { url }) => (url === "/lost" ? response.destroy() : response.writeHead(parseInt(url.slice(1)), { location: "/200" }).end("{}"));
+  return (await httpService(t, answer)).url;
+}
+
+const clients = {
+  fetch: (url, method = "POST") => fetch(url, { method }),
+  "node:http": async (url, method = "POST") => (await once(http.request(url, { method }).end(), "response"))[0].resume(),
+};
+
+class Receipt {
+  constructor(raw) {
+    this.raw = raw;
+  }
+}
+
+const shapes = { itself: (r) => r, "in an array": (r) => ["id", { r }], "in a Map": (r) => new Map([[1, r]]), "in an instance": (r) => new Receipt(r) };
+
+for (const [name, post] of Object.entries(clients)) {
+  test(`${name}: a returned response must be a success`, async (t) => {
+    const [node, url] = [await setUp(t), await statusService(t)];
+    for (const [shape, wrap] of Object.entries(shapes)) {
+      for (const status of [200, 204, 304, 404, 429, 503]) {
+        for (const discardResult of [false, true]) {
+          const key = `${shape} ${status} ${discardResult}`;
+          const got = await node.call(key, () => post(url + status).then(wrap), { discardResult }).catch((error) => error);
+          const { outcome, ending, error } = node.reports[key];
+          assert.equal(outcome, status < 300 ? "succeeded" : "unknown", key);
+          assert.equal(got instanceof OutcomeUnknown, status >= 300, key);
+          if (status < 300) continue;
+          assert.equal(got.response.statusCode ?? got.response.status, status);
+          assert.equal(ending, "complete");
+          assert.match(error, new RegExp(`^OutcomeUnknown\\+sent: HTTP ${status}: `));
+        }
+      }
+    }
+  });
+
+  test(`${name}: an earlier request overrules any claim`, async (t) => {
+    const [node, url] = [await setUp(t), await statusService(t)];
+    const cases = {
+      "POST 429": true,
+      "POST 200": true, // the body may be a refusal
+      "POST 429, POST 429": true,
+      "POST 429, POST 200": true,
+      "GET 200, POST 429": true,
+      "GET 404, POST 200": true,
+      "POST 202, GET 200": true, // a poll
+      "POST 200/oauth/token, POST 429": true,
+      "POST 200, POST 429": false,
+      "POST 200, POST 200": false,
+      "DELETE 204, POST 400": false,
+      "POST 200, GET 404": false,
+      "POST lost, POST 429": false,
+      "POST 503, POST 429": false,
+      "POST 503": false,
+    };
+    for (const [requests, isFreed] of Object.entries(cases)) {
+      for (const [type, freed] of [[NothingDone, "no_effect"], [Declined, "failed"], [Listed, "no_effect"]]) {
+        const key = `${requests}: ${type.name}`;
+        const fn = async () => {
+          for (const [method, path] of requests.split(", ").map((request) => request.split(" "))) await post(url + path, method).catch(() => {});
+          throw new type("no");
+        };
+        await assert.rejects(node.call(key, fn, type === Listed ? { nothingDone: [Listed] } : {}), type);
+        assert.equal(node.reports[key].outcome, isFreed ? freed : "unknown", key);
+      }
+    }
+  });
+
+  test(`${name}: a request in flight is work that goes on`, async (t) => {
+    const [node, url] = [await setUp(t), await statusService(t)];
+    for (const type of [NothingDone, Listed, Error]) {
+      let arrive;
+      const hasArrived = new Promise((resolve) => (arrive = resolve));
+      const slow = await httpService(t, arrive);
+      const fn = () => Promise.all([post(slow.url, "GET"), hasArrived.then(() => post(url + 429)).then(() => Promise.reject(new type("no")))]);
+      await assert.rejects(node.call(type.name, fn, { nothingDone: [Listed] }), type);
+      const { outcome, ending } = node.reports[type.name];
+      assert.deepEqual({ outcome, ending }, { outcome: "unknown", ending: "abandoned" }, type.name);
+    }
+  });
+}
+
+test("an aborted request has ended", async (t) => {
+  const node = await setUp(t);
+  const senders = { fetch: (url, signal) => fetch(url, { method: "POST", signal }), "node:http": (url, signal) => once(http.request(url, { method: "POST", signal }).end(), "response") };
+  for (const [key, send] of Object.entries(senders)) {
+    const controller = new AbortController();
+    const { url } = await httpService(t, () => controller.abort());
+    await assert.rejects(node.call(key, () => send(url, controller.signal)), { name: "AbortError" });
+    assert.equal(node.reports[key].ending, "complete", key);
+  }
+});
+
+test("a POST that a redirect has turned into a GET is no success", async (t) => {
+  const [node, url] = [await setUp(t), await statusService(t)];
+  const outcomeOf = async (key, fn) => (await node.call(key, fn).catch(() => {}), node.reports[key].outcome);
+  for (const [status, want] of Object.entries({ 301: "unknown", 302: "unknown", 303: "succeeded", 307: "succeeded", 308: "succeeded" })) {
+    assert.equal(await outcomeOf(status, () => clients.fetch(url + status)), want, status);
+    assert.equal(await outcomeOf(`read ${status}`, () => clients.fetch(url + status, "GET")), "succeeded", status);
+    assert.equal(await outcomeOf(`own ${status}`, async () => (await clients.fetch(url + status)).ok), status === "301" ? "unknown" : "succeeded", status);
+  }
+});
+
+test("a value that only has a status is no response", async (t) => {
+  const node = await setUp(t);
+  const values = [{ status: 503 }, { ok: false, status: 404, headers: {} }, { statusCode: 500, headers: {}, body: "" }, new Receipt({ status: 503 })];
+  for (const [key, value] of values.entries()) assert.equal(await node.call(key, () => value), value);
+});
+
+test("a check cannot find a failed response", async (t) => {
+  const node = await setUp(t);
+  await assert.rejects(node.call("k", () => Response.error()), OutcomeUnknown);
+  await assert.rejects(node.call("k", assert.fail, { check: () => new Found(new Response("", { status: 404 })) }), { name: "OutcomeUnknown", message: /status 404/ });
+  assert.equal(node.reports.k.outcome, "unknown");
+});
+
+test("a cause or a response overrules NothingDone and Declined", async (t) => {
+  const node = await setUp(t);
+  const closed = `http://${host}:${await closedPort(t)}`;
+  const cases = [
+    [() => new NothingDone("", { cause: new DOMException("", "TimeoutError") }), "unknown"],
+    [() => Object.assign(new NothingDone(), { response: { status: 502 } }), "unknown"],
+    [() => Object.assign(new Declined(""), { response: { status: 429 } }), "unknown"],
+    [() => Object.assign(new Declined(""), { response: { status: 402 } }), "failed"],
+    [() => new (class LockTimeout extends NothingDone {})(), "no_effect"],
+    [() => fetch(closed).catch((cause) => new NothingDone("", { cause })), "no_effect"],
+  ];
+  for (const [key, [create, want]] of cases.entries()) {
+    await assert.rejects(node.call(key, async () => Promise.reject(await create())));
+    assert.equal(node.reports[key].outcome, want, String(create));
+  }
+});
+
+test("a retry over HTTP/2 frees no key", async (t) => {
+  const node = await setUp(t);
+  const { port } = await listen(t, http2.createServer((request, response) => response.writeHead(Number(request.url.slice(1))).end()));
+  const session = http2.connect(`http://${host}:${port}`).on("error", () => {});
+  for (const [statuses, want] of [[[429], "no_effect"], [[503, 429], "unknown"]]) {
+    const fn = async () => {
+      for (const status of statuses) await text(session.request({ ":method": "POST", ":path": `/${status}` }).end());
+      throw new Listed();
+    };
+    await assert.rejects(node.call(`${statuses}`, fn, { nothingDone: [Listed] }), Listed);
+    assert.equal(node.reports[statuses].outcome, want, `${statuses}`);
+  }
+});
+
+test("a code counts only if the service has sent it", async (t) => {
+  const node = await setUp(t);
+  const connect = { name: "ConnectError", code: 3, rawMessage: "no", details: [], metadata: new Headers() };
+  const cases = [
+    [{ ...connect, isWireError: true }, "no_effect"],
+    [{ ...connect, isWireError: false, metadata: new Headers({ "content-type": "application/json" }) }, "unknown"],
+    [{ ...connect, metadata: new Headers({ "content-type": "application/json" }) }, "no_effect"],
+    [connect, "unknown"],
+    [{ code: 7, details: "Received HTTP status code 403", metadata: {} }, "unknown"],
+    [{ code: "permission_denied", meta: { http_error_from_intermediary: "true" } }, "unknown"],
+    [{ code: "UNAVAILABLE" }, "unknown"],
+    [{ response: { status: 429, data: { code: 8, message: "grpc: received message larger than max (9 vs. 4)" } } }, "unknown"],
+  ];
+  for (const [key, [cause, want]] of cases.entries()) {
+    await assert.rejects(node.call(key, () => Promise.reject(new Listed("", { cause })), { nothingDone: [Listed] }), Listed);
+    assert.equal(node.reports[key].outcome, want, JSON.stringify(cause));
+  }
+});
+
+test("a call tells an enclosing command that it may have acted", async (t) => {
+  const node = await setUp(t);
+  const dir = mkdtempSync(join(tmpdir(), "markers-"));
+  t.after(() => delete process.env.EFFECTD_ONCE_CALLS && rmSync(dir, { recursive: true }));
+  const files = ["other", "effectd-once-1"].map((name) => join(dir, name));
+  for (const file of files) writeFileSync(file, "");
+  process.env.EFFECTD_ONCE_CALLS = JSON.stringify([{ name: "a" }, ...files.map((marker) => ({ marker }))]);
+  assert.deepEqual(await node.call("k", () => readdirSync(dir)), ["other"]);
+});
