@@ -73,7 +73,7 @@ def test_exception_passes_through(fake, error, want):
         (ValueError, json.JSONDecodeError("", "", 0), "unknown"),
         (RuntimeError, caused_by(ExceptionGroup("", [KeyError(), TimeoutError()])), "unknown"),
         (GatewayTimeout, GatewayTimeout(), "unknown"),
-        ((), caused_by(TimeoutError(), effectd.NothingDone), "no_effect"),
+        ((), caused_by(TimeoutError(), effectd.NothingDone), "unknown"),
     ],
 )
 def test_listed_class_does_not_cover_a_lost_connection(plain, listed, error, want):

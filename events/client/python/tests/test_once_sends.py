@@ -219,16 +219,16 @@ def test_outage_under_multiprocessing(dev, down, method):
     assert len(down.actions) == 8
 
 
-def test_observers_are_installed_only_for_a_connection_error():
+def test_observers_are_installed_only_when_a_function_runs():
     program = """if True:
         import sys
         hooks = ("sys.addaudithook", "sys.monitoring.register_callback")
         sys.addaudithook(lambda event, _: event in hooks and print(event))
         import effectd, httpx
-        effectd.once("a", "k", nothing_done=[ValueError, httpx.HTTPStatusError])(lambda: None)
-        print("listing")
         effectd.once("b", "k", nothing_done=httpx.ConnectError)(lambda: None)
+        print("defined")
+        effectd._once.observers.install()
     """
     source = Path(effectd.__file__).parents[1]
     output = subprocess.check_output([sys.executable, "-c", program], cwd=source, text=True)
-    assert output.split()[:2] == ["listing", "sys.addaudithook"]
+    assert output.split()[:2] == ["defined", "sys.addaudithook"]

@@ -130,7 +130,16 @@ class InProgress(_NotRun, TryLater):
 
 
 class OutcomeUnknown(_NotRun):
-    """An earlier call may have performed the action. Do not use another key."""
+    """A call may have performed the action. Do not use another key.
+
+    `response` is the failed response that this call's function has returned, or else None.
+    """
+
+    __slots__ = ("response",)  # so that it is not pickled
+
+    def __init__(self, message: str, effect: dict[str, Any] | None = None) -> None:
+        super().__init__(message, effect)
+        self.response: Any = None
 
 
 class OutcomeUnknownYet(OutcomeUnknown, TryLater):

@@ -1,15 +1,20 @@
 """What the errors of grpcio and pycurl prove."""
 
+import socketserver
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import grpc
+import h2.config
+import h2.connection
+import h2.events
 import pycurl
 import pytest
 
 import effectd
 from harness import PATIENCE
 from once_harness import load_cases, throw
+from peers import Peer
 from service import Service
 from test_libraries import AppError, call, listable, unwrapped, with_cause, with_context
 from test_once_sends import post
@@ -70,6 +75,39 @@ def test_grpc_response_is_lost(plain, rpc):
     assert outcomes(plain, rpc(stall, 0.2)) == {"unknown"}
     assert outcomes(plain, rpc(lambda _, server: server.stop(0))) == {"unknown"}
     assert outcomes(plain, rpc(lambda *_: bytes(5 << 20))) == {"unknown"}  # too large
+
+
+class Intermediary(socketserver.BaseRequestHandler):
+    """Answers a call with the HTTP status in `fault`, or else resets its stream."""
+
+    def handle(self) -> None:
+        http = h2.connection.H2Connection(h2.config.H2Configuration(client_side=False))
+        http.initiate_connection()
+        while data := self.request.recv(65536):
+            for event in http.receive_data(data):
+                if isinstance(event, h2.events.StreamEnded) and self.server.fault:
+                    http.send_headers(event.stream_id, [(":status", self.server.fault)], True)
+                elif isinstance(event, h2.events.StreamEnded):
+                    http.reset_stream(event.stream_id, 12)  # INADEQUATE_SECURITY
+            self.request.sendall(http.data_to_send())
+
+
+@pytest.mark.parametrize("fault", ["401", "403", None])
+def test_code_that_grpc_makes_up(plain, fault):
+    def send():
+        options = [("grpc.enable_http_proxy", 0)]
+        with grpc.insecure_channel(f"ipv4:127.0.0.1:{proxy.port}", options) as channel:
+            channel.unary_unary("/Bank/Pay")(b"", timeout=PATIENCE)
+
+    with Peer(Intermediary).start() as proxy:
+        proxy.fault = fault
+        assert call(plain, send)[0].code().name in ("UNAUTHENTICATED", "PERMISSION_DENIED")
+        assert outcomes(plain, send) == {"unknown"}
+
+
+def test_code_of_an_interceptor(plain):
+    error = grpc.aio.AioRpcError(grpc.StatusCode.INVALID_ARGUMENT, None, None, "bad receipt")
+    assert outcomes(plain, lambda: throw(error)) == {"unknown"}
 
 
 def with_curl(url, timeout=PATIENCE, handle=None):

@@ -71,7 +71,7 @@ def test_outage(plain: Any, down: Any, library: ModuleType, post: Post) -> None:
         _, report = call(plain, lambda: post(down.url), nothing_done=listed)
         assert report["outcome"] == want, listed
     _, report = call(plain, lambda: post(down.url), with_cause, nothing_done=AppError)
-    assert report["outcome"] == "unknown"  # that listing installs no observers
+    assert report["outcome"] == "unknown"  # that listing names no connection error
 
 
 @pytest.mark.parametrize("is_warm", [False, True])

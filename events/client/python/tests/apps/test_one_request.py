@@ -53,9 +53,8 @@ def test_payment_and_receipt(plain, peer, certificate, use, is_warm, fault):  # 
             mail.start().fault = {"at": "sender", "reply": fault}
         listed = [effectd.NotConnected, smtplib.SMTPException]
         _, report = call(plain, lambda: [pay("pay"), send_mail(mail.port)], nothing_done=listed)
-    is_invisible = is_warm and use in (*HTTPX_CLIENTS, use_aiohttp) and sys.version_info < (3, 12)
     assert len(peer.actions) == 1 + is_warm
-    assert report["outcome"] == ("no_effect" if is_invisible else "unknown")
+    assert report["outcome"] == "unknown"
 
 
 @pytest.mark.parametrize("library", LIBRARIES)

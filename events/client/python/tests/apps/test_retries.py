@@ -37,7 +37,7 @@ def judge(ledger, script, send, **options):
     return report["outcome"]
 
 
-@pytest.mark.parametrize("first", [*(LOSSES if IS_MONITORED else []), 200, 429])
+@pytest.mark.parametrize("first", [*LOSSES, 200, 429])
 @pytest.mark.parametrize("library", LIBRARIES)
 def test_refusal_of_a_second_request(plain, library, first):
     def send(url):
@@ -51,26 +51,17 @@ def test_refusal_of_a_second_request(plain, library, first):
 
     want = "no_effect" if first == 429 and IS_MONITORED else "unknown"
     assert judge(plain, [first, 429], send_twice) == want
-    # Without NotConnected, a success may be a read.
-    want = "unknown" if first in LOSSES else "no_effect"
+    want = "no_effect" if first == 429 else "unknown"
     listed = [stripe.RateLimitError, AppError]
     assert judge(plain, [first, 429], send_twice, nothing_done=listed) == want
 
 
 @pytest.mark.parametrize("first", ["close", 409, 500])
-@pytest.mark.parametrize(
-    ("use", "is_monitored"),
-    [
-        (use_stripe, False),
-        *([(use_stripe, True), (use_async_stripe, True)] if IS_MONITORED else []),
-    ],
-)
-def test_retry_by_stripe(plain, certificate, monkeypatch, use, is_monitored, first):
+@pytest.mark.parametrize("use", [use_stripe, use_async_stripe])
+def test_retry_by_stripe(plain, certificate, use, first):
     def send(url):
         use(url, certificate, PATIENCE)("pay")
 
-    if not is_monitored:  # as before Python 3.12
-        monkeypatch.setattr(responses, "_reads_response", lambda _: False)
     assert judge(plain, [first, 429], send) == "unknown"
     assert judge(plain, [first, 402], send, declined=AppError) == "unknown"
     assert judge(plain, [429], send) == "no_effect"
@@ -97,10 +88,8 @@ def test_error_shows_the_retry_without_observers(plain, monkeypatch, library, fi
     assert judge(plain, [first, 429], lambda url: library(url, PATIENCE, retries=1)) == "unknown"
 
 
-@pytest.mark.parametrize(
-    "options", [{"nothing_done": stripe.RateLimitError}, {"declined": stripe.CardError}]
-)
-def test_class_of_stripe_installs_the_observers(plain, monkeypatch, options):
+@pytest.mark.parametrize("options", [{}, {"declined": stripe.CardError}])
+def test_any_call_installs_the_observers(plain, monkeypatch, options):
     installed = []
     monkeypatch.setattr(observers, "install", lambda: installed.append(True))
     call(plain, lambda: None, **options)
@@ -144,10 +133,7 @@ POSTS = {
 @pytest.mark.parametrize("library", POSTS)
 def test_own_error_after_a_redirect(plain, library, listed):
     def send(url):
-        response = POSTS[library](url)
-        # Before Python 3.12, only the response shows a redirect of these libraries.
-        if IS_MONITORED or library not in ("httpx", "async httpx", "aiohttp"):
-            del response
+        POSTS[library](url)
         raise AppError
 
     assert judge(plain, ["redirect", 429], send, nothing_done=[listed, AppError]) == "unknown"

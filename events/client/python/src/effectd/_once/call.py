@@ -28,6 +28,7 @@ from .._errors import (
     Unreachable,
 )
 from .._http import Reply
+from . import observers
 from .causes import Causes
 from .claim import (
     OUTAGE_TIME,
@@ -39,15 +40,17 @@ from .claim import (
     is_granted,
     is_transient,
 )
+from .command import tell_enclosing_commands
 from .connections import count_remaining
 from .ending import has_running_work, was_interrupted
 from .evidence import Evidence
 from .function import Function
 from .misuse import warn_in_test
 from .node import Node
-from .outcome import Verdict, find_pending
+from .outcome import Verdict
 from .pulse import Pulse
 from .result import ResultType
+from .returned import Failure, find_failure, find_pending
 from .scope import Scope
 
 T_co = TypeVar("T_co", covariant=True)
@@ -159,6 +162,8 @@ class Call:
         for name in then:
             if now[name] != then[name]:
                 raise InvalidRequest(name, "changed before the function could start; pass a copy")
+        observers.install()
+        tell_enclosing_commands()
         self.scope.mark_performed()
         self._outcome = {"outcome": "unknown", "ending": "abandoned"}
         return self._function.run(*self._args, **self._kwargs)
@@ -173,11 +178,26 @@ class Call:
                 f"{self._label}: the function returned a {type(pending[0]).__name__}, which may "
                 "have yet to run, so the outcome is unknown; await or consume it in the function",
             )
+        if failure := find_failure(value, self.scope.replacing_redirect):
+            raise self._record_failure(failure)
         self._outcome = {"outcome": "succeeded"}
         self.scope.forget_sends()
         self.scope.mark_finished()
         self._outcome.update(self._dump(value))
         self._report_by = Deadline(REPORT_TIME)
+
+    def _record_failure(self, failure: Failure) -> OutcomeUnknown:
+        """Return the error for a function that has returned although it failed (invariant O11)."""
+        error = OutcomeUnknown(
+            f"{self._label}: the function {failure.description}, so the outcome is unknown; do not "
+            f"use another key; {self._describe_settlement('unknown')}",
+            self._effect,
+        )
+        error.response = failure.response
+        evidence, module = Evidence(error, None), self._function.run.__module__
+        if not (has_running_work(evidence, self.scope, module) or self.scope.has_unfinished_future):
+            self._outcome["ending"] = "complete"
+        return error
 
     def classify(self, error: Exception) -> None:
         """Take the outcome from an exception of the function itself. May raise NotConnected."""
@@ -194,7 +214,7 @@ class Call:
             if self._verdict.outcome != "unknown":
                 self._outcome = {"outcome": self._verdict.outcome}
                 self.scope.mark_nothing_done()
-            elif not was_interrupted(evidence):
+            elif not (was_interrupted(evidence) or self.scope.has_unfinished_future):
                 self._outcome["ending"] = "complete"
         if self._verdict.doubt:
             self._warn(f"the outcome is unknown, because {self._verdict.doubt}")
@@ -306,6 +326,8 @@ class Call:
             return None
         if not isinstance(finding, Found) or find_pending(finding.value):
             raise self.unknown("check must return None, NotFound, or Found with a finished value")
+        if failure := find_failure(finding.value):
+            raise self.unknown(f"check {failure.description}, which proves nothing")
         body = {"found": True, "outcome": "succeeded", **self._dump(finding.value)}
         reply = self._record_finding("check found it", body)
         if reply.get("advice") == "ask_operator":

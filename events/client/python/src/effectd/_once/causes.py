@@ -6,6 +6,7 @@ import ssl
 from collections.abc import Iterator
 from typing import TypeAlias
 
+from .codes import is_connect_rpc
 from .connections import connection_of
 from .evidence import (
     NOT_CONNECTED,
@@ -108,6 +109,8 @@ def covers_connection_error(kind: type) -> bool:
 
 
 def _is_connection_class(kind: type) -> bool:
+    if is_connect_rpc(kind):
+        return False
     if issubclass(kind, _REJECTED) or kind.__name__ in _CONNECTION_ERRORS:
         return True
     # curl has one class, which counts only for a failure to connect.

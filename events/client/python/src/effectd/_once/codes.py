@@ -1,5 +1,6 @@
 """Translates the codes of RPCs, SMTP and curl to the HTTP statuses that prove the same."""
 
+import re
 import traceback
 from contextlib import suppress
 from enum import Enum
@@ -24,6 +25,13 @@ _RPC = {
     **dict.fromkeys(("unimplemented", "internal", "unavailable", "dataloss"), _DOUBTFUL),
     **dict.fromkeys(("permissiondenied", "unauthenticated"), _UNAUTHORIZED),
 }
+# Only their text shows that grpcio or grpclib has derived these from a reset, a proxy's page or a
+# failed login.
+_GRPC_OWN_MESSAGE = re.compile(
+    "Received (RST_STREAM|http2 header with status|:status)|Stream removed|Getting metadata from"
+)
+# The functions in which connectrpc raises an error that it has received.
+_CONNECT_RECEIVERS = ("_send_request_unary", "handle_end_message", "handle_response_complete")
 _SMTP_SESSION = {"SMTPConnectError", "SMTPHeloError", "SMTPAuthenticationError"}
 _SMTP_MESSAGE = {"SMTPSenderRefused", "SMTPRecipientsRefused", "SMTPDataError"}
 _SMTP_LOGIN_REQUIRED = 530
@@ -44,7 +52,37 @@ def translate_code(error: object) -> int | None:
 
 
 def _translate_grpc(error: Any) -> int:
+    # An error that an interceptor has created lacks the description of the transport.
+    if not error.debug_error_string() or _GRPC_OWN_MESSAGE.search(error.details() or ""):
+        return _DOUBTFUL
     return _GRPC.get(error.code().name, _DOUBTFUL)
+
+
+def is_made_up(error: Any) -> bool:
+    """Report whether the client of Connect, Twirp or grpclib has chosen an error's code itself."""
+    if not isinstance(error, BaseException):
+        return False
+    if is_connect_rpc(type(error)):
+        return not _is_received_by_connect(error)
+    fields = vars(error)
+    if any(base.__name__ == "GRPCError" for base in type(error).__mro__):
+        return bool(_GRPC_OWN_MESSAGE.match(str(fields.get("message"))))
+    meta = fields.get("meta") or fields.get("_meta")
+    return isinstance(meta, dict) and "http_error_from_intermediary" in meta
+
+
+def is_connect_rpc(kind: type) -> bool:
+    """Every error of the Connect protocol is a ConnectError, not only a failure to connect."""
+    return any(base.__module__.startswith(("connectrpc", "connecpy")) for base in kind.__mro__)
+
+
+def _is_received_by_connect(error: BaseException) -> bool:
+    """The error has no mark for this, so the place that has raised it must tell."""
+    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+    if not frames or frames[-1].f_code.co_name not in _CONNECT_RECEIVERS:
+        return False
+    # A reset stream is the cause of the error, or the receiver's argument `error`.
+    return error.__cause__ is None and not isinstance(frames[-1].f_locals.get("error"), Exception)
 
 
 def translate_rpc_code(code: object) -> int | None:

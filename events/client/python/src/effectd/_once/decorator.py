@@ -42,9 +42,10 @@ def once(
         declined      exception classes for a final refusal, which changes the idempotency key
         ignore        parameters that are not part of the action, such as a connection
 
-    Returning is a success, whatever the value. Exceptions pass through, and leave the outcome
-    unknown. After NothingDone, Declined or a listed class, the next call runs the function again,
-    but a listed class never covers a timeout, a lost connection or a server's error.
+    Returning is a success, except that an HTTP response that is not 2xx raises OutcomeUnknown.
+    Exceptions pass through, and leave the outcome unknown. After NothingDone, Declined or a listed
+    class, the next call runs the function again, unless a timeout, a lost connection, a server's
+    error or another request shows that the service may have acted.
 
     With NotConnected in `nothing_done`, a call that was seen to fail to connect, and to send
     nothing, raises NotConnected. By listing `NotConnected`, you state that the function makes one

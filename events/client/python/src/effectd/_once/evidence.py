@@ -14,7 +14,15 @@ from inspect import getattr_static
 from types import FrameType
 from typing import Any
 
-from .codes import follows_refused_hello, read_smtp_replies, translate_code, translate_rpc_code
+from .._errors import Declined, NothingDone
+from .codes import (
+    follows_refused_hello,
+    is_connect_rpc,
+    is_made_up,
+    read_smtp_replies,
+    translate_code,
+    translate_rpc_code,
+)
 
 # `once` refuses a listed class with such a name, so additions belong in _DOUBTFUL.
 INTERRUPTED = re.compile(
@@ -63,6 +71,7 @@ _HISTORY_KEEPERS = frozenset(
 _REDIRECTORS = frozenset(
     {"SessionRedirectMixin.resolve_redirects", "HTTPRedirectHandler.http_error_302"}
 )
+_OVERSIZED = "message larger than max"  # a gRPC gateway answers 429 for such a response
 _MAX_BODY = 64 * 1024  # bytes
 
 
@@ -144,8 +153,8 @@ def _find_causes(link: object, is_connecting: bool) -> Iterator[tuple[object, bo
 
 
 def _is_not_connected(link: object) -> bool:
-    if _read_rpc_statuses(link):
-        return False  # every error of connectrpc is a ConnectError
+    if is_connect_rpc(type(link)) or _read_rpc_statuses(link):
+        return False
     return isinstance(link, ConnectionRefusedError) or bool(
         NOT_CONNECTED.fullmatch(type(link).__name__)
     )
@@ -158,11 +167,21 @@ def _is_doubtful(link: object) -> bool:
     if f"{kind.__module__}.{kind.__name__}" in _UNREADABLE:
         return True
     names = [base.__name__ for base in kind.__mro__] + _read_texts(link, "name", "type")
-    if any(map(_DOUBTFUL.search, names)):
+    # A subclass of these has the application's name, which shows nothing.
+    if not isinstance(link, NothingDone | Declined) and any(map(_DOUBTFUL.search, names)):
+        return True
+    if is_made_up(link) or _is_oversized(link):
         return True
     if any(code in _DOUBTFUL_CODES for code in _read_texts(link, "code", "type")):
         return True
     return not all(map(is_refusal, _read_statuses(link)))
+
+
+def _is_oversized(link: object) -> bool:
+    content = _read(_read(link, "response"), "_content")
+    if isinstance(content, bytes) and _OVERSIZED.encode() in content:
+        return True
+    return any(isinstance(text, str) and _OVERSIZED in text for text in _read(link, "args") or ())
 
 
 def is_refusal(status: int) -> bool:
@@ -182,10 +201,10 @@ def _is_later_try(frame: FrameType) -> bool:
     if frame.f_code.co_name == "_send_request" and "operation_model" in frame.f_locals:  # botocore
         attempts = frame.f_locals.get("attempts")
         return isinstance(attempts, int) and attempts > 1
-    return follows_redirect(frame)
+    return _follows_redirect(frame)
 
 
-def follows_redirect(frame: FrameType) -> bool:
+def _follows_redirect(frame: FrameType) -> bool:
     match frame.f_code.co_name:
         case "resolve_redirects" | "http_error_302":  # requests and urllib
             return is_method(frame, _REDIRECTORS)

@@ -16,7 +16,7 @@ from itertools import islice
 from types import CodeType, FrameType
 from typing import Any
 
-from . import connections, responses
+from . import connections, responses, wrappers
 from .evidence import package_of
 from .scope import active, adopt, current_scope, find_callers
 
@@ -24,8 +24,15 @@ _FREE_TOOL_IDS = (4, 3)  # the others are meant for debuggers, coverage, profile
 _LOOKUP_DEPTH = 4  # frames, from a future's constructor up to the lookup of asyncio
 
 
-@functools.cache
 def install() -> None:
+    """Prepare for a function that is about to run."""
+    _install_hooks()
+    if not connections.is_monitored:
+        wrappers.wrap_imported()
+
+
+@functools.cache
+def _install_hooks() -> None:
     sys.addaudithook(_audit)
     _observe_delegation()
     if sys.version_info >= (3, 12):
@@ -102,7 +109,6 @@ def _audit(event: str, args: tuple[Any, ...]) -> None:
     if event in {"http.client.send", "smtplib.send"}:
         sender = sys._getframe(1)
         _mark_sent(sender, bool(active) and connections.begins_request(sender, args[1]))
-        responses.inspect_previous_try()
     elif event in {
         "http.client.connect",
         "smtplib.connect",
@@ -113,7 +119,8 @@ def _audit(event: str, args: tuple[Any, ...]) -> None:
         _watch(caller, connections.AUDITED)
         if event == "socket.connect":
             connections.on_socket(caller, args[0])
-        responses.inspect_previous_try()
+            if active and not connections.is_monitored:  # the function may have imported a library
+                wrappers.wrap_imported()
     elif event in {"subprocess.Popen", "os.system", "os.posix_spawn", "os.fork"}:
         # SDKs run programs such as uname before a request. A later one may be a fallback.
         for scope in find_callers():
@@ -128,6 +135,7 @@ def _mark_sent(sender: FrameType, begins_request: bool = True) -> None:
             scope.mark_sent(is_delegated=not current_scope())
             if begins_request:
                 scope.count_request(sender.f_locals.get("self"))
+                scope.mails += package_of(sender) == "smtplib"
 
 
 def _watch_httpcore(frame: FrameType) -> None:

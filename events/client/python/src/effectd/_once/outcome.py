@@ -1,17 +1,13 @@
-"""Decides what a function's exception or value proves (invariant O2)."""
+"""Decides what a function's exception proves (invariant O2)."""
 
-import dataclasses
-import inspect
-from collections import deque
-from collections.abc import AsyncGenerator, Generator, Iterable
-from concurrent.futures import Future
+from collections.abc import Iterable
 from concurrent.futures import TimeoutError as FutureTimeout
-from typing import Any, NamedTuple, TypeAlias
+from typing import NamedTuple, TypeAlias
 
 import httpx
 
 from .._errors import Declined, InvalidType, NotConnected, NothingDone
-from . import observers, responses
+from . import responses
 from .causes import Causes, covers_connection_error, may_wrap_connection_error
 from .evidence import INTERRUPTED, NOT_CONNECTED, Evidence, package_of
 from .scope import Scope
@@ -28,25 +24,29 @@ _INCONCLUSIVE = (
     httpx.RemoteProtocolError,
 )
 _NOT_FINAL = {401, 403, 429}  # the service has not considered the action
-_LAZY = (Generator, AsyncGenerator, Future, map, filter)
 
 
 class Verdict(NamedTuple):
     outcome: str
     is_not_connected: bool = False
-    doubt: str = ""  # why a listed error does not count
+    doubt: str = ""  # why a claim or a listed error does not count
 
 
 _SENT = Verdict("unknown", doubt="the function had already sent something, or opened a connection")
 _SEVERAL = Verdict("unknown", doubt="the function had also made another request or connection")
 _OPEN = Verdict("unknown", doubt="an earlier request got no response, or an inconclusive one")
+_WRITE = Verdict(
+    "unknown", doubt="the function had made another request, which the service may have accepted"
+)
+_CONTRADICTED = Verdict("unknown", doubt="an error behind it shows that the service may have acted")
+_UNJUDGED = Verdict("unknown", doubt="its status shows that the service has not judged the action")
 _DELEGATED = Verdict(
     "unknown", doubt="another thread or process may have sent something for the function"
 )
 _UNLISTED = Verdict(
     "unknown",
-    doubt="a failure to connect can follow a try that acted; to have the function's sends "
-    "observed, list effectd.NotConnected in nothing_done",
+    doubt="a failure to connect can follow a try that acted; if the function makes one request, "
+    "list effectd.NotConnected in nothing_done",
 )
 _UNWATCHED = Verdict(
     "unknown",
@@ -65,19 +65,15 @@ class ErrorRules:
         self._declined = _check_classes("declined", declined)
         if NotConnected in self._declined:
             raise InvalidType("declined", "NotConnected is not a decline; list it in nothing_done")
-        self._is_observed = self.lists_not_connected or any(
+        self._trusts_connection_errors = self.lists_not_connected or any(
             covers_connection_error(kind) or responses.hides_retries(kind)
             for kind in listed + self._declined
         )
-        if self._is_observed:
-            observers.install()
 
     def judge(self, error: Exception, evidence: Evidence, causes: Causes, scope: Scope) -> Verdict:
         """Return the outcome that `error` proves."""
-        if isinstance(error, Declined):
-            return Verdict("failed")
-        if isinstance(error, NothingDone):
-            return Verdict("no_effect")
+        if isinstance(error, Declined | NothingDone):
+            return self._judge_claim(error, evidence, causes, scope)
         outcome = self._judge_class(error, evidence)
         if outcome == "unknown":
             depends_on_sends = self.lists_not_connected and causes.has_connection_error
@@ -91,7 +87,7 @@ class ErrorRules:
             return _DELEGATED
         if self.lists_not_connected and causes.are_watched_failures(scope):
             return Verdict("no_effect", is_not_connected=True)
-        if not self._is_observed and responses.comes_from_transport(evidence):
+        if not self._trusts_connection_errors and responses.comes_from_transport(evidence):
             return _UNLISTED
         if causes.has_unwatched_connection(scope):
             return _UNWATCHED
@@ -99,17 +95,30 @@ class ErrorRules:
             return _UNWATCHED
         return Verdict(outcome)
 
+    def _judge_claim(
+        self, error: Exception, evidence: Evidence, causes: Causes, scope: Scope
+    ) -> Verdict:
+        """The function's own statement needs no observation, but must not contradict one."""
+        if evidence.may_have_acted:
+            return _CONTRADICTED
+        if isinstance(error, Declined) and evidence.statuses & _NOT_FINAL:
+            return _UNJUDGED
+        if causes.has_connection_error and (scope.has_sent or scope.may_have_sent):
+            return _SENT
+        outcome = "failed" if isinstance(error, Declined) else "no_effect"
+        return self._judge_response(outcome, evidence, scope)
+
     def _judge_response(self, outcome: str, evidence: Evidence, scope: Scope) -> Verdict:
         if outcome == "unknown":
             return Verdict(outcome)
         if scope.has_open_request:
             return _OPEN
-        if self.lists_not_connected and scope.has_unfinished_future:
+        if scope.has_unfinished_future:
             return _DELEGATED
         # The refusal of a receipt proves nothing about the payment before it.
         if self.lists_not_connected and responses.has_other_request(evidence, scope):
             return _SEVERAL
-        return Verdict(outcome)
+        return _WRITE if responses.has_other_write(evidence, scope) else Verdict(outcome)
 
     def _judge_class(self, error: Exception, evidence: Evidence) -> str:
         # A listed class may also cover, or wrap, a timeout or a server's error.
@@ -140,23 +149,3 @@ def _covers_inconclusive(kind: type) -> bool:
     if package_of(kind) == "httpx":  # a fork has its own classes
         kind = getattr(httpx, kind.__name__, kind)
     return any(issubclass(error, kind) for error in _INCONCLUSIVE)
-
-
-def find_pending(value: object) -> list[object]:
-    """Return the parts of `value` that may have yet to run, such as the coroutines in a list."""
-    pending: list[object] = []
-    seen = set()
-    parts: list[Any] = [value]
-    for part in parts:
-        if id(part) in seen:
-            continue
-        seen.add(id(part))
-        if inspect.isawaitable(part) or isinstance(part, _LAZY):
-            pending.append(part)
-        elif isinstance(part, dict):
-            parts.extend((*part, *part.values()))
-        elif isinstance(part, list | tuple | set | frozenset | deque):
-            parts.extend(part)
-        elif dataclasses.is_dataclass(type(part)):
-            parts.extend(getattr(part, field.name, None) for field in dataclasses.fields(part))
-    return pending

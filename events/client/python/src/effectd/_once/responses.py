@@ -1,25 +1,20 @@
 """Notices a request that may have acted, although a retry then hides its failure (invariant O2).
 
-These hooks run inside foreign code. They keep a flag and a count, and read only the status.
+These hooks run inside foreign code. They keep flags and counts, and read only the status, and a
+request's method and path.
 """
 
+import re
 import sys
 import traceback
 from contextlib import suppress
+from itertools import islice
 from types import CodeType, FrameType
 from typing import Any
 
 from . import connections
-from .evidence import (
-    NOT_CONNECTED,
-    Evidence,
-    follows_redirect,
-    frames_of,
-    is_method,
-    is_refusal,
-    package_of,
-)
-from .scope import Scope, current_scope, find_callers
+from .evidence import Evidence, frames_of, is_method, is_refusal, package_of
+from .scope import Scope, active, current_scope, find_callers
 
 _PACKAGES = ("http", "urllib3", "httpcore", "aiohttp", "smtplib")
 # These identify httpcore and aiohttp under another name.
@@ -49,6 +44,10 @@ READERS = STATUS_READERS | {
 # The caller stops reading, a pool chooses another connection, or a mail is refused.
 _HARMLESS = ("GeneratorExit", "ConnectionNotAvailable", "SMTPDataError")
 
+_READ_METHODS = ("GET", "HEAD", "OPTIONS", "CONNECT")
+_TOKEN_PATH = re.compile(r"[^?]*[/_]token/?(\?|$)")  # at which an SDK renews its OAuth token
+_REQUEST_DEPTH = 8  # frames, from a reader up to one that has the request
+
 
 def hides_retries(kind: type) -> bool:
     """Report whether `kind` belongs to an SDK whose errors do not show its earlier tries."""
@@ -73,6 +72,16 @@ def has_other_request(evidence: Evidence, scope: Scope) -> bool:
     return any(map(_has_reused_connection, evidence.links))
 
 
+def has_other_write(evidence: Evidence, scope: Scope) -> bool:
+    """Report whether the service may have accepted a write that the error cannot be about.
+
+    A lone one can be refused in its body. The replies to mails are not observed, so all count.
+    """
+    if scope.writes and evidence.statuses:
+        return True
+    return scope.writes + scope.mails > (0 if scope.has_other_refusal else 1)
+
+
 def _has_reused_connection(error: Any) -> bool:
     """Without `sys.monitoring`, only its response shows that httpx has used a connection before."""
     with suppress(Exception):  # a property of a foreign class can raise
@@ -82,19 +91,58 @@ def _has_reused_connection(error: Any) -> bool:
 
 
 def on_return(_code: CodeType, _offset: int, value: object) -> None:
-    reader = sys._getframe(1)
-    if not _reads_response(reader):
+    on_response(sys._getframe(1), value)
+
+
+def on_response(reader: FrameType, response: object) -> None:
+    status, scopes = _read_status(response), find_callers()
+    if status < 200 or not scopes or not _reads_response(reader):
         return
-    if _is_inconclusive(value):
-        _mark_open_request()
+    is_write = _is_write(reader)
     # In another package, or without the context, the request may not have been counted.
-    elif is_refusal(_read_status(value)) and package_of(reader) in _PACKAGES and current_scope():
-        for scope in find_callers():
-            scope.refusals += 1
+    is_counted = package_of(reader) in _PACKAGES and current_scope()
+    for scope in scopes:
+        scope.mark_sent(is_delegated=not current_scope())  # a wrapper has not seen it leave
+        if is_refusal(status):
+            scope.refusals += bool(is_counted)
+            scope.has_other_refusal |= is_write or scope.writes + scope.mails > 0
+        elif is_write and status < 300:
+            scope.writes += 1
+            scope.replacing_redirect = 0
+        elif is_write and status in (301, 302) and current_scope():
+            scope.replacing_redirect = status
+    if status >= 300 and not is_refusal(status):
+        _mark_open_request()
+
+
+def _is_write(reader: FrameType) -> bool:
+    """Report whether a request can change something. One that cannot be examined can."""
+    with suppress(Exception):
+        method, path = _find_request(reader)
+        return method.upper() not in _READ_METHODS and not _TOKEN_PATH.match(path)
+    return True
+
+
+def _find_request(reader: FrameType) -> tuple[str, str]:
+    """Return the method, and the path if it is known."""
+    owner = reader.f_locals["self"]
+    if hasattr(owner, "request_info"):  # aiohttp
+        return owner.method, owner.url.path
+    callers = [frame for frame, _ in islice(traceback.walk_stack(reader), _REQUEST_DEPTH)]
+    if not hasattr(owner, "_method"):  # httpcore
+        request = next(f.f_locals["request"] for f in callers if "request" in f.f_locals)
+        return request.method.decode(), request.url.target.decode()
+    for frame in callers:
+        match package_of(frame), frame.f_code.co_name:
+            case "urllib3", "_make_request":
+                return owner._method, frame.f_locals["url"]
+            case "urllib", "do_open":
+                return owner._method, frame.f_locals["req"].selector
+    return owner._method, ""
 
 
 def on_failure(reader: FrameType, error: BaseException) -> None:
-    if type(error).__name__ not in _HARMLESS and _reads_response(reader):
+    if active and type(error).__name__ not in _HARMLESS and _reads_response(reader):
         _mark_open_request()
 
 
@@ -105,37 +153,13 @@ def _reads_response(reader: FrameType) -> bool:
     return not connections.is_tunneling(reader)
 
 
-def inspect_previous_try() -> None:
-    """Without `sys.monitoring`, only the stack shows a redirect, or how Stripe's last try ended."""
-    if not find_callers():
-        return
-    for frame, _ in traceback.walk_stack(sys._getframe()):
-        if follows_redirect(frame):
-            _mark_open_request()
-        if frame.f_code.co_name == "_request_with_retries_internal":
-            response, error = map(frame.f_locals.get, ("response", "connection_error"))
-            if _is_inconclusive(response) or _is_loss(error):
-                _mark_open_request()
-
-
-def _is_loss(error: object) -> bool:
-    return isinstance(error, Exception) and not any(
-        NOT_CONNECTED.fullmatch(type(link).__name__)
-        for link in Evidence(error, sys.exc_info()[1]).links
-    )
-
-
-def _is_inconclusive(response: object) -> bool:
-    status = _read_status(response)
-    return status >= 300 and not is_refusal(status)
-
-
 def _read_status(response: object) -> int:
-    """In the tuples of http.client and Stripe, the status is the second item."""
+    """In the tuple of http.client, the status is the second item."""
     status = response[1] if isinstance(response, tuple) else getattr(response, "status", None)
     return status if isinstance(status, int) else 0
 
 
 def _mark_open_request() -> None:
     for scope in find_callers():
+        scope.mark_sent(is_delegated=not current_scope())
         scope.has_open_request = True

@@ -53,6 +53,12 @@ class Scope:
         self.may_have_sent = False  # from a process, or a thread without the context
         self.requests = 0  # a new connection stands for its first request
         self.refusals = 0  # the requests that were seen to be refused
+        self.writes = 0  # the HTTP requests, other than reads, that got a 2xx
+        self.mails = 0
+        self.has_other_refusal = False  # of a write, or of a read after a write or a mail
+        # The 301 or 302 that a write got, unless a later one was accepted. Clients follow these
+        # with a GET.
+        self.replacing_redirect = 0
         self.unused: set[int] = set()  # the `id` of each counted connection without a request
         # The tries that are undecided, by the frame that opens the connection, or else by the
         # instruction that connects the socket.
@@ -123,7 +129,8 @@ class Scope:
 
     def forget_sends(self) -> None:
         self.has_sent = self.has_tried = self.may_have_sent = self.has_open_request = False
-        self.requests = self.refusals = 0
+        self.requests = self.refusals = self.writes = self.mails = self.replacing_redirect = 0
+        self.has_other_refusal = False
         self.unused.clear()
         self.attempts.clear()
 
