@@ -131,6 +131,7 @@ func TestUndecodableResponseProvesNothing(t *testing.T) {
 		"not protobuf":            proto.Unmarshal([]byte{0xff}, new(wrapperspb.StringValue)),
 		"not gzip":                notGzip,
 		"too large":               tooLarge,
+		"stripe-go":               errors.New("Couldn't deserialize JSON (response status: 200, body sample: '<p>')"),
 	} {
 		wantOutcomeOf(t, name, fmt.Errorf("%w: %w", ErrNothingDone, err), "unknown")
 	}

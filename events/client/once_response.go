@@ -79,9 +79,10 @@ func (s responseSearch) visitStruct(v reflect.Value) *responseError {
 	if failure, isResponse := judgeResponse(v); isResponse || v.Type() == reflect.TypeFor[http.Request]() {
 		return failure
 	}
+	isOpaque := hasOwnEncoding(reflect.PointerTo(v.Type()))
 	for i := range v.NumField() {
 		var failure *responseError
-		if f := v.Type().Field(i); (f.IsExported() || f.Anonymous) && f.Tag.Get("json") != "-" {
+		if f := v.Type().Field(i); !isOpaque && (f.IsExported() || f.Anonymous) && f.Tag.Get("json") != "-" {
 			failure = s.visit(v.Field(i))
 		} else {
 			failure, _ = judgeResponse(reflect.Indirect(v.Field(i)))

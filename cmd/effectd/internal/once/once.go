@@ -5,7 +5,7 @@
 //	O1  The command line never leaves this process. The ledger gets a digest of it.
 //	O2  A started program is waited for, and its outcome is reported, even after a signal.
 //	O3  A program did nothing only if it did not start, or if it exited with a listed code, left no
-//	    child running, and no nested `effectd once` has started a program.
+//	    child running, and no nested call has started a program or a function.
 //	O4  After a signal, no exit code proves an outcome, because it may come from a signal handler.
 //	O5  After a signal, or with a child still running, the program counts as abandoned, so that no check
 //	    can rule out its action.
