@@ -17,9 +17,11 @@ import (
 // option is used, the URL can be left empty if the node has not started yet.
 func FollowNode(dir string, trust bool) nats.Option {
 	return func(o *nats.Options) error {
-		dialer := &nodeDialer{dir: dir, firstURL: strings.Join(o.Servers, ","), Dialer: net.Dialer{Timeout: o.Timeout}, hasCert: o.TLSCertCB != nil}
+		dialer := &nodeDialer{dir: dir, firstURL: strings.Join(o.Servers, ","), Dialer: net.Dialer{Timeout: o.Timeout}, hasCert: o.TLSCertCB != nil, options: o}
 		if trust {
 			dialer.tls = &tls.Config{MinVersion: tls.VersionTLS12}
+		}
+		if trust && asksForTLS(o) {
 			o.TLSConfig = dialer.tls
 		}
 		o.CustomDialer = dialer
@@ -30,6 +32,7 @@ func FollowNode(dir string, trust bool) nats.Option {
 // A nodeDialer dials the node that is currently using a data directory.
 type nodeDialer struct {
 	net.Dialer
+	options  *nats.Options // as later options leave them
 	dir      string
 	firstURL string
 	attempts int
@@ -48,7 +51,7 @@ func (d *nodeDialer) Dial(network, address string) (net.Conn, error) {
 		return nil, err
 	case err != nil:
 		// Dial the original address, because an external NATS server can outlive the node.
-		return d.Dialer.Dial(network, address)
+		return d.connect(network, address)
 	}
 	host := ""
 	// If the URL is unchanged, keep the address that nats.go has chosen among the cluster's
@@ -78,5 +81,5 @@ func (d *nodeDialer) Dial(network, address string) (net.Conn, error) {
 			d.tls.GetClientCertificate = current.GetClientCertificate
 		}
 	}
-	return d.Dialer.Dial(network, address)
+	return d.connect(network, address)
 }
