@@ -488,6 +488,8 @@ type (
 		// Replaces and NoRevert are as in [wire.SubmitRequest]. A replacement overrides Retry and RetryOf.
 		Replaces events.EffectID
 		NoRevert bool
+		// RunPrefix is as in [wire.SubmitRequest].
+		RunPrefix string
 		// ReceivedAt is the ledger time of the first decision, if a direct request is decided again after
 		// [Decision.AwaitsResult].
 		ReceivedAt events.Instant
@@ -503,6 +505,7 @@ type (
 		replaced     *Effect        // likewise, the attempt being replaced
 		ignoresPause bool           // see [Prepare.replace]
 		evaluation   *evaluation    // set by [State.Evaluate]
+		runSearch    *runSearch     // likewise
 	}
 	// Admit consumes the permit of a prepared effect.
 	Admit struct {

@@ -29,13 +29,14 @@ import (
 //
 // request_binding.go has the context, the expiry, required guarantees, the idempotency key and
 // previews. request_evaluation.go validates the payload, and evaluates the contract's expressions
-// and the policy. request_reference.go handles payloads that refer to other effects. See
-// specification sections 3, 6, 13.
+// and the policy. request_reference.go handles payloads that refer to other effects, and
+// request_runs.go the runs that share their steps. See specification sections 3, 6, 13.
 //
 // Replay: Apply reaches [State.taskEndReason], [State.stepKeys], [State.isReadOnly],
 // [Prepare.validate], [Prepare.computeTerms] and nearly all of request_reference.go. The rest only
 // decides new commands or builds views. aggregate/audit rechecks the binding in its prepare.go and
-// reference.go, which need the same change. It does not recheck the ledger's capacity.
+// reference.go, which need the same change. It does not recheck the ledger's capacity, or
+// `run_prefix`, which is not in the log.
 
 // decide creates the effect's binding and evaluates the policy to issue a permit. If Admit is set,
 // it also admits the effect.
@@ -58,6 +59,9 @@ func (c Prepare) decide(tx *draft) *wire.Error {
 		return tx.requireFormat(formatWithReplacements, "replaces")
 	}
 	if refusal := c.checkRunKind(tx); refusal != nil {
+		return refusal
+	}
+	if refusal := c.checkSharedStep(tx); refusal != nil {
 		return refusal
 	}
 	known := tx.s.Causal(c.Tenant, *c.Request.RunID, *c.Request.CausalID)

@@ -54,6 +54,7 @@ type verdict struct {
 //
 // Evaluate is only an optimization: the returned command always produces the same decision as c.
 func (s *State) Evaluate(c Prepare) Prepare {
+	c = c.withRunSearch(s)
 	tx := &draft{s: s}
 	user, known := s.User(c.Actor())
 	op := s.Operation(c.Request.Operation, c.Request.Version)

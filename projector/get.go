@@ -18,6 +18,9 @@ func (q *Queries) get(ctx context.Context, c aggregate.Caller, r wire.GetRequest
 	if refusal := q.awaitMinPosition(ctx, r.MinPosition, r.TimeoutMS); refusal != nil {
 		return nil, refusal
 	}
+	if refusal := q.checkSharedStep(c, r); refusal != nil {
+		return nil, refusal
+	}
 	id, err := q.resolveID(c.Tenant, r)
 	if err != nil {
 		return nil, newUnavailableError(err)
@@ -42,6 +45,19 @@ func (q *Queries) get(ctx context.Context, c aggregate.Caller, r wire.GetRequest
 	timeout := wire.NewError(wire.WaitTimeout, "the effect is still in progress; retry the same request to keep waiting")
 	timeout.Effect = later
 	return nil, timeout
+}
+
+// checkSharedStep returns an error if r has `run_prefix`, and its step belongs to another run.
+func (q *Queries) checkSharedStep(c aggregate.Caller, r wire.GetRequest) *wire.Error {
+	if r.RunPrefix == "" {
+		return nil
+	}
+	state := q.projection.State().Reading()
+	refusal := state.CheckSharedStep(aggregate.SharedStep{Caller: c, RunPrefix: r.RunPrefix, RunID: r.RunID, CausalID: r.CausalID}, q.projection.now(state))
+	if err := state.Unread(); err != nil {
+		return newUnavailableError(err)
+	}
+	return refusal
 }
 
 // resolveID returns the ID of the effect that r identifies, or "" if there is none.

@@ -212,7 +212,8 @@ func (e *Endpoints) prepare(ctx context.Context, c aggregate.Caller, r wire.Prep
 // it refuses the request unless the request repeats an earlier one.
 func (e *Endpoints) buildPrepareCommand(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, admit bool) (aggregate.Prepare, *wire.Error) {
 	cmd := aggregate.Prepare{Caller: c, Request: r.PrepareRequest, RequestSHA256: r.Digest(), Admit: admit, Retry: r.Retry, RetryOf: r.RetryOf,
-		Replaces: r.Replaces, NoRevert: r.NoRevert, TokenID: endpoint.TokenID(ctx), Traceparent: tracecontext.Of(ctx), Tracestate: tracecontext.StateOf(ctx)}
+		Replaces: r.Replaces, NoRevert: r.NoRevert, RunPrefix: r.RunPrefix,
+		TokenID: endpoint.TokenID(ctx), Traceparent: tracecontext.Of(ctx), Tracestate: tracecontext.StateOf(ctx)}
 	if refusal := e.refuseIfFull(cmd); refusal != nil {
 		return cmd, refusal
 	}

@@ -56,6 +56,9 @@ type Request struct {
 	// even if the step has been retried since. If the step is replaceable, the request becomes its next
 	// attempt, and its payload may differ. Repeating it never creates a second replacement.
 	Replaces events.EffectID
+	// RunPrefix refuses the request with "binding_mismatch" if its step belongs to another of your runs
+	// that is named by this prefix and a task's ID. It needs a node of version 0.11.0 or later.
+	RunPrefix string
 
 	// These fields describe where the request came from, and are recorded in the log. Retries must
 	// use the same values.
@@ -66,7 +69,7 @@ type Request struct {
 // toWire converts r to its wire form. It returns [ErrInvalid] for a request that the ledger would
 // refuse regardless of its state.
 func (r *Request) toWire() (wire.SubmitRequest, error) {
-	s := wire.SubmitRequest{Wait: wire.WaitTerminal, Retry: r.Retry, Replaces: r.Replaces, PrepareRequest: wire.PrepareRequest{
+	s := wire.SubmitRequest{Wait: wire.WaitTerminal, Retry: r.Retry, Replaces: r.Replaces, RunPrefix: r.RunPrefix, PrepareRequest: wire.PrepareRequest{
 		TaskID: events.TaskID(r.Task), Operation: events.OperationName(r.Operation), Version: r.Version,
 		SealedContext: wire.SealedContext{RunID: pointerOrNil(events.RunID(r.Run)), CausalID: pointerOrNil(events.CausalID(r.Step)),
 			Service: pointerOrNil(r.Service), Session: pointerOrNil(r.Session), Process: pointerOrNil(r.Process), HostBinding: pointerOrNil(r.HostBinding), Subject: pointerOrNil(r.Subject)},

@@ -255,6 +255,8 @@ type Error struct {
 	Shortfall *events.Shortfall `json:"shortfall,omitzero"`
 	// Mismatch is set on a [BindingMismatch] error if the request differs from its step's.
 	Mismatch *Mismatch `json:"mismatch,omitzero"`
+	// OtherRun is set on a [BindingMismatch] error if the request has `run_prefix`, and its step belongs to that run.
+	OtherRun events.RunID `json:"other_run,omitzero"`
 	// NotReplaced is the open attempt that the refused request was meant to replace. It can still be sent.
 	NotReplaced events.EffectID `json:"not_replaced,omitzero"`
 	// DueTo is [CauseArchive], [CauseNewer] or [CauseStopping] if that is the cause of a

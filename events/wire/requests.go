@@ -98,6 +98,10 @@ type (
 		// NoRevert refuses a replacement whose payload an earlier replacement has superseded. Set it if
 		// Replaces was looked up, and the request may be older than that attempt.
 		NoRevert bool `json:"no_revert,omitzero"`
+		// RunPrefix makes the caller's runs share their steps if they are named by this prefix and a task's ID.
+		// If the step belongs to another of them, the request is refused with [Error.OtherRun]. It is not
+		// part of the request digest.
+		RunPrefix string `json:"run_prefix,omitzero"`
 	}
 	// AdmitRequest admits a prepared effect.
 	AdmitRequest struct {
@@ -118,6 +122,8 @@ type (
 		Wait           string `json:"wait,omitzero"`
 		TimeoutMS      int64  `json:"timeout_ms,omitzero"`
 		MinPosition    string `json:"min_position,omitzero"`
+		// RunPrefix is as in [SubmitRequest], and needs RunID.
+		RunPrefix string `json:"run_prefix,omitzero"`
 	}
 	// A ListRequest lists effects, newest first.
 	ListRequest struct {

@@ -119,7 +119,7 @@ func checkRequiredGuarantees(of *[]events.Guarantee) *Error {
 
 func (r *SubmitRequest) check() *Error {
 	return firstError(r.PrepareRequest.check(), checkWait(r.Wait, r.TimeoutMS), CheckOptionalID("retry_of", r.RetryOf),
-		CheckOptionalID("replaces", r.Replaces))
+		CheckOptionalID("replaces", r.Replaces), CheckOptionalID("run_prefix", r.RunPrefix))
 }
 
 // check validates the effect ID and the binding digest. It does not need to validate the context
@@ -148,8 +148,10 @@ func (r *GetRequest) check() *Error {
 	case names > 1:
 		return FieldError(InvalidRequest, "effect_id", "identify the effect in only one way: by \"effect_id\", \"intent_sha256\" or \"idempotency_key\", "+
 			"or by \"run_id\" together with \"causal_id\"")
+	case r.RunPrefix != "" && r.RunID == "":
+		return FieldError(InvalidRequest, "run_id", "is required with \"run_prefix\"")
 	}
-	return firstError(checkWait(r.Wait, r.TimeoutMS), CheckPosition("min_position", r.MinPosition))
+	return firstError(checkWait(r.Wait, r.TimeoutMS), CheckPosition("min_position", r.MinPosition), CheckOptionalID("run_prefix", r.RunPrefix))
 }
 
 func (r *ListRequest) check() *Error {

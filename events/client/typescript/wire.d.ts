@@ -636,6 +636,7 @@ export interface Error {
   request?: RequestStatus;
   shortfall?: Shortfall;
   mismatch?: Mismatch;
+  other_run?: string;
   not_replaced?: string;
   due_to?: string;
 }
@@ -730,6 +731,7 @@ export interface GetRequest {
   wait?: string;
   timeout_ms?: number;
   min_position?: string;
+  run_prefix?: string;
 }
 
 export type Guarantee = "audit" | "cleanup" | "completion" | "conclusive_absence" | "conditional_write" | "finite_cost" | "idempotency" | "key_enforced" | "precondition" | "precondition_required" | "preview" | "query" | "resubmit_same_key" | "sent_by_node";
@@ -1474,6 +1476,7 @@ export interface SubmitRequest {
   retry_of?: string;
   replaces?: string;
   no_revert?: boolean;
+  run_prefix?: string;
 }
 
 export interface Superseded {
