@@ -41,6 +41,9 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 		p.Directory = contract.MCP.Dir
 	}
 	changes, byPolicy := s.describeEarlierChanges(e, p.Replaces), s.approvalReason(producer, contract, seen)
+	if p.Guarded {
+		byPolicy = joinReasons(guardedCallOf(e).DescribeUnmatchedAsk(), byPolicy)
+	}
 	p.Reason = joinReasons(describeDenial(p), describeDuplicate(p), describeOtherRequests(p), changes, formatExceededLimits(p), describeEarlierCalls(p), byPolicy)
 	if p.Reason == "" {
 		byPolicy = "the current policy allows this effect without approval"

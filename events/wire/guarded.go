@@ -1,6 +1,11 @@
 package wire
 
-import "github.com/effectd/effectd/events"
+import (
+	"strconv"
+	"strings"
+
+	"github.com/effectd/effectd/events"
+)
 
 // These are the operations of `effectd guard`. Only an executor who is given one of them by name may
 // subscribe to its [GuardSubject].
@@ -27,8 +32,25 @@ type GuardedCall struct {
 	Roots []string `json:"roots,omitempty"`
 	// Session identifies the guard's process, which alone can perform the call. If the call repeats one
 	// whose result was lost, " repeats " and that effect's ID follow, because the contracts that ledgers
-	// have stored allow no further member.
+	// have stored allow no further member. Otherwise [UnmatchedAskMark] and a name can follow.
 	Session string `json:"session"`
+}
+
+// UnmatchedAskMark precedes a name in --ask that no guarded server has, in [GuardedCall.Session].
+const UnmatchedAskMark = " has unmatched --ask "
+
+// DescribeUnmatchedAsk returns why the call needs approval if its session has an [UnmatchedAskMark], and
+// otherwise "".
+func (c GuardedCall) DescribeUnmatchedAsk() string {
+	_, name, isUnmatched := strings.Cut(c.Session, UnmatchedAskMark)
+	if !isUnmatched {
+		return ""
+	}
+	if name == "" || strings.Contains(name, " ") {
+		name = strconv.Quote(name)
+	}
+	return "--ask " + name + " names no tool that a guarded server has listed, so every write needs approval until you correct " +
+		"that name in the client's configuration, or start the server that has the tool"
 }
 
 // GuardSubject returns the subject on which the guard that has admitted an effect receives it.

@@ -31,7 +31,7 @@ type GuardCmd struct {
 	TrustHints bool           `help:"Treat every tool that its server describes as read-only as a read."`
 	ReadOnly   []string       `placeholder:"TOOL" help:"Tools that change nothing. Their calls pass, and are not logged. A name may contain *."`
 	Allow      []string       `placeholder:"TOOL" help:"Writes that need no approval. They are still logged, and performed at most once."`
-	Ask        []string       `placeholder:"TOOL" help:"Tools that need approval even if --allow matches them."`
+	Ask        []string       `placeholder:"TOOL" help:"Tools that need approval even if --allow matches them. While no guarded server has a tool of this name, every write needs approval."`
 	ErrorsFail []string       `placeholder:"TOOL" help:"Tools whose errors prove that the call failed."`
 	Hold       *time.Duration `placeholder:"50s" help:"How long a write's call stays open for the approval and the result. The default is 50s, but returns the link at once if the approval page cannot be shown."`
 	Data       string         `group:"where" env:"EFFECTD_DATA" placeholder:"DIR" help:"Data directory (default: effectd in $$XDG_STATE_HOME or ~/.local/state)."`
@@ -120,7 +120,7 @@ func (c *GuardCmd) relay(e *cli.Env, server upstream.Server, origin string) erro
 	}
 	err = guard.Run(ctx, guard.Config{Name: c.Name, Directory: directory, URL: origin, Hold: c.Hold, OnIdle: e.FreeMemory, Warn: e.Note,
 		Choices: c.choices(), CountUnread: countUnread,
-		Server: server, Ledger: ledger, Approver: local.Approver{Node: ledger.Node}}, e.In, e.Out)
+		Server: server, Ledger: ledger, Tools: ledger, Approver: local.Approver{Node: ledger.Node}}, e.In, e.Out)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		e.Note("effectd guard: the server %s ended: %v", c.Name, exit)
 		return cli.ExitStatus(max(exit.ExitCode(), 1))

@@ -212,7 +212,7 @@ func (run *guardRun) printNotes(p *cli.Page) {
 		p.Line("To let reads pass, add --trust-hints, which relies on each server's own description, or --read-only TOOL.")
 	}
 	if hasAsk {
-		p.Line("Check the names in --ask against each server's tools: a misspelled tool stays allowed.")
+		p.Line("While a name in --ask is not a tool of any guarded server that has started, every write will need your approval.")
 	}
 	p.Line("The arguments of every write enter the log in " + strings.Join(run.ledgers(), " or ") + ". Command lines, environments and headers do not.")
 	p.Line("Guard prevents mistakes. It does not confine an agent that has a shell or can edit its configuration.")

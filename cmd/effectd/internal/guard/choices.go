@@ -1,8 +1,6 @@
 package guard
 
 import (
-	"maps"
-	"path"
 	"slices"
 	"strings"
 )
@@ -25,35 +23,23 @@ func (g *guard) isAllowed(tool string) bool {
 // countsAsRead reports whether calls of the tool pass. Ask overrides a hint or ReadOnly only with the
 // tool's full name, so that "files/*" concerns only a server's writes.
 func (g *guard) countsAsRead(tool string, isHinted bool) bool {
-	for _, pattern := range g.Ask {
-		if !strings.Contains(path.Base(pattern), "*") && g.isListed([]string{pattern}, tool) {
-			return false
-		}
-	}
-	return isHinted || g.isListed(g.ReadOnly, tool)
-}
-
-// warnOfUnmatchedAsk reports the patterns in Ask that name none of the catalog's tools.
-func (g *guard) warnOfUnmatchedAsk() {
-	tools := slices.Sorted(maps.Keys(g.catalog.tools))
-	for _, pattern := range g.Ask {
-		if !slices.ContainsFunc(tools, func(tool string) bool { return g.isListed([]string{pattern}, tool) }) {
-			g.Warn("effectd guard: --ask %s matches no tool of %s, which has %s", pattern, g.Name, strings.Join(tools, ", "))
-		}
-	}
+	return (isHinted || g.isListed(g.ReadOnly, tool)) && !g.isAskedByName(tool)
 }
 
 // isListed reports whether one of the patterns names the tool.
 func (g *guard) isListed(patterns []string, tool string) bool {
-	return slices.ContainsFunc(patterns, func(pattern string) bool {
-		if own, ok := strings.CutPrefix(pattern, g.Name+"/"); ok {
-			return Matches(own, tool)
-		}
-		if server, rest, ok := strings.Cut(pattern, "/"); ok && Matches(server, g.Name) {
-			return Matches(rest, tool)
-		}
-		return Matches(pattern, tool)
-	})
+	return slices.ContainsFunc(patterns, func(pattern string) bool { return namesTool(pattern, g.Name, tool) })
+}
+
+// namesTool reports whether a pattern names a tool of a server.
+func namesTool(pattern, server, tool string) bool {
+	if own, ok := strings.CutPrefix(pattern, server+"/"); ok {
+		return Matches(own, tool)
+	}
+	if servers, rest, ok := strings.Cut(pattern, "/"); ok && Matches(servers, server) {
+		return Matches(rest, tool)
+	}
+	return Matches(pattern, tool)
 }
 
 // Matches reports whether a name matches a pattern, in which * stands for any text.

@@ -13,11 +13,12 @@ func TestAskOverridesOtherChoices(t *testing.T) {
 		var warning string
 		g := &guard{Config: Config{Name: "files", Choices: Choices{Allow: []string{"*"}, ReadOnly: []string{"g*"}, Ask: []string{ask}}}}
 		g.Warn = func(format string, args ...any) { warning = fmt.Sprintf(format, args...) }
-		g.catalog.tools = map[string]tool{"get": {isRead: true}}
+		g.Tools, g.catalog = &fakeToolRecord{}, newCatalog()
+		g.catalog.add(listing{tools: map[string]tool{"get": {isRead: true}}, hasFirst: true, hasLast: true})
 		if g.isAllowed("get") != want.isAllowed || g.isRead("get") != want.isRead {
 			t.Errorf("--ask %s: allowed, read = %t, %t, want %+v", ask, g.isAllowed("get"), g.isRead("get"), want)
 		}
-		if g.warnOfUnmatchedAsk(); strings.Contains(warning, ask) != want.isAllowed {
+		if g.recordTools(); strings.Contains(warning, ask) != want.isAllowed {
 			t.Errorf("--ask %s: warning = %q, want one only if it matches no tool", ask, warning)
 		}
 	}

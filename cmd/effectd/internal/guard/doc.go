@@ -22,4 +22,6 @@
 //	G8  A write is durably marked as undelivered before it is sent. While it has the mark, the same call
 //	    needs approval. The mark ends only if the write was not done, or if its result or that of an
 //	    approved repeat was written to a client that had neither left nor canceled the call.
+//	G9  No write is allowed while a full name in Ask is neither a tool of this server's latest listing,
+//	    nor a recorded tool of another guarded server.
 package guard

@@ -32,6 +32,7 @@ type Config struct {
 
 	Server   upstream.Server
 	Ledger   Ledger
+	Tools    ToolRecord
 	Approver Approver
 	// CountUnread, if set, returns a lower bound on the bytes of the output that the client has not read.
 	CountUnread func() int
@@ -65,6 +66,8 @@ type guard struct {
 	written   int64             // bytes, under outMu
 	delivered []deliveredResult // oldest first; only the jobs of toClient use it
 
+	recordMu sync.Mutex // orders the calls of the ToolRecord; it is taken before mu
+
 	mu        sync.Mutex
 	forwarded map[idKey]forwardedRequest // the client's requests that the server has to answer
 	calls     map[idKey]*call            // the client's requests that the guard has to answer
@@ -94,7 +97,7 @@ func Run(ctx context.Context, c Config, in io.Reader, out io.Writer) (err error)
 	g := &guard{Config: c, session: rand.Text(), ctx: sending, out: out, serverGone: make(chan struct{}),
 		forwarded: map[idKey]forwardedRequest{}, calls: map[idKey]*call{}, own: map[idKey]chan response{}, writes: map[string]*write{},
 		answered: map[idKey]*answeredCall{},
-		sent:     map[string]sentStep{}, accepted: map[sameCall]time.Time{}, catalog: catalog{tools: map[string]tool{}}, roots: roots{requests: map[idKey]bool{}}}
+		sent:     map[string]sentStep{}, accepted: map[sameCall]time.Time{}, catalog: newCatalog(), roots: roots{requests: map[idKey]bool{}}}
 	g.idle = time.AfterFunc(idleDelay, c.OnIdle)
 	defer g.idle.Stop()
 	var serverErr error
@@ -147,6 +150,7 @@ func (g *guard) readServer() error {
 		if m.Failure != nil {
 			g.handleFailure(m.Failure)
 		} else if line, passes := g.handleServerLine(m.Text); passes {
+			g.recordTools()
 			_, _ = g.writeToClient(line) // a slow client slows the server, as it would without a guard
 		}
 	}

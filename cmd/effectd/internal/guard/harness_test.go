@@ -51,13 +51,17 @@ type fakeEffect struct {
 
 // inWorld runs a test in which "look" is a read by its hint, "put" is allowed, and "pay" needs approval.
 func inWorld(t *testing.T, f func(*world)) {
+	inWorldWith(t, Choices{TrustHints: true, Allow: []string{"put*"}, ErrorsFail: []string{"shop/put_safe"}}, &fakeToolRecord{}, f)
+}
+
+func inWorldWith(t *testing.T, choices Choices, record ToolRecord, f func(*world)) {
 	tiertest.Bubble(t, func(t *testing.T) {
 		in, client := io.Pipe()
 		w := &world{T: t, in: client, fromServer: make(chan upstream.Message, 100), closed: make(chan struct{}), effects: map[string]*fakeEffect{},
 			marks: map[events.EffectID]sameCall{}, onPrepare: func() {},
 			hasDesktop: true, tools: `{"name":"look","annotations":{"readOnlyHint":true}},{"name":"put"},{"name":"pay"}`}
 		done := inBackground(func() {
-			Run(t.Context(), Config{Name: "shop", Choices: Choices{TrustHints: true, Allow: []string{"put*"}, ErrorsFail: []string{"shop/put_safe"}},
+			Run(t.Context(), Config{Name: "shop", Choices: choices, Tools: record, Warn: t.Logf,
 				Server: w, Ledger: w, Approver: w, OnIdle: func() {}, CountUnread: func() int { return w.unread }}, in, w)
 		})
 		defer func() { client.Close(); <-done; time.Sleep(time.Hour) }()

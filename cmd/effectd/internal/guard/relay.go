@@ -17,6 +17,7 @@ import (
 type forwardedRequest struct {
 	method     string
 	generation int // of the catalog at that time
+	hasCursor  bool
 }
 
 func (g *guard) handleClientLine(line []byte) {
@@ -81,7 +82,7 @@ func (g *guard) refuse(line jsontext.Value, messages []message, cause error) {
 func (g *guard) observeClient(m message) (passes bool) {
 	g.observeRoots(m)
 	if m.isRequest() {
-		g.forwarded[keyOf(m.id)] = forwardedRequest{m.method, g.catalog.generation}
+		g.forwarded[keyOf(m.id)] = forwardedRequest{m.method, g.catalog.generation, stringOf(m.params.get("cursor")) != ""}
 	} else if m.method == methodCancel {
 		key := keyOf(m.params.get("requestId"))
 		delete(g.forwarded, key)
@@ -136,7 +137,7 @@ func (g *guard) handleServerMessage(text []byte) (forClient []byte, passes bool)
 		request := g.forwarded[key]
 		delete(g.forwarded, key)
 		if request.method == methodList && err == nil {
-			return g.presentTools(m, request.generation), true
+			return g.presentTools(m, request), true
 		}
 		if isHandshake(request.method) && err == nil && m.get("result").Kind() == '{' {
 			return addInstructions(m), true

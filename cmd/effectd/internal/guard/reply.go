@@ -91,6 +91,8 @@ func (w *write) replyWaiting() reply {
 		if n := len(w.undelivered); n > 0 {
 			why = fmt.Sprintf(" The same call was already sent as the effect %s, and its result may not have reached the client, so an approval could perform the action twice.",
 				w.undelivered[n-1].EffectID)
+		} else if w.whyAsked != "" {
+			why = " Tell the user why: " + w.whyAsked + "."
 		} else if w.g.isAllowed(w.payload.Tool) {
 			why = " The tool is allowed, but this call repeats an unfinished or unknown one, or meets a limit or a policy."
 		}

@@ -27,19 +27,39 @@ type tool struct {
 type catalog struct {
 	generation int
 	tools      map[string]tool
+	// listed has only the tools of the latest listing, because a server can drop one without announcing it.
+	listed       map[string]tool
+	isUnrecorded bool // listed is complete, and not in the [ToolRecord] yet
 }
+
+func newCatalog() catalog { return catalog{tools: map[string]tool{}, listed: map[string]tool{}} }
 
 func (c *catalog) invalidate() {
 	c.generation++
 	clear(c.tools)
+	clear(c.listed)
+	c.isUnrecorded = false
 }
 
-// add records tools that were requested in the given generation, and reports whether that is current.
-func (c *catalog) add(tools map[string]tool, generation int) bool {
-	if generation == c.generation {
-		maps.Copy(c.tools, tools)
+// A listing is some consecutive pages of the server's tools.
+type listing struct {
+	tools             map[string]tool
+	generation        int // of the catalog, when they were requested
+	hasFirst, hasLast bool
+}
+
+// add takes in a listing, and reports whether its generation is current.
+func (c *catalog) add(l listing) bool {
+	if l.generation != c.generation {
+		return false
 	}
-	return generation == c.generation
+	if l.hasFirst {
+		clear(c.listed)
+	}
+	maps.Copy(c.tools, l.tools)
+	maps.Copy(c.listed, l.tools)
+	c.isUnrecorded = l.hasLast
+	return true
 }
 
 // readDefinition adds a tool to a list, and returns the definition for the client.
@@ -62,17 +82,17 @@ func (g *guard) readDefinition(text jsontext.Value, list map[string]tool) jsonte
 }
 
 // presentTools returns the response to the client's tools/list, in which each write takes a step.
-func (g *guard) presentTools(m message, generation int) []byte {
+func (g *guard) presentTools(m message, request forwardedRequest) []byte {
 	result, list := m.child("result"), map[string]tool{}
 	definitions := itemsOf(result.get("tools"))
-	if len(definitions) == 0 {
-		return m.text()
-	}
 	for i, text := range definitions {
 		definitions[i] = g.readDefinition(text, list)
 	}
-	if g.catalog.add(list, generation) && stringOf(result.get("nextCursor")) == "" {
-		g.warnOfUnmatchedAsk()
+	if result.has("tools") {
+		g.catalog.add(listing{list, request.generation, !request.hasCursor, stringOf(result.get("nextCursor")) == ""})
+	}
+	if len(definitions) == 0 {
+		return m.text()
 	}
 	return m.with("result", result.with("tools", arrayOf(definitions...)).text()).text()
 }
@@ -87,8 +107,9 @@ func (g *guard) lookUpTool(c *call) {
 		generation := g.catalog.generation
 		g.mu.Unlock()
 		if !isDone {
-			list := g.listTools(ctx, c.params.child("_meta"))
-			g.locked(func() { isDone = g.catalog.add(list, generation) })
+			list, isComplete := g.listTools(ctx, c.params.child("_meta"))
+			g.locked(func() { isDone = g.catalog.add(listing{list, generation, len(list) > 0 || isComplete, isComplete}) })
+			g.recordTools()
 		}
 		if isDone {
 			return
@@ -97,7 +118,7 @@ func (g *guard) lookUpTool(c *call) {
 }
 
 // listTools returns the tools on the pages that the server delivers.
-func (g *guard) listTools(ctx context.Context, meta object) map[string]tool {
+func (g *guard) listTools(ctx context.Context, meta object) (_ map[string]tool, isComplete bool) {
 	list, params := map[string]tool{}, object{}
 	meta = slices.DeleteFunc(meta, func(m member) bool { return !strings.HasPrefix(m.name, protocolMeta) })
 	if len(meta) > 0 {
@@ -109,9 +130,9 @@ func (g *guard) listTools(ctx context.Context, meta object) map[string]tool {
 			g.readDefinition(text, list)
 		}
 		if stringOf(page.get("nextCursor")) == "" {
-			break
+			return list, page.has("tools")
 		}
 		params = params.with("cursor", page.get("nextCursor"))
 	}
-	return list
+	return list, false
 }

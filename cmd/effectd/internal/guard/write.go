@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -43,6 +44,8 @@ type write struct {
 	woken   chan struct{}
 	// undelivered has the same calls whose results no client had when the write was prepared.
 	undelivered []wire.Effect
+	// foreignAsks has the patterns in Ask that named none of the server's tools when the write began.
+	foreignAsks []string
 
 	ctx     context.Context // done when nothing further may be sent
 	stop    context.CancelCauseFunc
@@ -55,6 +58,7 @@ type write struct {
 	hasRoots   bool
 	summon     func() bool // shows the approval page once, and reports whether a person sees it
 	directions string      // for the approver
+	whyAsked   string      // set if an unmatched name in Ask requires the approval
 	question   object      // the last input_required result
 	kept       *reply      // a response that arrived while no call was open
 }
@@ -67,7 +71,7 @@ var (
 
 // startWrite runs under guard.mu.
 func (g *guard) startWrite(step string, payload wire.GuardedCall) *write {
-	w := &write{g: g, step: step, payload: payload, woken: make(chan struct{}, 1)}
+	w := &write{g: g, step: step, payload: payload, woken: make(chan struct{}, 1), foreignAsks: g.findForeignAsks()}
 	w.ctx, w.stop = context.WithCancelCause(g.ctx)
 	w.awaited, w.abandon = context.WithCancelCause(context.Background())
 	previous, prepared := g.prepared, make(chan struct{})
@@ -117,6 +121,9 @@ func (w *write) prepare() (x wire.Effect, err error) {
 	payload := w.payload
 	if len(undelivered) > 0 {
 		payload.Session += " repeats " + string(undelivered[len(undelivered)-1].EffectID)
+	} else if name, isUnmatched := w.findUnmatchedAsk(); isUnmatched {
+		payload.Session += wire.UnmatchedAskMark + name
+		g.locked(func() { w.whyAsked = payload.DescribeUnmatchedAsk() })
 	} else if g.isAllowed(w.payload.Tool) && !w.repeatsTask() {
 		// The ledger refuses an allowed call while the same call is open under another step.
 		x, err = w.prepareAllowed()
@@ -229,7 +236,7 @@ func (w *write) waitForApproval(x wire.Effect) {
 		isHeld = *g.Hold > 0
 	}
 	if isHeld {
-		g.locked(func() { w.reportProgress("waiting for approval: " + directions) })
+		g.locked(func() { w.reportProgress(strings.TrimSpace("waiting for approval: " + directions + "\n" + w.whyAsked)) })
 		w.sleep(w.ctx, interval)
 		return
 	}

@@ -1,0 +1,89 @@
+package guard
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"strings"
+)
+
+// This file keeps a misspelled name in Ask from leaving its tool allowed (invariant G9).
+
+// A ToolRecord has the names of the tools of every guarded server that uses the same ledger. Its methods
+// need no node.
+type ToolRecord interface {
+	// RecordTools replaces the tools of this guard's server.
+	RecordTools(tools []string) error
+	// OtherTools returns the tools of the other servers, by server. It omits a record that cannot be read.
+	OtherTools() map[string][]string
+}
+
+// isFullName reports whether a pattern stands for one tool of a server.
+func isFullName(pattern string) bool { return !strings.Contains(path.Base(pattern), "*") }
+
+var dropSeparators = strings.NewReplacer("-", "", "_", "", ".", "", " ", "")
+
+// isAskedByName reports whether Ask has the tool's full name, apart from case and separators. A read that
+// is misspelled in that way must not pass either.
+func (g *guard) isAskedByName(tool string) bool {
+	fold := func(name string) string { return strings.ToLower(dropSeparators.Replace(name)) }
+	return slices.ContainsFunc(g.Ask, func(pattern string) bool {
+		return isFullName(pattern) && namesTool(fold(pattern), fold(g.Name), fold(tool))
+	})
+}
+
+// withoutMatches returns the patterns that name none of a server's tools.
+func withoutMatches(patterns []string, server string, tools []string) []string {
+	return slices.DeleteFunc(slices.Clone(patterns), func(pattern string) bool {
+		return slices.ContainsFunc(tools, func(tool string) bool { return namesTool(pattern, server, tool) })
+	})
+}
+
+// findForeignAsks returns the patterns in Ask that name no tool of this server. It runs under guard.mu.
+func (g *guard) findForeignAsks() []string {
+	return withoutMatches(g.Ask, g.Name, slices.Collect(maps.Keys(g.catalog.listed)))
+}
+
+// withoutOtherServersTools returns the patterns that name no tool of another guarded server.
+func (g *guard) withoutOtherServersTools(patterns []string) []string {
+	if len(patterns) == 0 {
+		return nil
+	}
+	for server, tools := range g.Tools.OtherTools() {
+		patterns = withoutMatches(patterns, server, tools)
+	}
+	return patterns
+}
+
+// findUnmatchedAsk returns a full name in Ask that no guarded server had when the write began.
+func (w *write) findUnmatchedAsk() (name string, isFound bool) {
+	unmatched := w.g.withoutOtherServersTools(w.foreignAsks)
+	if i := slices.IndexFunc(unmatched, isFullName); i >= 0 {
+		return unmatched[i], true
+	}
+	return "", false
+}
+
+// recordTools records the server's tools if a listing has been completed since its last call. It must not
+// run under guard.mu.
+func (g *guard) recordTools() {
+	g.recordMu.Lock()
+	defer g.recordMu.Unlock()
+	var tools, foreign []string
+	var isDue bool
+	g.locked(func() {
+		isDue, g.catalog.isUnrecorded = g.catalog.isUnrecorded, false
+		if isDue {
+			tools, foreign = slices.Sorted(maps.Keys(g.catalog.listed)), g.findForeignAsks()
+		}
+	})
+	if !isDue {
+		return
+	}
+	if err := g.Tools.RecordTools(tools); err != nil {
+		g.Warn("effectd guard: other guards cannot check --ask against the current tools of %s: %v", g.Name, err)
+	}
+	for _, pattern := range g.withoutOtherServersTools(foreign) {
+		g.Warn("effectd guard: --ask %s matches no tool of a guarded server; %s has %s", pattern, g.Name, strings.Join(tools, ", "))
+	}
+}
