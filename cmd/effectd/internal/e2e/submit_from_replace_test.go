@@ -39,7 +39,8 @@ func TestReturnNamesTheAmountAndTheWayBack(t *testing.T) {
 
 	k.request("queued", 602)
 	k.request("queued", 902, "--replace")
-	k.submitAmount("queued", "queued", 602, "--replace", "--queue").want(t, 0).wantStderr(t, "USD 9.02, will be paid")
+	k.submitAmount("queued", "queued", 602, "--replace", "--queue").want(t, 1).wantStderr(t, "USD 9.02, will be paid")
+	k.queueWithoutRevert("queued", 602)
 	r := k.awaitOutput("denied", "get", "--as", "producer", "--run-id", "r", "--step", "queued")
 	k.submitAmount("queued", "queued", 602, findHint(t, r, `submit it with (--queue --replaces \w+)`)...).want(t, 0)
 	k.awaitOutput("queued#3", "get", "--run-id", "r", "--step", "queued")

@@ -174,7 +174,7 @@ func (p *producerFixture) wantSameUser() {
 	p.t.Helper()
 	p.runCommand("task", "get", "shop", "--as", "producer").want(p.t, 0).wantStdout(p.t, "main/producer")
 	p.runCommand("admit", string(p.held.EffectID)).want(p.t, 0)
-	p.runCommand("prepare", "-t", "shop", "-o", "charge", "--run-id", "r", `{"account":"a","amount":6}`).want(p.t, 0)
+	p.runCommand("prepare", "-t", "shop", "-o", "charge", "--run-id", "r", "--step", "later", `{"account":"a","amount":6}`).want(p.t, 0)
 	p.runCommand("verify").want(p.t, 0)
 }
 
