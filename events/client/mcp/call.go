@@ -2,6 +2,7 @@ package mcp
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -25,8 +26,9 @@ type toolArgs struct {
 	Replaces     events.EffectID `json:"replaces"`
 	Precondition events.Raw      `json:"precondition"`
 
-	version  int64  // operation version; 0 selects the latest
-	onSubmit func() // if set, it is called after the ledger has replied to a submission
+	version  int64     // operation version; 0 selects the latest
+	onSubmit func()    // if set, it is called after the ledger has replied to a submission
+	place    stepPlace // zero for the server's own run
 }
 
 // parse decodes and validates the arguments of a tool call.
@@ -68,17 +70,36 @@ func (s *Server) handleToolCall(ctx context.Context, r *sdk.CallToolRequest, o c
 		return newRefusedResult(a.Step, argErr).toToolResult()
 	case !known:
 		return newUnreachableResult(a.Step).toToolResult()
-	case s.cfg.Profile != Ordinary && len(o.lacks) > 0:
-		return s.handleUnsupported(ctx, o, &a).toToolResult()
 	}
-	return s.submit(ctx, o.Name, &a).toToolResult()
+	return s.handleWrite(ctx, o, &a).toToolResult()
+}
+
+// handleWrite submits a step in the run to which it belongs.
+func (s *Server) handleWrite(ctx context.Context, o catalogEntry, a *toolArgs) Result {
+	for {
+		var err error
+		if a.place, err = s.findStep(ctx, a.Step); err != nil {
+			r := newUnsearchedResult(a.Step, err)
+			if a.Replaces != "" {
+				r.Next += adviceKeepReplaces
+			}
+			return r
+		}
+		if s.cfg.Profile != Ordinary && len(o.lacks) > 0 {
+			return s.handleUnsupported(ctx, o, a)
+		}
+		// Another server may have begun the step since the search.
+		if r := s.submit(ctx, o.Name, a); r.Code != wire.BindingMismatch || r.Field != "run_id" {
+			return r
+		}
+	}
 }
 
 // handleUnsupported handles a call to an operation whose contract does not provide a way to resolve
 // an unknown outcome. It never submits a new effect under that version. However, if the step already
 // created an effect under an earlier version that had stronger guarantees, it reports or corrects that effect.
 func (s *Server) handleUnsupported(ctx context.Context, o catalogEntry, a *toolArgs) Result {
-	before, err := s.cfg.Client.Step(ctx, string(s.cfg.Run), string(a.Step))
+	before, err := s.cfg.Client.Step(ctx, string(a.place.run), string(a.Step))
 	if err != nil {
 		return newUnreachableResult(a.Step)
 	}
@@ -137,7 +158,8 @@ func (s *Server) submit(ctx context.Context, o events.OperationName, a *toolArgs
 
 // send submits the step. After a binding mismatch, it also fetches the step's existing effect.
 func (s *Server) send(ctx context.Context, o events.OperationName, a *toolArgs) (client.Result, error) {
-	request := client.Request{Task: string(s.cfg.Task), Run: string(s.cfg.Run), Step: string(a.Step),
+	run := string(cmp.Or(a.place.run, s.cfg.Run))
+	request := client.Request{Task: string(s.cfg.Task), Run: run, RunPrefix: a.place.prefix, Step: string(a.Step),
 		Operation: string(o), Payload: json.RawMessage(a.Payload), Retry: a.Retry, Replaces: a.Replaces, MaxAttempts: 1, Version: a.version}
 	if len(a.Precondition) > 0 && string(a.Precondition) != "null" {
 		request.Precondition = json.RawMessage(a.Precondition)
@@ -147,7 +169,7 @@ func (s *Server) send(ctx context.Context, o events.OperationName, a *toolArgs) 
 		a.onSubmit()
 	}
 	if r, ok := answer.(client.Refused); ok && r.Code == wire.BindingMismatch {
-		if first, err := s.cfg.Client.Step(ctx, string(s.cfg.Run), string(a.Step)); err == nil {
+		if first, err := s.cfg.Client.Step(ctx, run, string(a.Step)); err == nil {
 			r.Effect = first.Snapshot()
 			answer = r
 		}

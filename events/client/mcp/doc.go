@@ -27,4 +27,6 @@
 //	    server's own verdict. It comes after that verdict, except in the result of a wrapped tool.
 //	T9  Only a `read_only` operation can be called without a step, and each such call creates a
 //	    new effect.
+//	T10 With [Config.RunPrefix], a step stays in the run in which it began, so it is one step in all
+//	    tasks. Nothing is submitted until that run is known.
 package mcp

@@ -21,10 +21,9 @@ const (
 	// then reports that the step is retryable.
 	adviceRetrySameStepLater = " After that, call the tool again with the same step and the same payload."
 
-	// The restarted server must use the same run ID, because the ledger recognizes a repeated step
-	// only within the same run.
-	adviceRestartWithNewTask = " To continue, an operator must open a new task and restart this server with that task, keeping the same run " +
-		"ID (effectd mcp --run-id)."
+	// A server with another --run-id would not recognize a repeated step.
+	adviceRestartWithNewTask = " To continue, an operator must open a new task and restart this server with that task, without changing " +
+		"--run-id."
 )
 
 // Advice must use these constants for the phrases that a wrapped tool replaces.

@@ -68,27 +68,38 @@ func (s *Server) handleStatusTool(ctx context.Context, r *sdk.CallToolRequest) (
 	if a.Step == "" && a.EffectID == "" {
 		return s.listSteps(ctx)
 	}
-	if a.Step == "" {
-		x, err := s.cfg.Client.Get(ctx, wire.GetRequest{EffectID: a.EffectID})
-		if err == nil && x.RunID != s.cfg.Run {
-			err = wire.NoSuchEffect() // do not reveal effects from other agents' runs
-		}
-		if err != nil {
-			return newReadFailureResult(err)
-		}
-		a.Step = baseStepName(&x)
+	run, step, err := s.findAskedStep(ctx, a.Step, a.EffectID)
+	if err != nil {
+		return newReadFailureResult(err)
 	}
-	current, err := s.cfg.Client.Wait(ctx, string(s.cfg.Run), string(a.Step))
+	current, err := s.cfg.Client.Wait(ctx, string(run), string(step))
 	if current == nil {
 		return newReadFailureResult(err)
 	}
-	result := s.buildResult(ctx, a.Step, current, nil)
+	result := s.buildResult(ctx, step, current, nil)
 	// looking up an effect that was refused is not a tool error
 	result.failed = current.Snapshot() == nil && result.Advice != wire.AdviceWait
 	if s.cfg.Wrapped != "" {
 		result.Next = s.rewordForWrappedTool(result.Next)
 	}
 	return result.toToolResult()
+}
+
+// findAskedStep returns the run and the name of the step that effect_status names in one of two ways.
+func (s *Server) findAskedStep(ctx context.Context, step events.CausalID, id events.EffectID) (events.RunID, events.CausalID, error) {
+	if step != "" {
+		place, err := s.findStep(ctx, step)
+		return place.run, step, err
+	}
+	x, err := s.cfg.Client.Get(ctx, wire.GetRequest{EffectID: id})
+	if err != nil || x.RunID == s.cfg.Run {
+		return x.RunID, baseStepName(&x), err
+	}
+	place, err := s.findStep(ctx, baseStepName(&x))
+	if err == nil && place.run != x.RunID {
+		err = wire.NoSuchEffect() // do not reveal effects from other agents' runs
+	}
+	return x.RunID, baseStepName(&x), err
 }
 
 // newReadFailureResult returns the tool result for a failed read from the ledger. Such a failure

@@ -27,6 +27,10 @@ func (s *Server) buildResult(ctx context.Context, step events.CausalID, answer c
 	if s.cfg.Wrapped != "" {
 		r.dropReplacement()
 	}
+	if answer != nil {
+		refused, _ := answer.(client.Refused)
+		s.addEarlierTask(&r, answer.Snapshot(), refused.Mismatch)
+	}
 	// EffectID is also empty after a binding mismatch, because the existing effect belongs to a
 	// different request (invariant T7).
 	if r.EffectID == "" {

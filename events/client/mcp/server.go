@@ -31,13 +31,19 @@ type Config struct {
 	// Wrapped, if set, names the wrapped MCP server whose tools are served, as that server presents
 	// them. It implies [Ordinary].
 	Wrapped string
+	// RunPrefix, if set, makes Run share its steps with the principal's other runs that are named by this
+	// prefix and a task's ID; see [RunPrefixOf].
+	RunPrefix string
 }
 
 // RunOf returns the default run ID for an agent that works on the given task as principal p. The ID
 // is deterministic, so a restarted server continues the same run.
 func RunOf(p events.Principal, task events.TaskID) events.RunID {
-	return events.RunID("mcp-" + string(p) + "-" + string(task))
+	return events.RunID(RunPrefixOf(p) + string(task))
 }
+
+// RunPrefixOf returns the part that all default run IDs of a principal have in common.
+func RunPrefixOf(p events.Principal) string { return "mcp-" + string(p) + "-" }
 
 // Server is an MCP server that exposes the ledger's operations as tools for a single task. It is
 // safe for concurrent use by multiple sessions.

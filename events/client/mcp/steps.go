@@ -56,10 +56,13 @@ func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
 // operations, because their step names were not chosen by the agent, and because they would crowd
 // out the steps that must not be repeated.
 func (s *Server) fetchLatestSteps(ctx context.Context) (effects []wire.Effect, more bool, err error) {
-	cursor := ""
+	request := wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: s.cfg.Run}, Limit: maxListedEffects}
+	if s.cfg.RunPrefix != "" {
+		request.RunID, request.Search = "", s.cfg.RunPrefix
+	}
 	for range maxListPages {
-		page, err := s.listEffects(ctx, s.cfg.Run, cursor)
-		if err != nil && cursor == "" {
+		page, err := s.cfg.Client.List(ctx, request)
+		if err != nil && request.Cursor == "" {
 			return nil, false, err
 		}
 		if err != nil {
@@ -67,6 +70,7 @@ func (s *Server) fetchLatestSteps(ctx context.Context) (effects []wire.Effect, m
 		}
 		for _, x := range page.Items {
 			switch {
+			case s.cfg.RunPrefix != "" && !s.isOwnEffect(&x):
 			case strings.HasPrefix(string(x.CausalID), readStepPrefix) && s.lookUpContract(ctx, &x).ReadOnly:
 			case len(effects) == maxListedEffects:
 				return effects, true, nil
@@ -74,32 +78,28 @@ func (s *Server) fetchLatestSteps(ctx context.Context) (effects []wire.Effect, m
 				effects = append(effects, x)
 			}
 		}
-		cursor = page.Cursor
-		if cursor == "" || len(effects) == maxListedEffects {
+		request.Cursor = page.Cursor
+		if page.Cursor == "" || len(effects) == maxListedEffects {
 			break
 		}
 	}
-	return effects, cursor != "", nil
+	return effects, request.Cursor != "", nil
 }
 
-// listEffects returns a page of the principal's effects in the given run, newest first. If `run` is
-// empty, it lists effects from all runs.
-func (s *Server) listEffects(ctx context.Context, run events.RunID, cursor string) (wire.List[wire.Effect], error) {
-	return s.cfg.Client.List(ctx, wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: run}, Limit: maxListedEffects, Cursor: cursor})
-}
-
-// warnIfNewRun logs a warning if the server is starting a new run under the default run ID, even
-// though the principal has used a different run before. In that case, a step that finished in the
-// earlier run would be performed again if it were submitted in the new run.
+// warnIfNewRun logs a warning if the server begins a default run, although the principal's latest effect
+// is in a run with another kind of name. Only the user knows whether that was the same agent's work.
 func (s *Server) warnIfNewRun(ctx context.Context) error {
-	own, err := s.listEffects(ctx, s.cfg.Run, "")
+	if s.cfg.RunPrefix == "" {
+		return nil
+	}
+	own, err := s.cfg.Client.List(ctx, wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: s.cfg.Run}, Limit: 1})
 	if err != nil || len(own.Items) > 0 {
 		return err
 	}
-	all, err := s.listEffects(ctx, "", "")
-	if others := all.Items; len(others) > 0 && others[0].RunID != s.cfg.Run && s.cfg.Run == RunOf(others[0].Principal, s.cfg.Task) {
-		s.cfg.Logger.Warn("starting a new run; any step that finished in an earlier run will be done again if it is resubmitted. "+
-			"To continue the earlier run instead, restart with --run-id", "run", s.cfg.Run, "earlier_run", others[0].RunID)
+	all, err := s.cfg.Client.List(ctx, wire.ListRequest{Limit: 1})
+	if len(all.Items) > 0 && !s.isOwnEffect(&all.Items[0]) {
+		s.cfg.Logger.Warn("starting a new run, which shares its steps only with default runs. "+
+			"If this agent has used the earlier run, restart with that --run-id", "run", s.cfg.Run, "earlier_run", all.Items[0].RunID)
 	}
 	return err
 }

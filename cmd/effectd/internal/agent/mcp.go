@@ -17,7 +17,7 @@ import (
 type MCPCmd struct {
 	cli.Target
 	Task    string      `required:"" short:"t" placeholder:"ID" help:"Task to charge the agent's effects to."`
-	RunID   string      `name:"run-id" placeholder:"ID" help:"Run that the effects belong to. If several agents share a task, give each agent its own run. The default is mcp-USER-TASK, which lets the server continue the same run after a restart."`
+	RunID   string      `name:"run-id" placeholder:"ID" help:"Run that the effects belong to. If several agents share a task, give each agent its own run. The default is mcp-USER-TASK, which shares its steps with the default runs of the user's other tasks."`
 	Profile mcp.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Which operations to expose. \"strict\" exposes an operation only if it is read_only, or has all of these: a finite cost, outcome rules, an idempotency key that the service enforces, and a reconcile query. \"ordinary\" exposes every operation (default: ${default})."`
 	Server  string      `placeholder:"NAME" help:"Expose only the tools of this wrapped MCP server, with their own names, arguments and results. This implies --profile ordinary, and adds -NAME to the default run."`
 	Entry   string      `placeholder:"ID" help:"With --start: refuse to start unless effectd wrap has recorded this entry in the data directory."`
@@ -30,6 +30,9 @@ type MCPCmd struct {
 func (c *MCPCmd) Run(e *cli.Env) error {
 	if err := c.check(); err != nil {
 		return err
+	}
+	if c.RunID == "" && e.HasFlag("run-id") {
+		return clierr.Usage("--run-id is empty, and the default run does not have the steps of a named run", "give the run that this agent has used, or omit the flag")
 	}
 	who, restart, err := c.findLedger(e)
 	if err != nil && !errors.Is(err, connect.ErrNotRunning) {
@@ -50,14 +53,14 @@ func (c *MCPCmd) Run(e *cli.Env) error {
 	if c.Verbose {
 		level = slog.LevelDebug
 	}
-	run := events.RunID(c.RunID)
+	run, prefix := events.RunID(c.RunID), ""
 	if run == "" && c.Server != "" {
 		run = mcp.WrappedRunOf(who.Principal, events.TaskID(c.Task), c.Server)
 	} else if run == "" {
-		run = mcp.RunOf(who.Principal, events.TaskID(c.Task))
+		run, prefix = mcp.RunOf(who.Principal, events.TaskID(c.Task)), mcp.RunPrefixOf(who.Principal)
 	}
-	server, err := mcp.New(mcp.Config{Client: ledger, Task: events.TaskID(c.Task), Run: run, Profile: c.Profile, Wrapped: c.Server, Version: embedded.Version,
-		Logger: slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: level}))})
+	server, err := mcp.New(mcp.Config{Client: ledger, Task: events.TaskID(c.Task), Run: run, RunPrefix: prefix, Profile: c.Profile, Wrapped: c.Server,
+		Version: embedded.Version, Logger: slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: level}))})
 	if err != nil {
 		return clierr.Usage(err.Error(), "effectd mcp --help")
 	}

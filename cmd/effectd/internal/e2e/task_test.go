@@ -114,8 +114,8 @@ func TestAgentContinuesAfterTopUp(t *testing.T) {
 	}
 	do("verify").want(t, 0)
 
-	// Switching to another task changes the default run ID, so the same steps would be treated as
-	// new effects. The MCP server must warn about this.
+	// The default run of another task lacks the steps of a named run. The MCP server must warn about this.
+	do("prepare", "-t", "bills", "-o", "charge", "--run-id", "bookkeeper", "--step", "s", `{"account":"gus","amount":1}`).want(t, 0)
 	do("task", "open", "more", "-b", "usd_cents=2000", "--holder", "producer").want(t, 0)
 	stdin, requests := io.Pipe()
 	responses, stdout := io.Pipe()
@@ -123,7 +123,7 @@ func TestAgentContinuesAfterTopUp(t *testing.T) {
 	connectAgentOverTransport(t, &sdk.IOTransport{Reader: responses, Writer: requests})
 	eventually(t, "the server warns about the new run", func() bool {
 		log := server.errs.String()
-		return strings.Contains(log, "starting a new run") && strings.Contains(log, "mcp-producer-bills")
+		return strings.Contains(log, "starting a new run") && strings.Contains(log, "earlier_run=bookkeeper")
 	})
 }
 
