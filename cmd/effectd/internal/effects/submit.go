@@ -3,11 +3,8 @@ package effects
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"time"
-
-	"github.com/oklog/ulid/v2"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/batch"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
@@ -21,8 +18,8 @@ import (
 // provenance holds the flags that describe where an effect came from, such as its run, step and
 // session. Their values are recorded in the effect's sealed context.
 type provenance struct {
-	RunID       string  `name:"run-id" placeholder:"ID" help:"Run that the effect belongs to (default: a generated ID)."`
-	CausalID    string  `name:"step" aliases:"causal-id" placeholder:"ID" help:"Step within the run. Requests with the same run and step refer to the same effect. Give both, or repeating the command sends again (default: a generated ID)."`
+	RunID       string  `name:"run-id" placeholder:"ID" help:"Run that the effect belongs to. Requires --step, except for a read."`
+	CausalID    string  `name:"step" aliases:"causal-id" placeholder:"ID" help:"Step within the run. Requests with the same run and step refer to the same effect. Requires --run-id, except for a read. Without both, each command is a new effect with generated IDs."`
 	Service     *string `group:"context" placeholder:"NAME" help:"Name of the calling service, recorded in the effect's context."`
 	Session     *string `group:"context" placeholder:"ID" help:"Session ID, recorded in the effect's context."`
 	Process     *string `group:"context" placeholder:"ID" help:"Process ID, recorded in the effect's context."`
@@ -61,9 +58,7 @@ type effectFlags struct {
 	Require      []string        `placeholder:"GUARANTEE" help:"Refuse the request unless the operation provides this guarantee. Run \"effectd operation list\" to see each operation's guarantees."`
 }
 
-// buildRequest builds the request to prepare an effect. If the user did not specify a run ID or
-// step, buildRequest generates the missing IDs and prints them before anything is sent, because the
-// user will need them to retry if the reply is lost.
+// buildRequest builds the request to prepare an effect.
 func (f *effectFlags) buildRequest(e *cli.Env, payload string) (wire.PrepareRequest, error) {
 	r, err := f.buildTerms(e)
 	if err != nil {
@@ -77,12 +72,8 @@ func (f *effectFlags) buildRequest(e *cli.Env, payload string) (wire.PrepareRequ
 			return r, err
 		}
 	}
-	if f.RunID == "" || f.CausalID == "" {
-		f.RunID, f.CausalID = cmp.Or(f.RunID, newID(e.Now())), cmp.Or(f.CausalID, newID(e.Now()))
-		e.Note("to repeat this request, pass %s", cli.FormatStepFlags(f.RunID, f.CausalID))
-	}
-	r.SealedContext = f.sealedContext()
-	return r, nil
+	err = f.nameStep(e, &r)
+	return r, err
 }
 
 // buildTerms builds the part of a request that does not depend on the action.
@@ -95,8 +86,6 @@ func (f *effectFlags) buildTerms(e *cli.Env) (r wire.PrepareRequest, err error) 
 	r.ExpiresAt, r.ExpiresInMS, err = cli.ParseExpiry(f.Expires, e.Now())
 	return r, err
 }
-
-func newID(now time.Time) string { return ulid.MustNew(ulid.Timestamp(now), rand.Reader).String() }
 
 // SubmitCmd prepares and admits an effect, and then waits for the state selected by --wait.
 type SubmitCmd struct {

@@ -82,10 +82,8 @@ func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.C
 			c.RunID, c.CausalID)
 		return request, nil
 	}
-	if c.Queue && x.Verdict != nil { // the denial of a queued return would go unnoticed
-		if refusal, _ := batch.Compare(ctx, l, r); refusal != nil && refusal.Mismatch.Superseded {
-			e.Note("warning: %s", c.describeReturn(e, r, &x, refusal))
-		}
+	if err := c.checkQueuedReturn(ctx, e, l, r, &x); err != nil {
+		return request, err
 	}
 	if x.Replaceable || !c.Retry {
 		return asCorrectionOf(x.EffectID, request), nil
