@@ -167,7 +167,7 @@ func TestPythonOnceOnOldestAndNewest(t *testing.T) {
 			t.Parallel()
 			paths := []string{
 				"apps/test_one_request.py", "apps/test_second_request.py", "apps/test_outage.py",
-				"apps/test_retries.py", "apps/test_libraries.py", "apps/test_forks.py",
+				"apps/test_retries.py", "apps/test_libraries.py", "apps/test_forks.py", "apps/test_returned.py",
 			}
 			for _, path := range append(paths, extra...) {
 				runPytest(t, environment, filepath.Join("tests", path))

@@ -43,7 +43,7 @@ func TestTypeScriptOnceWithRealLibraries(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
 	env := typeScriptTestEnv(t, testkit.Effectd(t), "EFFECTD_TEST_MODULES="+installedInBin(t, "sdks/node_modules"))
-	runOnEachNodeJS(t, env, "test/sdks.test.js", "test/bundles.test.js")
+	runOnEachNodeJS(t, env, "test/sdks.test.js", "test/origins.test.js", "test/bundles.test.js")
 }
 
 // Real libraries free a key after a failure to connect, but not after a send or a payment.

@@ -332,6 +332,18 @@
         - events/client.TestOnceSharedCodeCases
         - events/client.TestLostResponsesOfGRPCAndSMTPProveNothing
 
+    - guarantee: In Go, a code frees a key only if the service has sent it
+      code: [events/client/once_codes.go]
+      tests:
+        - events/client.TestCodeCountsOnlyFromTheService
+        - events/client.TestCodeThatGRPCMakesUpProvesNothing
+
+    - guarantee: In Go, a returned response that is not 2xx is no success
+      code: [events/client/once_response.go]
+      tests:
+        - events/client.TestReturnedResponseMustBeASuccess
+        - events/client.TestJobThatReturnsAResponse
+
     - guarantee: Python's `once` never reports that an interrupted function did nothing
       code: [events/client/python/src/effectd/_once/]
       tests:

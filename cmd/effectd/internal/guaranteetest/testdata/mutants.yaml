@@ -2386,3 +2386,17 @@ denial names no correction:
   old: "if x.Guarded {"
   new: "if !x.Guarded {"
   test: cmd/effectd/internal/e2e.TestDenySaysBeforehandThatItIsPermanent
+
+once trusts a code that Connect has made up:
+  guarantee: In Go, a code frees a key only if
+  file: events/client/once_codes.go
+  old: return isWire.Bool()
+  new: return true
+  test: events/client.TestCodeCountsOnlyFromTheService
+
+once takes a failed response for a success:
+  guarantee: In Go, a returned response that is not 2xx
+  file: events/client/once_response.go
+  old: status/100 != 2
+  new: status/100 == 1
+  test: events/client.TestReturnedResponseMustBeASuccess
