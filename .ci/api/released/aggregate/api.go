@@ -458,11 +458,10 @@ type Effect struct {
 	Size                 int64                 `json:"size"`
 }
 
-func (*Effect) IsCall() bool                                               { panic(0) }
+func (*Effect) ApprovedBy() []events.Actor                                 { panic(0) }
 func (*Effect) BusinessKey() string                                        { panic(0) }
+func (*Effect) IsCall() bool                                               { panic(0) }
 func (*Effect) AwaitsReport() bool                                         { panic(0) }
-func (*Effect) Accepted() bool                                             { panic(0) }
-func (*Effect) OpenContradictions() int                                    { panic(0) }
 func (*Effect) TaskID() events.TaskID                                      { panic(0) }
 func (*Effect) Operation() events.OperationName                            { panic(0) }
 func (*Effect) Actor() events.Actor                                        { panic(0) }
@@ -476,23 +475,25 @@ func (*Effect) SealedResult() string                                       { pan
 func (*Effect) ExpiresAt() events.Instant                                  { panic(0) }
 func (*Effect) AuditIncomplete() bool                                      { panic(0) }
 func (*Effect) Running() *Attempt                                          { panic(0) }
-func (*Effect) ApprovedBy() []events.Actor                                 { panic(0) }
+func (*Effect) OpenContradictions() int                                    { panic(0) }
 func (*Effect) AwaitsKeyRelease() bool                                     { panic(0) }
 func (*Effect) PlainPayload() (operation.Payload, error)                   { panic(0) }
 func (*Effect) WithReferences(payload operation.Payload) operation.Payload { panic(0) }
+func (*Effect) ExtraWeight() int                                           { panic(0) }
+func (*Effect) Accepted() bool                                             { panic(0) }
+func (*Effect) MayHaveBeenSent() bool                                      { panic(0) }
 func (*Effect) OtherReferences() (all []string)                            { panic(0) }
 func (*Effect) ListedCost() events.Amounts                                 { panic(0) }
 func (*Effect) ChargedAt() events.Instant                                  { panic(0) }
 func (*Effect) Spending() (all []wire.Spending)                            { panic(0) }
-func (*Effect) MayHaveBeenSent() bool                                      { panic(0) }
-func (*Effect) ExtraWeight() int                                           { panic(0) }
 
 type EndAttempt struct {
-	EffectID   events.EffectID
-	AttemptID  events.AttemptID
-	NotFound   bool
-	Unanswered bool
-	Result     Result
+	EffectID    events.EffectID
+	AttemptID   events.AttemptID
+	NotFound    bool
+	Unanswered  bool
+	Result      Result
+	SendEndedAt events.Instant
 }
 
 type Ending struct {
@@ -605,14 +606,14 @@ type Head struct {
 	Events           uint64                                  `json:"events"`
 }
 
-func (Head) FailingAt(at events.Instant) map[events.OperationName]Failing           { panic(0) }
-func (Head) FailingIn(t events.Tenant, o events.OperationName) (FailingShare, bool) { panic(0) }
 func (Head) WithDefaultPermitTTL(limits events.Limits) events.Limits                { panic(0) }
-func (Head) Pinned(store events.Digest) bool                                        { panic(0) }
-func (Head) Generation() events.Instant                                             { panic(0) }
 func (Head) HeadKey() (key string)                                                  { panic(0) }
 func (Head) Writer() (last Life)                                                    { panic(0) }
 func (Head) Succeeded(i events.Incarnation) bool                                    { panic(0) }
+func (Head) FailingAt(at events.Instant) map[events.OperationName]Failing           { panic(0) }
+func (Head) FailingIn(t events.Tenant, o events.OperationName) (FailingShare, bool) { panic(0) }
+func (Head) Pinned(store events.Digest) bool                                        { panic(0) }
+func (Head) Generation() events.Instant                                             { panic(0) }
 
 type Hold struct {
 	Failed          []events.Position `json:"failed"`
@@ -818,6 +819,14 @@ type Operation struct {
 
 func (*Operation) View() wire.Operation { panic(0) }
 
+type OperationKeys struct {
+	KnownKeys
+	EscapedCalls []events.CausalID
+	_            []int
+}
+
+func (*OperationKeys) Revealed(idempotencyKeys []string) (all []RecordAlreadySent) { panic(0) }
+
 type Orphaned struct {
 	EffectID events.EffectID
 }
@@ -993,6 +1002,7 @@ func (Result) In(format int) Result                                             
 func (Result) Kept(c *operation.Contract, p operation.Payload, secrets []string) Result { panic(0) }
 func (Result) Scrubbed(secrets []string) Result                                         { panic(0) }
 func (Result) Sealed(c *operation.Contract, seal func(events.Raw) string) Result        { panic(0) }
+func (Result) CompletesJob() bool                                                       { panic(0) }
 
 type Resume struct {
 	Caller
@@ -1095,101 +1105,28 @@ type State struct {
 	_ []int
 }
 
-func (*State) ExplainAbsence(refusal *wire.Error, isTrusted bool) *wire.Error      { panic(0) }
-func (*State) UserWithEmail(address string) (events.User, bool)                    { panic(0) }
-func (*State) PinnedAccount(u events.User) events.Account                          { panic(0) }
-func (*State) Longest(in wire.State, f func(e *Effect, since events.Instant) bool) { panic(0) }
-func (*State) EnteredSince(in wire.State, from events.Instant, f func(e *Effect, since events.Instant) bool) {
+func (*State) PermitExpiry(e *Effect, approver events.Actor, at events.Instant) events.Instant {
 	panic(0)
 }
-func (*State) AdmittedInMemorySince(from events.Instant, f func(e *Effect, since events.Instant) bool) {
+func (*State) Verdict(id events.EffectID, known Conditions, at events.Instant) *wire.StepVerdict {
 	panic(0)
 }
-func (*State) AssumeSentKeys(c RecordAlreadySent, at events.Instant) *State        { panic(0) }
-func (*State) AwaitedApprovers(e *Effect, at events.Instant) (out []events.User)   { panic(0) }
-func (*State) ConcernAt(id events.EffectID, wait Wait, at events.Instant) *Concern { panic(0) }
-func (*State) EndedConcern(id events.EffectID) *Concern                            { panic(0) }
-func (*State) IsTakenOver(c *Concern) bool                                         { panic(0) }
+func (*State) ExplainClosed(reader Caller, e *Effect, v *wire.Effect, at events.Instant) { panic(0) }
+func (*State) AwaitedApprovers(e *Effect, at events.Instant) (out []events.User)         { panic(0) }
+func (*State) IgnoresQuorums() bool                                                      { panic(0) }
+func (*State) ListedView(e *Effect, at events.Instant) *wire.Effect                      { panic(0) }
+func (*State) IsGuardedToolError(e *Effect) bool                                         { panic(0) }
+func (*State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending              { panic(0) }
+func (*State) CanSign(c Caller, e *Effect, at events.Instant) bool                       { panic(0) }
+func (*State) ConcernAt(id events.EffectID, wait Wait, at events.Instant) *Concern       { panic(0) }
+func (*State) EndedConcern(id events.EffectID) *Concern                                  { panic(0) }
+func (*State) IsTakenOver(c *Concern) bool                                               { panic(0) }
 func (*State) ConcernView(c *Concern, credential events.Digest, at events.Instant) *wire.Concern {
 	panic(0)
 }
-func (*State) Authority(t events.Tenant, o events.OperationName, r wire.AuthorityRequest, at events.Instant) (*wire.Authority, *wire.Error) {
-	panic(0)
-}
-func (*State) IsAutoDue(e *Effect, at events.Instant) bool                { panic(0) }
-func (*State) DueAuto(at events.Instant) iter.Seq[events.EffectID]        { panic(0) }
-func (*State) NextAuto() (events.EffectID, events.Instant)                { panic(0) }
-func (*State) BacklogReserve() (bytes int64)                              { panic(0) }
-func (*State) IsGranted(e *Effect, secret string, at events.Instant) bool { panic(0) }
-func (*State) SharedView(c Caller, v *wire.Effect) *wire.Effect           { panic(0) }
-func (*State) KeyOfCall(tenant events.Tenant, o events.OperationName, key string) events.IdempotencyKey {
-	panic(0)
-}
-func (*State) CheckSignOfLife(c Caller, id events.EffectID, secret string) *wire.Error   { panic(0) }
-func (*State) CallCheck(c Caller, e *Effect, at events.Instant) *wire.CallCheck          { panic(0) }
-func (*State) Held() int64                                                               { panic(0) }
-func (*State) HasUncertainSendTime(e *Effect) bool                                       { panic(0) }
-func (*State) ExplainClosed(reader Caller, e *Effect, v *wire.Effect, at events.Instant) { panic(0) }
-func (*State) EachOpenConcernByCohort(at events.Instant, waitOf func(*Effect) Wait, f func(*Concern), shared func(CohortConcern)) {
-	panic(0)
-}
-func (*State) EachOpenConcern(at events.Instant, waitOf func(*Effect) Wait, f func(*Concern)) {
-	panic(0)
-}
-func (*State) BacklogGroupOf(e *Effect) string { panic(0) }
-func (*State) EachUngrouped(f func(*Effect))   { panic(0) }
-func (*State) BacklogItems(group string, first events.Position, last events.Position) iter.Seq[BacklogItem] {
-	panic(0)
-}
-func (*State) AdmittedCount() int                         { panic(0) }
-func (*State) NextCollectable() (_ events.Instant)        { panic(0) }
-func (*State) Collectable(at events.Instant) (n int64)    { panic(0) }
-func (*State) CollectableAt(at ...events.Instant) []int64 { panic(0) }
-func (*State) Crowded() bool                              { panic(0) }
-func (*State) ReportsOtherJob(e *Effect, r Result) bool   { panic(0) }
-func (*State) EachContradicted(f func(*Effect) bool)      { panic(0) }
-func (*State) Decide(c Command, in Input) Decision        { panic(0) }
 func (*State) DenialsDismissedThrough(tenant events.Tenant, o events.OperationName) events.Instant {
 	panic(0)
 }
-func (*State) EachLapsedDropped(at events.Instant, f func(*NotDone))                        { panic(0) }
-func (*State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.EffectID           { panic(0) }
-func (*State) Evaluate(c Prepare) Prepare                                                   { panic(0) }
-func (*State) Apply(e *events.Stored)                                                       { panic(0) }
-func (*State) ApplyEvent(e *events.Stored, i int)                                           { panic(0) }
-func (*State) Seal(seq uint64, sha events.Digest, at events.Instant)                        { panic(0) }
-func (*State) ExposedOnly(c Caller, e *Effect) (fields events.Raw, limited bool)            { panic(0) }
-func (*State) FieldValues(p *events.Prepared) iter.Seq2[string, string]                     { panic(0) }
-func (*State) ShownFields(p *events.Prepared, names []string) (shown map[string]events.Raw) { panic(0) }
-func (*State) HasCollected(tenant events.Tenant, run events.RunID) (_ bool)                 { panic(0) }
-func (*State) HasGapDuring(since events.Instant, until events.Instant) bool                 { panic(0) }
-func (*State) Astray(limit int) (out []events.EffectID)                                     { panic(0) }
-func (*State) Recognized(c *operation.Contract) events.Instant                              { panic(0) }
-func (*State) WouldRecognize(c *operation.Contract, since events.Instant, allowed []events.OperationName) events.Instant {
-	panic(0)
-}
-func (*State) HoldOfVersion(name events.OperationName, version int64) Hold   { panic(0) }
-func (*State) HoldOf(name events.OperationName) Hold                         { panic(0) }
-func (*State) IsHeld(e *Effect) bool                                         { panic(0) }
-func (*State) IsHeldInOlderVersion(e *Effect) bool                           { panic(0) }
-func (*State) HoldDetail(e *Effect) string                                   { panic(0) }
-func (*State) RejectedCredential(name events.OperationName) string           { panic(0) }
-func (*State) IsRequester(name events.Actor, at events.Instant) bool         { panic(0) }
-func (*State) Owned(e *Effect) bool                                          { panic(0) }
-func (*State) Holds(t *Task, name events.Actor) bool                         { panic(0) }
-func (*State) Began(r *Run, c Caller) bool                                   { panic(0) }
-func (*State) OwnsCollected(c Caller, left *Causal) bool                     { panic(0) }
-func (*State) Whose() map[string]string                                      { panic(0) }
-func (*State) Check() []error                                                { panic(0) }
-func (*State) NotBefore(e *Effect) events.Instant                            { panic(0) }
-func (*State) KnownKeys(o events.OperationName, at events.Instant) KnownKeys { panic(0) }
-func (*State) StepsWithKeys(o events.OperationName, idempotencyKeys []string) iter.Seq[*Effect] {
-	panic(0)
-}
-func (*State) RevealedKeys(o events.OperationName, idempotencyKeys []string) (all []RecordAlreadySent) {
-	panic(0)
-}
-func (*State) ListedView(e *Effect, at events.Instant) *wire.Effect     { panic(0) }
 func (*State) NotDone(id events.EffectID) *NotDone                      { panic(0) }
 func (*State) EachUnfinishedStep(f func(events.EffectID))               { panic(0) }
 func (*State) NotDoneAt(id events.EffectID, at events.Instant) *NotDone { panic(0) }
@@ -1198,102 +1135,60 @@ func (*State) IsCalledOff(n *NotDone) bool                              { panic(
 func (*State) TaskEndedFor(tenant events.Tenant, id events.TaskID, p events.Principal) (end TaskEnd) {
 	panic(0)
 }
-func (*State) HasSameKeyRules(earlier *State) bool                                         { panic(0) }
-func (*State) CollectedNotDoneView(n *NotDone, at events.Instant) *wire.Effect             { panic(0) }
-func (*State) EachCollectedNotDone(f func(*NotDone))                                       { panic(0) }
-func (*State) NotDoneCoverage(c Caller, n *NotDone) policy.Coverage                        { panic(0) }
-func (*State) CheckUnchanged(id events.EffectID, since events.Position) *wire.Error        { panic(0) }
-func (*State) RetryObstacle(e *Effect, credential events.Digest, at events.Instant) string { panic(0) }
-func (*State) AwaitsOperatorRetry(e *Effect, at events.Instant) bool                       { panic(0) }
-func (*State) EachStuckEffect(at events.Instant, credential func(*Effect) events.Digest, f func(*Concern)) {
+func (*State) HasSameKeyRules(earlier *State) bool                   { panic(0) }
+func (*State) EachLapsedDropped(at events.Instant, f func(*NotDone)) { panic(0) }
+func (*State) IsUndecided(id events.EffectID) bool                   { panic(0) }
+func (*State) BacklogReserve() (bytes int64)                         { panic(0) }
+func (*State) LimitStatuses(task *Task, at events.Instant, of LimitScope) (all []wire.LimitStatus) {
 	panic(0)
 }
-func (*State) StuckConcern(e *Effect, credential events.Digest, at events.Instant) *Concern { panic(0) }
-func (*State) WorkOf(e *Effect) Work                                                        { panic(0) }
-func (*State) PacingOf(own *operation.Contract) Pacing                                      { panic(0) }
-func (*State) Passkeys(u events.User) []events.Passkey                                      { panic(0) }
-func (*State) SigningPasskeys(u events.User) []events.Passkey                               { panic(0) }
-func (*State) HolderOf(passkey string) (events.User, bool)                                  { panic(0) }
-func (*State) PauseOf(e *Effect) *wire.Pause                                                { panic(0) }
-func (*State) PauseOfQueue(c Caller, o events.OperationName, version int64, task events.TaskID) *wire.Pause {
+func (*State) DuplicateOf(c Caller, e *Effect, at events.Instant) events.EffectID { panic(0) }
+func (*State) IsGranted(e *Effect, secret string, at events.Instant) bool         { panic(0) }
+func (*State) SharedView(c Caller, v *wire.Effect) *wire.Effect                   { panic(0) }
+func (*State) KeyOfCall(tenant events.Tenant, o events.OperationName, key string) events.IdempotencyKey {
 	panic(0)
 }
-func (*State) OutdatedConcern(e *Effect, at events.Instant) *Concern        { panic(0) }
-func (*State) AllPauses() (all []wire.Pause)                                { panic(0) }
-func (*State) Pauses(tenant events.Tenant) []wire.Pause                     { panic(0) }
-func (*State) PausesSeenBy(c Caller) []wire.Pause                           { panic(0) }
-func (*State) PausedBacklog(tenant events.Tenant) (all []wire.Held)         { panic(0) }
-func (*State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending { panic(0) }
-func (*State) CanSign(c Caller, e *Effect, at events.Instant) bool          { panic(0) }
-func (*State) PermitExpiry(e *Effect, approver events.Actor, at events.Instant) events.Instant {
-	panic(0)
-}
-func (*State) EndedByPolicy(text string, at events.Instant) (ended []*Effect) { panic(0) }
+func (*State) CheckSignOfLife(c Caller, id events.EffectID, secret string) *wire.Error { panic(0) }
+func (*State) CallCheck(c Caller, e *Effect, at events.Instant) *wire.CallCheck        { panic(0) }
+func (*State) NextCollectable() (_ events.Instant)                                     { panic(0) }
+func (*State) Collectable(at events.Instant) (n int64)                                 { panic(0) }
+func (*State) CollectableAt(at ...events.Instant) []int64                              { panic(0) }
+func (*State) Crowded() bool                                                           { panic(0) }
+func (*State) CollectedNotDoneView(n *NotDone, at events.Instant) *wire.Effect         { panic(0) }
+func (*State) EachCollectedNotDone(f func(*NotDone))                                   { panic(0) }
+func (*State) NotDoneCoverage(c Caller, n *NotDone) policy.Coverage                    { panic(0) }
+func (*State) User(a events.Actor) (events.User, bool)                                 { panic(0) }
+func (*State) Users() []events.User                                                    { panic(0) }
+func (*State) AccessRevision() int64                                                   { panic(0) }
+func (*State) Policy() (text string, digest events.Digest, revision int64)             { panic(0) }
+func (*State) Operations() []*Operation                                                { panic(0) }
+func (*State) Operation(name events.OperationName, version int64) *Operation           { panic(0) }
+func (*State) MayAsk(who events.User, o *Operation) bool                               { panic(0) }
+func (*State) CanEnforceQuorums() bool                                                 { panic(0) }
+func (*State) DescribeIgnoredQuorums() string                                          { panic(0) }
+func (*State) DescribeUnenforcedRules() (warnings []string)                            { panic(0) }
+func (*State) EndedByPolicy(text string, at events.Instant) (ended []*Effect)          { panic(0) }
 func (*State) JudgeBy(e *Effect, other *policy.Policy) (logged wire.Verdict, otherwise wire.Verdict, failed []events.PolicyError) {
 	panic(0)
 }
 func (*State) Judge(e *Effect, other *policy.Policy) (logged wire.Verdict, otherwise wire.Verdict) {
 	panic(0)
 }
-func (*State) ChangesPollAnswer(e *Effect, isUnanswered bool) bool     { panic(0) }
-func (*State) ProgressOf(name events.OperationName) Progress           { panic(0) }
-func (*State) RouteMovedAt(e *Effect) events.Instant                   { panic(0) }
-func (*State) SendableFrom(e *Effect) events.Instant                   { panic(0) }
-func (*State) IgnoresQuorums() bool                                    { panic(0) }
-func (*State) NeedsRecheck(id events.EffectID, at events.Instant) bool { panic(0) }
-func (*State) HasOutlivedTask(at events.Instant) (found bool)          { panic(0) }
-func (*State) RecheckSamples() []events.EffectID                       { panic(0) }
-func (*State) NextToRecheck(from events.EffectID, most int, at events.Instant) (id events.EffectID, isFound bool) {
-	panic(0)
-}
-func (*State) NextForbidden(from events.EffectID, most int, at events.Instant) (id events.EffectID, isFound bool) {
-	panic(0)
-}
-func (*State) HasBacklogOfEarlierPolicy() bool                                      { panic(0) }
-func (*State) Touched() []Key                                                       { panic(0) }
-func (*State) ClearTouched()                                                        { panic(0) }
-func (*State) Record(k Key) (value []byte, held bool)                               { panic(0) }
-func (*State) UseRecord(k Key, use func([]byte)) bool                               { panic(0) }
-func (*State) Leads(k Key) (all []Key)                                              { panic(0) }
-func (*State) Load(k Key, value []byte) error                                       { panic(0) }
-func (*State) EachRecord(f func(Key, []byte))                                       { panic(0) }
-func (*State) Digest() events.Digest                                                { panic(0) }
-func (*State) Revoked(e *Effect, at events.Instant) string                          { panic(0) }
-func (*State) Repeated(c Prepare, at events.Instant) (latest *Causal, retries bool) { panic(0) }
-func (*State) User(a events.Actor) (events.User, bool)                              { panic(0) }
-func (*State) Users() []events.User                                                 { panic(0) }
-func (*State) AccessRevision() int64                                                { panic(0) }
-func (*State) Policy() (text string, digest events.Digest, revision int64)          { panic(0) }
-func (*State) Operations() []*Operation                                             { panic(0) }
-func (*State) Operation(name events.OperationName, version int64) *Operation        { panic(0) }
-func (*State) MayAsk(who events.User, o *Operation) bool                            { panic(0) }
-func (*State) Protects(name events.OperationName) bool                              { panic(0) }
-func (*State) DeclaresSecret(name string) bool                                      { panic(0) }
-func (*State) RenewsSecret(name string) bool                                        { panic(0) }
-func (*State) Evict(to Snapshot, limit int)                                         { panic(0) }
-func (*State) Evicted() bool                                                        { panic(0) }
-func (*State) InMemory(id events.EffectID) bool                                     { panic(0) }
-func (*State) Any() bool                                                            { panic(0) }
-func (*State) Unread() error                                                        { panic(0) }
-func (*State) Reading() *State                                                      { panic(0) }
-func (*State) EachSealed(refs map[string]bool, f func(*Effect))                     { panic(0) }
-func (*State) Observable(who events.User, name events.OperationName, version int64, task events.TaskID) policy.Coverage {
-	panic(0)
-}
-func (*State) CohortKeys(e *Effect) (single string, shared string) { panic(0) }
-func (*State) EachCohort(f func(Cohort) bool)                      { panic(0) }
-func (*State) Items(c Cohort) iter.Seq[BacklogItem]                { panic(0) }
-func (*State) Members(c Cohort) iter.Seq[*Effect]                  { panic(0) }
-func (*State) FirstMember(c Cohort) (_ *Effect)                    { panic(0) }
-func (*State) BacklogGroups() (all []BacklogGroup)                 { panic(0) }
-func (*State) Branch() *State                                      { panic(0) }
-func (*State) BranchTouched() *State                               { panic(0) }
-func (*State) Head() Head                                          { panic(0) }
-func (*State) Format() int                                         { panic(0) }
-func (*State) Seq() uint64                                         { panic(0) }
-func (*State) Effect(id events.EffectID) *Effect                   { panic(0) }
-func (*State) Task(tenant events.Tenant, id events.TaskID) *Task   { panic(0) }
-func (*State) Run(tenant events.Tenant, id events.RunID) *Run      { panic(0) }
+func (*State) Decide(c Command, in Input) Decision                   { panic(0) }
+func (*State) Apply(e *events.Stored)                                { panic(0) }
+func (*State) ApplyEvent(e *events.Stored, i int)                    { panic(0) }
+func (*State) Seal(seq uint64, sha events.Digest, at events.Instant) { panic(0) }
+func (*State) Check() []error                                        { panic(0) }
+func (*State) Trace(before Trace) (Trace, []Key)                     { panic(0) }
+func (*State) HasUncertainSendTime(e *Effect) bool                   { panic(0) }
+func (*State) Branch() *State                                        { panic(0) }
+func (*State) BranchTouched() *State                                 { panic(0) }
+func (*State) Head() Head                                            { panic(0) }
+func (*State) Format() int                                           { panic(0) }
+func (*State) Seq() uint64                                           { panic(0) }
+func (*State) Effect(id events.EffectID) *Effect                     { panic(0) }
+func (*State) Task(tenant events.Tenant, id events.TaskID) *Task     { panic(0) }
+func (*State) Run(tenant events.Tenant, id events.RunID) *Run        { panic(0) }
 func (*State) Causal(tenant events.Tenant, run events.RunID, causal events.CausalID) *Causal {
 	panic(0)
 }
@@ -1308,58 +1203,187 @@ func (*State) Open() int                                                        
 func (*State) EffectCount() int                                                      { panic(0) }
 func (*State) CausalOf(id events.EffectID) (_ *Causal)                               { panic(0) }
 func (*State) LastClaimed() (last *Effect, isKnown bool)                             { panic(0) }
+func (*State) ReportsOtherJob(e *Effect, r Result) bool                              { panic(0) }
+func (*State) EachContradicted(f func(*Effect) bool)                                 { panic(0) }
+func (*State) ClaimedWithKey(c *Causal) (claimed []events.EffectID)                  { panic(0) }
+func (*State) KeyOwner(c *Causal) events.EffectID                                    { panic(0) }
+func (*State) EachUnapplied(f func(*Unapplied) bool)                                 { panic(0) }
+func (*State) PauseOf(e *Effect) *wire.Pause                                         { panic(0) }
+func (*State) PauseOfQueue(c Caller, o events.OperationName, version int64, task events.TaskID) *wire.Pause {
+	panic(0)
+}
+func (*State) OutdatedConcern(e *Effect, at events.Instant) *Concern       { panic(0) }
+func (*State) AllPauses() (all []wire.Pause)                               { panic(0) }
+func (*State) Pauses(tenant events.Tenant) []wire.Pause                    { panic(0) }
+func (*State) PausesSeenBy(c Caller) []wire.Pause                          { panic(0) }
+func (*State) PausedBacklog(tenant events.Tenant) (all []wire.Held)        { panic(0) }
+func (*State) ProgressOf(name events.OperationName) Progress               { panic(0) }
+func (*State) RouteMovedAt(e *Effect) events.Instant                       { panic(0) }
+func (*State) SendableFrom(e *Effect) events.Instant                       { panic(0) }
+func (*State) HoldOfVersion(name events.OperationName, version int64) Hold { panic(0) }
+func (*State) HoldOf(name events.OperationName) Hold                       { panic(0) }
+func (*State) IsHeld(e *Effect) bool                                       { panic(0) }
+func (*State) IsHeldInOlderVersion(e *Effect) bool                         { panic(0) }
+func (*State) HoldDetail(e *Effect) string                                 { panic(0) }
+func (*State) RejectedCredential(name events.OperationName) string         { panic(0) }
+func (*State) ExplainUndecided(c Prepare, refusal *wire.Error, at events.Instant) *wire.Error {
+	panic(0)
+}
+func (*State) Evaluate(c Prepare) Prepare                                   { panic(0) }
+func (*State) HasGapDuring(since events.Instant, until events.Instant) bool { panic(0) }
+func (*State) Astray(limit int) (out []events.EffectID)                     { panic(0) }
+func (*State) Recognized(c *operation.Contract) events.Instant              { panic(0) }
+func (*State) WouldRecognize(c *operation.Contract, since events.Instant, allowed []events.OperationName) events.Instant {
+	panic(0)
+}
+func (*State) ExplainAbsence(refusal *wire.Error, isTrusted bool) *wire.Error       { panic(0) }
+func (*State) CutoffWarning(name events.OperationName, until events.Instant) string { panic(0) }
+func (*State) AssumeSentKeys(c RecordAlreadySent, at events.Instant) *State         { panic(0) }
+func (*State) ScanKeys(at events.Instant, operations ...events.OperationName) map[events.OperationName]*OperationKeys {
+	panic(0)
+}
+func (*State) KnownKeys(o events.OperationName, at events.Instant) KnownKeys { panic(0) }
+func (*State) StepsWithKeys(o events.OperationName, idempotencyKeys []string) iter.Seq[*Effect] {
+	panic(0)
+}
+func (*State) RevealedKeys(o events.OperationName, idempotencyKeys []string) (all []RecordAlreadySent) {
+	panic(0)
+}
 func (*State) LatestAttempt(tenant events.Tenant, run events.RunID, causal events.CausalID) events.EffectID {
 	panic(0)
 }
 func (*State) RetriedAs(tenant events.Tenant, run events.RunID, causal events.CausalID) (last events.EffectID) {
 	panic(0)
 }
-func (*State) HasSuperseded(c *Causal, attempt events.EffectID) bool { panic(0) }
-func (*State) HasOutlived(c *Causal, denied events.Instant) (_ bool) { panic(0) }
-func (*State) ClaimedWithKey(c *Causal) (claimed []events.EffectID)  { panic(0) }
-func (*State) KeyOwner(c *Causal) events.EffectID                    { panic(0) }
-func (*State) ExplainUndecided(c Prepare, refusal *wire.Error, at events.Instant) *wire.Error {
+func (*State) HasSuperseded(c *Causal, attempt events.EffectID) bool                       { panic(0) }
+func (*State) HasOutlived(c *Causal, denied events.Instant) (_ bool)                       { panic(0) }
+func (*State) Repeated(c Prepare, at events.Instant) (latest *Causal, retries bool)        { panic(0) }
+func (*State) NotBefore(e *Effect) events.Instant                                          { panic(0) }
+func (*State) RetryObstacle(e *Effect, credential events.Digest, at events.Instant) string { panic(0) }
+func (*State) AwaitsOperatorRetry(e *Effect, at events.Instant) bool                       { panic(0) }
+func (*State) EachStuckEffect(at events.Instant, credential func(*Effect) events.Digest, f func(*Concern)) {
 	panic(0)
 }
-func (*State) NextDue() (_ events.Instant)          { panic(0) }
-func (*State) IsSweepDue(at events.Instant) bool    { panic(0) }
-func (*State) Orphans() []events.EffectID           { panic(0) }
-func (*State) Under(t *Task, id events.TaskID) bool { panic(0) }
-func (*State) LimitStatuses(task *Task, at events.Instant, of LimitScope) (all []wire.LimitStatus) {
+func (*State) StuckConcern(e *Effect, credential events.Digest, at events.Instant) *Concern { panic(0) }
+func (*State) WorkOf(e *Effect) Work                                                        { panic(0) }
+func (*State) DeclaresSecret(name string) bool                                              { panic(0) }
+func (*State) RenewsSecret(name string) bool                                                { panic(0) }
+func (*State) Protects(name events.OperationName) bool                                      { panic(0) }
+func (*State) Authority(t events.Tenant, o events.OperationName, r wire.AuthorityRequest, at events.Instant) (*wire.Authority, *wire.Error) {
 	panic(0)
 }
-func (*State) Token(id string) (events.Token, bool)                                      { panic(0) }
-func (*State) Tokens() []events.Token                                                    { panic(0) }
-func (*State) Bearer(sha256 events.Digest, at events.Instant) (events.User, *wire.Error) { panic(0) }
-func (*State) HasRemovedToken(id string) bool                                            { panic(0) }
-func (*State) IsGuardedToolError(e *Effect) bool                                         { panic(0) }
-func (*State) EachTotal(f func(*Total) bool)                                             { panic(0) }
-func (*State) EachCount(f func(events.OperationName, wire.State, int64) bool)            { panic(0) }
-func (*State) Trace(before Trace) (Trace, []Key)                                         { panic(0) }
-func (*State) EachUnapplied(f func(*Unapplied) bool)                                     { panic(0) }
-func (*State) CutoffWarning(name events.OperationName, until events.Instant) string      { panic(0) }
-func (*State) IsUndecided(id events.EffectID) bool                                       { panic(0) }
-func (*State) CanEnforceQuorums() bool                                                   { panic(0) }
-func (*State) DescribeIgnoredQuorums() string                                            { panic(0) }
-func (*State) DescribeUnenforcedRules() (warnings []string)                              { panic(0) }
-func (*State) Verdict(id events.EffectID, known Conditions, at events.Instant) *wire.StepVerdict {
+func (*State) PacingOf(own *operation.Contract) Pacing                             { panic(0) }
+func (*State) Touched() []Key                                                      { panic(0) }
+func (*State) ClearTouched()                                                       { panic(0) }
+func (*State) Record(k Key) (value []byte, held bool)                              { panic(0) }
+func (*State) UseRecord(k Key, use func([]byte)) bool                              { panic(0) }
+func (*State) Leads(k Key) (all []Key)                                             { panic(0) }
+func (*State) Load(k Key, value []byte) error                                      { panic(0) }
+func (*State) EachRecord(f func(Key, []byte))                                      { panic(0) }
+func (*State) Digest() events.Digest                                               { panic(0) }
+func (*State) Held() int64                                                         { panic(0) }
+func (*State) Longest(in wire.State, f func(e *Effect, since events.Instant) bool) { panic(0) }
+func (*State) EnteredSince(in wire.State, from events.Instant, f func(e *Effect, since events.Instant) bool) {
 	panic(0)
 }
-func (*State) View(e *Effect, at events.Instant) *wire.Effect                  { panic(0) }
-func (*State) HasLapsed(e *Effect, at events.Instant) bool                     { panic(0) }
-func (*State) CollectedView(c *Causal) *wire.Effect                            { panic(0) }
-func (*State) TaskView(t *Task) *wire.Task                                     { panic(0) }
-func (*State) ScopeOf(c Caller) LimitScope                                     { panic(0) }
-func (*State) TaskViewAt(t *Task, at events.Instant, of LimitScope) *wire.Task { panic(0) }
-func (*State) RunView(r *Run, at events.Instant) *wire.Run                     { panic(0) }
-func (*State) OperationView(o *Operation) wire.Operation                       { panic(0) }
-func (*State) MaySee(c Caller, e *Effect) bool                                 { panic(0) }
-func (*State) MaySeeTask(c Caller, t *Task) bool                               { panic(0) }
-func (*State) EvictedBacklog() int                                             { panic(0) }
-func (*State) LoadBacklog(limit int)                                           { panic(0) }
+func (*State) AdmittedInMemorySince(from events.Instant, f func(e *Effect, since events.Instant) bool) {
+	panic(0)
+}
+func (*State) Evict(to Snapshot, limit int)                     { panic(0) }
+func (*State) Evicted() bool                                    { panic(0) }
+func (*State) InMemory(id events.EffectID) bool                 { panic(0) }
+func (*State) Any() bool                                        { panic(0) }
+func (*State) Unread() error                                    { panic(0) }
+func (*State) Reading() *State                                  { panic(0) }
+func (*State) EachSealed(refs map[string]bool, f func(*Effect)) { panic(0) }
+func (*State) Under(t *Task, id events.TaskID) bool             { panic(0) }
+func (*State) IsAutoDue(e *Effect, at events.Instant) bool      { panic(0) }
+func (*State) IsAutoPostponed(e *Effect, sendEndedAt events.Instant, at events.Instant) bool {
+	panic(0)
+}
+func (*State) DueAuto(at events.Instant) iter.Seq[events.EffectID]       { panic(0) }
+func (*State) NextAuto() (events.EffectID, events.Instant)               { panic(0) }
+func (*State) QueryFindsOtherAttempts(e *Effect) bool                    { panic(0) }
+func (*State) IsProvenAbsent(n *NotDone, cause wire.AttentionCause) bool { panic(0) }
+func (*State) ChangesPollAnswer(e *Effect, isUnanswered bool) bool       { panic(0) }
 func (*State) EffectsWithReference(name events.OperationName, reference string) (found []*Effect) {
 	panic(0)
 }
+func (*State) CheckUnchanged(id events.EffectID, since events.Position) *wire.Error { panic(0) }
+func (*State) ResubmissionDeadline(e *Effect, at events.Instant) (deadline events.Instant, isKeyExpiry bool) {
+	panic(0)
+}
+func (*State) ResubmissionPrerequisites(e *Effect, by []Caller, at events.Instant) (after []wire.Prerequisite, isAuthorized bool) {
+	panic(0)
+}
+func (*State) Revoked(e *Effect, at events.Instant) string             { panic(0) }
+func (*State) NextDue() (_ events.Instant)                             { panic(0) }
+func (*State) IsSweepDue(at events.Instant) bool                       { panic(0) }
+func (*State) Orphans() []events.EffectID                              { panic(0) }
+func (*State) NeedsRecheck(id events.EffectID, at events.Instant) bool { panic(0) }
+func (*State) HasOutlivedTask(at events.Instant) (found bool)          { panic(0) }
+func (*State) RecheckSamples() []events.EffectID                       { panic(0) }
+func (*State) NextToRecheck(from events.EffectID, most int, at events.Instant) (id events.EffectID, isFound bool) {
+	panic(0)
+}
+func (*State) NextForbidden(from events.EffectID, most int, at events.Instant) (id events.EffectID, isFound bool) {
+	panic(0)
+}
+func (*State) HasBacklogOfEarlierPolicy() bool                                              { panic(0) }
+func (*State) IsRequester(name events.Actor, at events.Instant) bool                        { panic(0) }
+func (*State) Owned(e *Effect) bool                                                         { panic(0) }
+func (*State) Holds(t *Task, name events.Actor) bool                                        { panic(0) }
+func (*State) Began(r *Run, c Caller) bool                                                  { panic(0) }
+func (*State) OwnsCollected(c Caller, left *Causal) bool                                    { panic(0) }
+func (*State) Whose() map[string]string                                                     { panic(0) }
+func (*State) UserWithEmail(address string) (events.User, bool)                             { panic(0) }
+func (*State) PinnedAccount(u events.User) events.Account                                   { panic(0) }
+func (*State) ExposedOnly(c Caller, e *Effect) (fields events.Raw, limited bool)            { panic(0) }
+func (*State) Passkeys(u events.User) []events.Passkey                                      { panic(0) }
+func (*State) SigningPasskeys(u events.User) []events.Passkey                               { panic(0) }
+func (*State) HolderOf(passkey string) (events.User, bool)                                  { panic(0) }
+func (*State) Token(id string) (events.Token, bool)                                         { panic(0) }
+func (*State) Tokens() []events.Token                                                       { panic(0) }
+func (*State) Bearer(sha256 events.Digest, at events.Instant) (events.User, *wire.Error)    { panic(0) }
+func (*State) HasRemovedToken(id string) bool                                               { panic(0) }
+func (*State) View(e *Effect, at events.Instant) *wire.Effect                               { panic(0) }
+func (*State) HasLapsed(e *Effect, at events.Instant) bool                                  { panic(0) }
+func (*State) CollectedView(c *Causal) *wire.Effect                                         { panic(0) }
+func (*State) TaskView(t *Task) *wire.Task                                                  { panic(0) }
+func (*State) ScopeOf(c Caller) LimitScope                                                  { panic(0) }
+func (*State) TaskViewAt(t *Task, at events.Instant, of LimitScope) *wire.Task              { panic(0) }
+func (*State) RunView(r *Run, at events.Instant) *wire.Run                                  { panic(0) }
+func (*State) OperationView(o *Operation) wire.Operation                                    { panic(0) }
+func (*State) MaySee(c Caller, e *Effect) bool                                              { panic(0) }
+func (*State) MaySeeTask(c Caller, t *Task) bool                                            { panic(0) }
+func (*State) FieldValues(p *events.Prepared) iter.Seq2[string, string]                     { panic(0) }
+func (*State) ShownFields(p *events.Prepared, names []string) (shown map[string]events.Raw) { panic(0) }
+func (*State) HasCollected(tenant events.Tenant, run events.RunID) (_ bool)                 { panic(0) }
+func (*State) EachTotal(f func(*Total) bool)                                                { panic(0) }
+func (*State) EachCount(f func(events.OperationName, wire.State, int64) bool)               { panic(0) }
+func (*State) Observable(who events.User, name events.OperationName, version int64, task events.TaskID) policy.Coverage {
+	panic(0)
+}
+func (*State) BacklogGroupOf(e *Effect) string { panic(0) }
+func (*State) EachUngrouped(f func(*Effect))   { panic(0) }
+func (*State) BacklogItems(group string, first events.Position, last events.Position) iter.Seq[BacklogItem] {
+	panic(0)
+}
+func (*State) AdmittedCount() int                                  { panic(0) }
+func (*State) CohortKeys(e *Effect) (single string, shared string) { panic(0) }
+func (*State) EachCohort(f func(Cohort) bool)                      { panic(0) }
+func (*State) Items(c Cohort) iter.Seq[BacklogItem]                { panic(0) }
+func (*State) Members(c Cohort) iter.Seq[*Effect]                  { panic(0) }
+func (*State) FirstMember(c Cohort) (_ *Effect)                    { panic(0) }
+func (*State) BacklogGroups() (all []BacklogGroup)                 { panic(0) }
+func (*State) EachOpenConcernByCohort(at events.Instant, waitOf func(*Effect) Wait, f func(*Concern), shared func(CohortConcern)) {
+	panic(0)
+}
+func (*State) EachOpenConcern(at events.Instant, waitOf func(*Effect) Wait, f func(*Concern)) {
+	panic(0)
+}
+func (*State) EvictedBacklog() int   { panic(0) }
+func (*State) LoadBacklog(limit int) { panic(0) }
 
 type Supersede struct {
 	Prepare
@@ -1405,8 +1429,8 @@ type Task struct {
 	_           []int
 }
 
-func (*Task) Revision() int64           { panic(0) }
 func (*Task) Holds(a events.Actor) bool { panic(0) }
+func (*Task) Revision() int64           { panic(0) }
 
 type TaskEnd struct {
 	_ int

@@ -26,7 +26,8 @@ type Adapter interface{ Render(s Send) (Shot, error) }
 func Again(ctx context.Context, a Adapter, e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool), deadline time.Time) (operation.Response, error) {
 	panic(0)
 }
-func CheckCertificate(secret string, value string, now time.Time) error { panic(0) }
+func CheckCertificate(secret string, value string, now time.Time) error                  { panic(0) }
+func CheckCertificateWithCA(secret string, value string, ca string, now time.Time) error { panic(0) }
 
 type Config struct {
 	Self           events.Dispatcher
@@ -56,6 +57,7 @@ type Dispatcher struct {
 func (*Dispatcher) HeldBy(id events.EffectID) (wire.Held, bool)                         { panic(0) }
 func (*Dispatcher) HeldCohort(s *aggregate.State, c aggregate.Cohort) (wire.Held, bool) { panic(0) }
 func (*Dispatcher) Backlog() []wire.Held                                                { panic(0) }
+func (*Dispatcher) CanGrantAfter(seq uint64) bool                                       { panic(0) }
 func (*Dispatcher) Grant(ctx context.Context, o ledger.Outcome, secret string) (ledger.Outcome, error) {
 	panic(0)
 }

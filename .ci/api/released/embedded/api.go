@@ -201,6 +201,9 @@ func (*Node) Distrust(reason string)                                           {
 func (*Node) Standing() projector.Standing                                     { panic(0) }
 func (*Node) Stop(ctx context.Context) error                                   { panic(0) }
 func OpenBackup(ctx context.Context, location string) (*archive.Reader, error) { panic(0) }
+func OpenBackupLog(ctx context.Context, location string, first uint64) (*archive.Reader, error) {
+	panic(0)
+}
 func OpenLog(ctx context.Context, opts Options) (log eventlog.Log, release func(), err error) {
 	panic(0)
 }
@@ -232,6 +235,7 @@ type Options struct {
 	Logger          *slog.Logger
 	Adapters        map[string]dispatcher.Adapter
 	Progress        func(what string, done uint64, total uint64)
+	Notice          func(text string)
 	NoFeed          bool
 	NoMetrics       bool
 	ShutdownBudget  time.Duration
@@ -264,7 +268,7 @@ type PlaceOptions struct {
 
 func PrepareKeys(data string, config string) (*home.Home, error) { panic(0) }
 
-const Program = "effectd/0.9.0"
+const Program = "effectd/0.10.0"
 
 func ReadPolicy(h *home.Home, file string) (*policy.Policy, []*operation.Contract, error) { panic(0) }
 func ReadPolicyFor(contracts []*operation.Contract, file string) (*policy.Policy, error)  { panic(0) }
@@ -340,6 +344,7 @@ type Restored struct {
 	Settings    string         `json:"settings,omitzero"`
 	Damage      string         `json:"damage,omitzero"`
 	Archive     string         `json:"archive,omitzero"`
+	SpareSeq    uint64         `json:"spare_seq,omitzero"`
 }
 
 func RetireFork(ctx context.Context, opts Options) (RetiredFork, error) { panic(0) }
@@ -368,11 +373,19 @@ type ServerReport struct {
 	Contents bool
 }
 
-func Start(ctx context.Context, opts Options) (*Node, error) { panic(0) }
+func Start(ctx context.Context, opts Options) (*Node, error)                               { panic(0) }
+func UpdateSpare(ctx context.Context, opts Options, location string) (UpdatedSpare, error) { panic(0) }
 
+type UpdatedSpare struct {
+	LedgerID   string         `json:"ledger_id"`
+	Seq        uint64         `json:"seq"`
+	Time       events.Instant `json:"time"`
+	AgeMS      int64          `json:"age_ms"`
+	NewEntries uint64         `json:"new_entries"`
+}
 type Verdict = trust.Verdict
 
-const Version = "0.9.0"
+const Version = "0.10.0"
 
 func VersionWarnings(h *home.Home, contracts []*operation.Contract, registered []*aggregate.Operation) []string {
 	panic(0)

@@ -3,7 +3,7 @@
 package events
 
 import (
-	jsontext "github.com/go-json-experiment/json/jsontext"
+	jsontext "encoding/json/jsontext"
 	time "time"
 )
 

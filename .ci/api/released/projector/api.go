@@ -24,6 +24,7 @@ type ConcernGroup struct {
 	Tenant    events.Tenant
 	Operation events.OperationName
 	Cause     wire.AttentionCause
+	Absent    bool
 	Count     int64
 	Dropped   int64
 	Amounts   events.Amounts
@@ -69,15 +70,19 @@ func Open(dir string, opts Options) (*Projection, error) { panic(0) }
 func OpenCheckpoint(ctx context.Context, dir string, l reader, in func() (Directory, error), points ...replay.Point) (_ replay.Checkpoint, _ *Scratch, _ error) {
 	panic(0)
 }
+func OpenCopy(ctx context.Context, dir string, l reader, in func() (Directory, error)) (replay.Checkpoint, replay.Lookup, *Scratch, error) {
+	panic(0)
+}
 func OpenRows(dir string, opts Options) (*Rows, error)             { panic(0) }
 func OpenScratch(in Directory) (*Scratch, *aggregate.State, error) { panic(0) }
 
 type Options struct {
-	FS       vfs.FS
-	Now      func() events.Instant
-	Logger   *slog.Logger
-	Folded   func(events.Digest) *aggregate.State
-	Resident int
+	FS             vfs.FS
+	Now            func() events.Instant
+	Logger         *slog.Logger
+	Folded         func(events.Digest) *aggregate.State
+	Resident       int
+	CatchUpEffects int
 }
 
 type Projection struct {
@@ -114,6 +119,9 @@ func (*Projection) Snapshot() aggregate.Snapshot                   { panic(0) }
 func (*Projection) Fault() error                                   { panic(0) }
 func (*Projection) Sync() error                                    { panic(0) }
 func (*Projection) Close() (err error)                             { panic(0) }
+func (*Projection) Report(ctx context.Context, tenant events.Tenant, r wire.ReportRequest) (wire.Report, error) {
+	panic(0)
+}
 func (*Projection) SettledSends(ctx context.Context, t events.Tenant, name events.OperationName, perResource int) ([]*aggregate.Effect, error) {
 	panic(0)
 }

@@ -68,15 +68,16 @@ type Ledger struct {
 	_ []int
 }
 
-func (*Ledger) Appended() int64             { panic(0) }
-func (*Ledger) Asking() int64               { panic(0) }
-func (*Ledger) State() *aggregate.State     { panic(0) }
-func (*Ledger) Adopted() <-chan struct{}    { panic(0) }
-func (*Ledger) Now() (events.Instant, bool) { panic(0) }
-func (*Ledger) ConfirmClock()               { panic(0) }
-func (*Ledger) Full() string                { panic(0) }
-func (*Ledger) Distrust(reason string)      { panic(0) }
-func (*Ledger) Distrusted() string          { panic(0) }
+func (*Ledger) Appended() int64                                  { panic(0) }
+func (*Ledger) LateReportTime(id events.EffectID) events.Instant { panic(0) }
+func (*Ledger) Asking() int64                                    { panic(0) }
+func (*Ledger) State() *aggregate.State                          { panic(0) }
+func (*Ledger) Adopted() <-chan struct{}                         { panic(0) }
+func (*Ledger) Now() (events.Instant, bool)                      { panic(0) }
+func (*Ledger) ConfirmClock()                                    { panic(0) }
+func (*Ledger) Full() string                                     { panic(0) }
+func (*Ledger) Distrust(reason string)                           { panic(0) }
+func (*Ledger) Distrusted() string                               { panic(0) }
 func (*Ledger) Do(ctx context.Context, who events.Actor, c aggregate.Command) (Outcome, error) {
 	panic(0)
 }

@@ -5,6 +5,7 @@ package operation
 import (
 	events "github.com/effectd/effectd/events"
 	token "github.com/goccy/go-yaml/token"
+	iter "iter"
 	regexp "regexp"
 	time "time"
 )
@@ -188,6 +189,7 @@ func (*Contract) CanConfirmJob() bool                                           
 func (*Contract) StatedUnits(name string) (units []events.Unit)                        { panic(0) }
 func (*Contract) HasResult() bool                                                      { panic(0) }
 func (*Contract) RuleTerms(r LoggedResponse) (RuleTerms, bool)                         { panic(0) }
+func (*Contract) QueryRules() iter.Seq2[string, RuleTerms]                             { panic(0) }
 func (*Contract) Validate(p Payload) error                                             { panic(0) }
 func (*Contract) ValidateLogged(p Payload) error                                       { panic(0) }
 func (*Contract) Scrubber(in Input, tokens ...string) *Scrubber                        { panic(0) }
@@ -297,16 +299,17 @@ type Identity struct {
 func (Identity) Value(secret func(name string) (string, bool)) (string, bool) { panic(0) }
 
 type Input struct {
-	Payload        Payload
-	Precondition   events.Raw
-	Resource       string
-	EffectID       events.EffectID
-	IdempotencyKey events.IdempotencyKey
-	ProviderRef    string
-	Secret         func(name string) (string, bool)
-	SentAt         time.Time
-	SentStatus     int64
-	Shredded       bool
+	Payload              Payload
+	Precondition         events.Raw
+	Resource             string
+	EffectID             events.EffectID
+	IdempotencyKey       events.IdempotencyKey
+	ProviderRef          string
+	Secret               func(name string) (string, bool)
+	SentAt               time.Time
+	SentStatus           int64
+	Shredded             bool
+	FindsEarlierAttempts bool
 }
 
 func IsBusinessKey(text string) bool                     { panic(0) }

@@ -58,10 +58,11 @@ type Fold struct {
 	_       []int
 }
 
-func (*Fold) Done() bool                   { panic(0) }
-func (*Fold) Entry(e *events.Stored) error { panic(0) }
-func (*Fold) Moments() ([]Moment, error)   { panic(0) }
-func (*Fold) Cut() []Moment                { panic(0) }
+func (*Fold) KeepCollected(fields wire.FieldFilter) { panic(0) }
+func (*Fold) Done() bool                            { panic(0) }
+func (*Fold) Entry(e *events.Stored) error          { panic(0) }
+func (*Fold) Moments() ([]Moment, error)            { panic(0) }
+func (*Fold) Cut() []Moment                         { panic(0) }
 
 type Item struct {
 	Record
@@ -74,6 +75,9 @@ func LastPolicy(c Checkpoint) events.Position { panic(0) }
 type Lookup func(topic string, after events.Position, before events.Position) (*Record, error)
 
 func (Lookup) TokenUser(token events.Digest) (events.Actor, error) { panic(0) }
+func (Lookup) RevisionEntries(head aggregate.Head, indexed uint64) (found []uint64, covered uint64) {
+	panic(0)
+}
 
 type MemoryIndex map[string][]Record
 
@@ -117,6 +121,7 @@ type Part struct {
 	Fields      *wire.FieldFilter
 	ShowFields  *[]string
 	SearchValue string
+	NoSubtasks  bool
 	wire.EffectFilter
 }
 

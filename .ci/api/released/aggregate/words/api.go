@@ -36,11 +36,12 @@ type Currency struct {
 	Exponent int
 }
 
-func DiffLimits(before events.Limits, after events.Limits) []TextLine { panic(0) }
-func DiffText(before string, after string) (out []TextLine)           { panic(0) }
-func DiffUsers(before []events.User, after []events.User) []TextLine  { panic(0) }
-func Differences(all ...events.Contradicted) (names []string)         { panic(0) }
-func Duration(d time.Duration) string                                 { panic(0) }
+func DescribeQueries(outlooks []wire.QueryOutlook) (reasons []string, waits []string) { panic(0) }
+func DiffLimits(before events.Limits, after events.Limits) []TextLine                 { panic(0) }
+func DiffText(before string, after string) (out []TextLine)                           { panic(0) }
+func DiffUsers(before []events.User, after []events.User) []TextLine                  { panic(0) }
+func Differences(all ...events.Contradicted) (names []string)                         { panic(0) }
+func Duration(d time.Duration) string                                                 { panic(0) }
 
 const DuringHold = "one effect at a time is sent to test the service, and the others follow as soon as it works"
 
@@ -95,6 +96,7 @@ const LateCorrection = "pay or recover any difference separately (with a refund,
 func LiftedBy(group string, approvals int) string                                { panic(0) }
 func LimitWindow(l events.TaskLimit) string                                      { panic(0) }
 func Lookalikes(text string) (all []string)                                      { panic(0) }
+func LostCorrection(v *wire.StepVerdict) string                                  { panic(0) }
 func NewToolCall(exposed events.Raw, isGuarded bool) *ToolCall                   { panic(0) }
 func NewUnits(declared map[events.Unit]wire.Currency) Units                      { panic(0) }
 func NotDone(x *wire.Effect) string                                              { panic(0) }

@@ -79,6 +79,7 @@ type Options struct {
 	Duration time.Duration
 	WarmUp   time.Duration
 	Dir      string
+	Program  string
 	Progress func(step string, done int, total int)
 	_        []int
 }

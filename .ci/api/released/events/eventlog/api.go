@@ -29,6 +29,7 @@ type Config struct {
 	Copy        string
 	Purgeable   bool
 	Archive     Archive
+	Omitted     events.Archived
 }
 
 func (Config) Validate() error                                                        { panic(0) }

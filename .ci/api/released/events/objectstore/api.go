@@ -17,6 +17,7 @@ func (*Bucket) GetRange(ctx context.Context, name string, offset int64, size int
 	panic(0)
 }
 func (*Bucket) Put(ctx context.Context, name string, body []byte) error { panic(0) }
+func (*Bucket) Copy(ctx context.Context, from string, to string) error  { panic(0) }
 func (*Bucket) Delete(ctx context.Context, name string) error           { panic(0) }
 func (*Bucket) List(ctx context.Context, prefix string, after string, limit int) (objects []Object, err error) {
 	panic(0)

@@ -66,6 +66,7 @@ const AfterRepair Prerequisite = "repair"
 const AfterResume Prerequisite = "resume"
 const AfterRoom Prerequisite = "room"
 const AfterTask Prerequisite = "task"
+const AfterWait Prerequisite = "wait"
 const AliveInterval time.Duration = 1000000000
 
 type AliveReply struct {
@@ -177,6 +178,7 @@ const AttentionInDoubt AttentionCause = "in_doubt"
 type AttentionItem struct {
 	Cause     AttentionCause       `json:"cause"`
 	Operation events.OperationName `json:"operation,omitzero"`
+	Absent    *bool                `json:"absent,omitzero"`
 	Count     int64                `json:"count"`
 	Amounts   events.Amounts       `json:"amounts,omitempty"`
 	Corrected events.Amounts       `json:"corrected,omitempty"`
@@ -359,6 +361,7 @@ type Completion struct {
 type Concern struct {
 	Cause       AttentionCause `json:"cause"`
 	Since       events.Instant `json:"since"`
+	Absent      bool           `json:"absent,omitzero"`
 	NoRetry     string         `json:"no_retry,omitzero"`
 	NoDismissal string         `json:"no_dismissal,omitzero"`
 }
@@ -689,6 +692,7 @@ type EffectFilter struct {
 	Dropped      bool             `json:"dropped,omitzero"`
 	Attention    bool             `json:"attention,omitzero"`
 	Cause        AttentionCause   `json:"cause,omitzero"`
+	Absent       *bool            `json:"absent,omitzero"`
 	ForRetry     bool             `json:"for_retry,omitzero"`
 	ForReplace   bool             `json:"for_replace,omitzero"`
 	ApprovedBy   events.Principal `json:"approved_by,omitzero"`
@@ -1447,6 +1451,14 @@ type ProposeRequest struct {
 	events.Attribution
 }
 
+type QueryOutlook struct {
+	Why       string         `json:"why,omitzero"`
+	Running   bool           `json:"running,omitzero"`
+	Automatic bool           `json:"automatic,omitzero"`
+	At        events.Instant `json:"at,omitzero"`
+	Node      string         `json:"node,omitzero"`
+}
+
 type Queued struct {
 	Stream string `json:"stream"`
 	Seq    uint64 `json:"seq"`
@@ -1633,6 +1645,7 @@ const Revoked Code = "revoked"
 
 type Risk string
 
+const RiskAcknowledged Risk = "acknowledged"
 const RiskFinalAnswer Risk = "final_answer"
 const RiskGap Risk = "gap"
 const RiskNewApproval Risk = "new_approval"
@@ -1811,6 +1824,7 @@ type StepVerdict struct {
 	Remedies   []Remedy        `json:"remedies,omitempty"`
 	Obstacles  []Obstacle      `json:"obstacles,omitempty"`
 	Instead    string          `json:"instead,omitzero"`
+	Query      *QueryOutlook   `json:"query,omitzero"`
 }
 
 func (*StepVerdict) Remedy(verb Verb, replace bool) *Remedy     { panic(0) }

@@ -23,6 +23,7 @@ type Config struct {
 	Bounded    bool
 	End        func() End
 	Await      func(ctx context.Context, seq uint64) error
+	Forgotten  func() uint64
 	Frames     func() (io.WriteCloser, error)
 	NewEpoch   func() string
 	Traces     *Traces
@@ -46,8 +47,9 @@ type Feed struct {
 	_ []int
 }
 
-func (*Feed) Run(ctx context.Context)              { panic(0) }
-func (*Feed) Status(ctx context.Context) wire.Feed { panic(0) }
+func (*Feed) Run(ctx context.Context)                                                     { panic(0) }
+func (*Feed) Status(ctx context.Context) wire.Feed                                        { panic(0) }
+func (*Feed) AwaitEvent(ctx context.Context, number uint64, patience time.Duration) error { panic(0) }
 
 const HeaderEntrySHA256 = "Effectd-Entry-Sha256"
 const HeaderPosition = "Effectd-Position"

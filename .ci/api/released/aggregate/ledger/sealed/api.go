@@ -29,6 +29,7 @@ func Create(ctx context.Context, js jetstream.JetStream, c Config, k *Key) error
 var ErrAway error
 var ErrGone error
 
+func ExpiredUpTo(ctx context.Context, js jetstream.JetStream) (events.Instant, error)      { panic(0) }
 func IsRecentOrphan(state *aggregate.State, stored events.Instant, at events.Instant) bool { panic(0) }
 
 type Key struct {
@@ -69,7 +70,8 @@ type Store struct {
 	_ []int
 }
 
-func (*Store) Hold(subject string) (release func()) { panic(0) }
+func (*Store) RecordExpiry(ctx context.Context, upTo events.Instant) error { panic(0) }
+func (*Store) Hold(subject string) (release func())                        { panic(0) }
 func (*Store) ResultSealer(ctx context.Context, e *aggregate.Effect) (func(events.Raw) string, error) {
 	panic(0)
 }
