@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
+	"golang.org/x/text/unicode/rangetable"
 
 	"github.com/effectd/effectd/events"
 )
@@ -159,16 +160,32 @@ func (c *Contract) KeyFieldHiddenBy(own *Contract) string {
 	return ""
 }
 
+// keyCharacters are the characters that are assigned in the Unicode version of keys. That version is
+// fixed, because Go's tables change between releases, and every program that reads the log must
+// compute the same key (invariant O1). Unicode never changes the normal form of an assigned character.
+var keyCharacters = rangetable.Assigned("15.0.0")
+
+func isUnassigned(r rune) bool { return r >= utf8.RuneSelf && !unicode.Is(keyCharacters, r) }
+
 // NormalizeKey returns text in the form in which business keys are stored and compared: NFKC,
-// case-folded and trimmed.
+// case-folded and trimmed. Characters that Unicode 15.0 lacks stay as they are.
 func NormalizeKey(text string) string {
 	if !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf }) {
 		return strings.ToLower(strings.TrimSpace(text))
 	}
-	// Decompose the text first, so that case folding gives the same result for composed and
-	// decomposed characters.
-	folded := cases.Fold().String(norm.NFKD.String(text))
-	return strings.TrimSpace(norm.NFKC.String(strings.Map(foldCherokee, folded)))
+	var key strings.Builder
+	for i := strings.IndexFunc(text, isUnassigned); i >= 0; i = strings.IndexFunc(text, isUnassigned) {
+		_, size := utf8.DecodeRuneInString(text[i:])
+		key.WriteString(foldText(text[:i]) + text[i:i+size])
+		text = text[i+size:]
+	}
+	return strings.TrimSpace(key.String() + foldText(text))
+}
+
+// foldText decomposes the text first, so that case folding gives the same result for composed and
+// decomposed characters.
+func foldText(text string) string {
+	return norm.NFKC.String(strings.Map(foldCherokee, cases.Fold().String(norm.NFKD.String(text))))
 }
 
 // IsBusinessKey reports whether text is normalized, and has only what a business key can contain.
@@ -202,7 +219,7 @@ func normalizeKeyValue(value string) (string, error) {
 func normalizeKeyPart(text string) (string, error) {
 	text = NormalizeKey(text)
 	for _, r := range text {
-		if events.IsInvisible(r) || !unicode.IsGraphic(r) {
+		if events.IsInvisible(r) || !unicode.IsGraphic(r) || isUnassigned(r) {
 			return "", errors.New("the key contains an invisible or unassigned Unicode character")
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"unicode"
 
+	"golang.org/x/text/unicode/rangetable"
+
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 )
@@ -61,10 +63,12 @@ func TestBusinessKeyIsNormalized(t *testing.T) {
 	}
 }
 
-// All case variants of a character normalize to the same key, and normalization is idempotent.
+// All case variants of a character normalize to the same key, and normalization is idempotent. Keys
+// cannot contain the characters of later versions of Unicode.
 func TestNormalizeKeyIgnoresCase(t *testing.T) {
+	assigned := rangetable.Assigned("15.0.0")
 	for r := rune(0); r < 0x20000; r++ {
-		if other := unicode.SimpleFold(r); other != r {
+		if other := unicode.SimpleFold(r); other != r && unicode.Is(assigned, r) && unicode.Is(assigned, other) {
 			key := operation.NormalizeKey(string(r))
 			if key != operation.NormalizeKey(string(other)) || key != operation.NormalizeKey(key) {
 				t.Errorf("%U and %U have different keys, or the key is not normal", r, other)
