@@ -9,10 +9,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// This file works around a fault of the server's file store. If the first write to a block stores no
-// byte, as on a full disk, the store keeps the sequence number of the message that it has refused. It
-// saves that number in its index, and after a restart it writes a tombstone for it. The log would have
-// a permanent hole.
+// This file works around a fault of the server's file store, which 2.15.4 still has. If the first write
+// to a block stores no byte, as on a full disk, the store keeps the sequence number of the message that
+// it has refused. It saves that number in its index, and after a restart it writes a tombstone for it.
+// The log would have a permanent hole.
 
 // savedStores has the stores of the streams, because looking one up while it reports a failed write
 // would take the server's locks in the wrong order.
