@@ -164,6 +164,9 @@ func (n *Node) connect(ctx context.Context) (err error) {
 	if err = n.connections.CheckMaxPayload(site.MinMaxPayload); err != nil {
 		return err
 	}
+	if err = site.CheckCompression(n.connections.Ledger, site.StoreCompression(d.Config.Compression)); err != nil {
+		return err
+	}
 	if err = n.connections.CheckMaxPayload(natsserver.MaxPayload); err != nil {
 		n.logger.Warn("the NATS server's max_payload is too small for a ledger with many users", "error", err)
 	}

@@ -275,6 +275,10 @@ type ServerReport struct {
 	// Contents is true if the check read every entry from each server, and false if it only
 	// compared entry counts.
 	Contents bool
+	// Outdated describes the known fault of the version of the server that answered, or is nil.
+	Outdated error
+	// Compression is why that server must not store a log with the configured compression, or nil.
+	Compression error
 }
 
 // Restored describes a ledger that [Restore] has restored.

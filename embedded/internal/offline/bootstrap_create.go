@@ -188,6 +188,9 @@ func (b *bootstrapAttempt) claimLog(ctx context.Context) (*keyring.Keyring, erro
 		if err := checkAccountLimits(ctx, s.js, b.config); errors.Is(err, ErrAccountLimits) {
 			return nil, fmt.Errorf("%w; %s", err, AccountRemedy)
 		}
+		if err := site.CheckCompression(s.js.Conn(), site.StoreCompression(b.config.Compression)); err != nil {
+			return nil, err
+		}
 		id := b.home.LedgerID()
 		if id == "" {
 			id = events.LedgerID(site.NewID())

@@ -137,6 +137,9 @@ func initLedger(ctx context.Context, o site.Options, h *home.Home, firstPolicy s
 // createLog creates the log's stream. If an interrupted [Init] has already created the stream for
 // this ledger, createLog attaches to it instead.
 func createLog(ctx context.Context, js jetstream.JetStream, c eventlog.Config) (*eventlog.Stream, error) {
+	if err := site.CheckCompression(js.Conn(), c.Compression); err != nil {
+		return nil, err
+	}
 	log, err := eventlog.Create(ctx, js, c)
 	if !errors.Is(err, eventlog.ErrExists) {
 		return log, wrapReplicasError(err, c.Replicas)

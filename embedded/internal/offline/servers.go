@@ -3,6 +3,7 @@ package offline
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/site"
@@ -14,6 +15,8 @@ type ServerReport struct {
 	Limits   error
 	Replicas []eventlog.Replica
 	Contents bool
+
+	Outdated, Compression error
 }
 
 // maxFullCheckBytes is the log size up to which [CheckServers] always reads every entry. It is
@@ -36,6 +39,11 @@ func CheckServers(ctx context.Context, o site.Options, contents bool) (r ServerR
 		return r, err
 	}
 	defer func() { err = errors.Join(err, conns.Close(ctx)) }()
+	if version := conns.Ledger.ConnectedServerVersion(); site.HasStoreFaults(version) {
+		r.Outdated = fmt.Errorf("the NATS server %s has version %s; before %s, a server that is killed while a stream is updated can fail to load "+
+			"that stream again", conns.Ledger.ConnectedServerName(), version, site.SoundServerVersion)
+	}
+	r.Compression = site.CheckCompression(conns.Ledger, site.StoreCompression(cfg.Compression))
 	js, err := conns.JetStream()
 	if err != nil {
 		return r, err

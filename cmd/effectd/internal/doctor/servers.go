@@ -36,6 +36,7 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 	if report.Limits != nil {
 		found = append(found, newFaultDiagnosis("account", report.Limits.Error(), embedded.AccountRemedy))
 	}
+	found = append(found, describeServerVersion(report)...)
 	unchecked := newWarningDiagnosis
 	// With --replicas, failing to compare the replicas is a fault rather than a warning, because
 	// users rely on the exit code to decide whether it is safe to restart a server.
