@@ -30,8 +30,6 @@ linters:
       forbid:
         - pattern: ^time\.(Now|Since|Until)$
           msg: pass the time as an argument; only cmd and embedded read the clock
-        - pattern: ^synctest\.Test$
-          msg: call tiertest.Bubble, which does not crash the race detector
     depguard:
       rules:
         # The event types and the decision rules perform no I/O.
@@ -105,8 +103,6 @@ linters:
       - path: (^|/)(cmd|embedded)/|_test\.go$
         linters: [forbidigo]
         text: read the clock
-      - path: events/tiertest/bubble\.go$
-        linters: [forbidigo]
       - path: _test\.go$|embedded/internal/testnode/
         linters: [errcheck, bodyclose, gochecksumtype]
       # httpcall reads each response from a dedicated connection, and closes the connection instead.

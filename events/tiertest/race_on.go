@@ -1,5 +1,0 @@
-//go:build race
-
-package tiertest
-
-const detectsRaces = true
