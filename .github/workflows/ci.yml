@@ -12,6 +12,9 @@ on:
 permissions:
   contents: read
 
+env:
+  GOTOOLCHAIN: go1.27.3
+
 concurrency:
   group: ${{ github.workflow }}-${{ github.event.pull_request.number || github.run_id }}
   cancel-in-progress: true
@@ -46,7 +49,7 @@ jobs:
     timeout-minutes: 90
     container:
       # .ci/tools installs Debian's packages as root. Ubuntu has Chromium only as a snap.
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       # The tests mount file systems, and create namespaces and control groups. They also kill
       # processes, whose orphans need an init process to reap them.
       options: --privileged --init --shm-size 2g
@@ -71,6 +74,18 @@ jobs:
           init-shell: none
       - run: npm install --global npm@11
       - run: .ci/run ${{ matrix.arguments }}
+
+  # Unlike the release build, this job also fails if the database cannot be reached.
+  vulnerabilities:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    container: golang:1.27-bookworm
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: chown -R root . # as in the job above
+      - run: cmd/effectd/release/vulncheck ./cmd/effectd
 
   # The tests need Linux, so macOS runs the demos, which check every result that they report, and
   # the start page with the release's wheel.

@@ -34,17 +34,19 @@ var releaseArtifacts = []string{"effectd", "effectd.deb", "effectd.rpm", "effect
 func TestReleaseArtifactsBuildAndRun(t *testing.T) {
 	tiertest.Soak(t)
 	dist, again := newWritableDir(t), newWritableDir(t)
-	run(t, exec.Command("./build", dist))
+	run(t, withSetting(exec.Command("./build", dist), newHarmlessDatabase(t)))
 	wheels, err := fs.Glob(os.DirFS(dist), "*.whl")
 	if err != nil || len(wheels) != 3 {
 		t.Fatalf("wheels = %v (%v), want one for Linux and two for macOS", wheels, err)
 	}
 	t.Run("macOS", func(t *testing.T) {
-		checkMacWheel(t, dist, "macosx_*_0_arm64", macho.CpuArm64)
-		checkMacWheel(t, dist, "macosx_*_0_x86_64", macho.CpuAmd64)
+		checkMacWheel(t, dist, "macosx_13_0_arm64", macho.CpuArm64)
+		checkMacWheel(t, dist, "macosx_13_0_x86_64", macho.CpuAmd64)
 	})
 	t.Run("reproducible", func(t *testing.T) {
-		run(t, exec.Command("./build", again))
+		if out := run(t, withSetting(exec.Command("./build", again), newUnreachableDatabase(t))); !strings.Contains(out, "build was NOT checked") {
+			t.Errorf("a build without the vulnerability database lacks a warning:\n%s", out)
+		}
 		for _, name := range slices.Concat(releaseArtifacts, wheels) {
 			if !bytes.Equal(readFile(t, dist, name), readFile(t, again, name)) {
 				t.Errorf("%s differs", name)

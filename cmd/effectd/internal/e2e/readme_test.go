@@ -388,7 +388,7 @@ func TestReadmeBeginsWithCommandsThatCIRuns(t *testing.T) {
 		command, _, _ := strings.Cut(line, "#")
 		got = append(got, strings.TrimSpace(command))
 	}
-	if want := []string{"go run ./cmd/effectd demo", "go test ./..."}; !slices.Equal(got, want) {
+	if want := []string{"GOTOOLCHAIN=go1.27.3 go run ./cmd/effectd demo", "GOTOOLCHAIN=go1.27.3 go test ./..."}; !slices.Equal(got, want) {
 		t.Errorf("the README's first commands = %q, want %q", got, want)
 	}
 	var ci []string
