@@ -28,13 +28,13 @@ func CheckUsers(users []events.User) error {
 		if Verbs(u.Role) == nil {
 			addError("role: unknown role")
 		}
-		if !nkeys.IsValidPublicUserKey(u.PublicKey) {
-			addError("public_key: must be a valid NATS user public key (nkey)")
+		if !isUserKey(u.PublicKey) {
+			addError("public_key: must be a valid NATS user public key (nkey) of the type Ed25519")
 		}
-		if u.ID != "" && !nkeys.IsValidPublicUserKey(u.ID) {
+		if u.ID != "" && !isUserKey(u.ID) {
 			addError("user_id: must be the user's original public key")
 		}
-		if u.FormerKey != "" && (!nkeys.IsValidPublicUserKey(u.FormerKey) || u.FormerKey == u.PublicKey || keys[u.FormerKey] || u.FormerUntil == 0) {
+		if u.FormerKey != "" && (!isUserKey(u.FormerKey) || u.FormerKey == u.PublicKey || keys[u.FormerKey] || u.FormerUntil == 0) {
 			addError("former_key: must be one of this user's previous keys, and requires former_until to be set")
 		}
 		if keys[u.PublicKey] {
@@ -79,4 +79,11 @@ func CheckUsers(users []events.User) error {
 func isSameUser(a, b events.User) bool {
 	return a.Tenant == b.Tenant && a.Principal == b.Principal && a.Role == b.Role && a.PublicKey == b.PublicKey && a.ReadsLog() == b.ReadsLog() && a.ExpiresAt == b.ExpiresAt &&
 		slices.Equal(a.Operations, b.Operations)
+}
+
+// isUserKey reports whether text is a user's public Ed25519 key. nkeys also accepts the longer
+// post-quantum keys, but the log has no format for them, and earlier releases reject them.
+func isUserKey(text string) bool {
+	const ed25519Length = 56
+	return len(text) == ed25519Length && nkeys.IsValidPublicUserKey(text)
 }
