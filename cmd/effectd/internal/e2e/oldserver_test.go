@@ -30,7 +30,8 @@ func announceVersion(t *testing.T, url, version string) string {
 		go func() { _, _ = io.Copy(server, client); _ = server.Close() }()
 		for lines := bufio.NewReader(server); err == nil; {
 			var line string
-			if line, err = lines.ReadString('\n'); strings.HasPrefix(line, "INFO {") {
+			line, err = lines.ReadString('\n')
+			if strings.HasPrefix(line, "INFO {") {
 				line = member.ReplaceAllString(line, `"version":"`+version+`"`)
 			}
 			_, _ = io.WriteString(client, line)

@@ -180,7 +180,7 @@ func TestPythonOnceOnOldestAndNewest(t *testing.T) {
 func TestPythonOnceSharesKeysWithRelease(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release6, release7, release8, release9} {
+	for _, r := range []release{release6, release7, release8, release9, release10} {
 		t.Run(r.version, r.sharePythonKeys)
 	}
 }

@@ -107,7 +107,7 @@ func TestTypeScriptOnceUnderTestRunners(t *testing.T) {
 func TestTypeScriptOnceSharesKeysWithRelease(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release6, release7, release8, release9} {
+	for _, r := range []release{release6, release7, release8, release9, release10} {
 		t.Run(r.version, r.shareTypeScriptKeys)
 	}
 }

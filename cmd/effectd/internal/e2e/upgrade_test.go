@@ -37,15 +37,16 @@ type release struct {
 }
 
 var (
-	release1 = release{"0.1.0", "4532134", 1}
-	release2 = release{"0.2.0", "8d4fe57", 2}
-	release3 = release{"0.3.0", "fa03ee6f", 3}
-	release4 = release{"0.4.0", "4694e53b", 4}
-	release5 = release{"0.5.0", "1d85ec12", 5}
-	release6 = release{"0.6.0", "bd5ffd48", 6}
-	release7 = release{"0.7.0", "5af7944c", 7}
-	release8 = release{"0.8.0", "f3b64c5a", 8}
-	release9 = release{"0.9.0", "ec361f47", 8}
+	release1  = release{"0.1.0", "4532134", 1}
+	release2  = release{"0.2.0", "8d4fe57", 2}
+	release3  = release{"0.3.0", "fa03ee6f", 3}
+	release4  = release{"0.4.0", "4694e53b", 4}
+	release5  = release{"0.5.0", "1d85ec12", 5}
+	release6  = release{"0.6.0", "bd5ffd48", 6}
+	release7  = release{"0.7.0", "5af7944c", 7}
+	release8  = release{"0.8.0", "f3b64c5a", 8}
+	release9  = release{"0.9.0", "ec361f47", 8}
+	release10 = release{"0.10.0", "243c1a8f", 8}
 )
 
 // extract returns a directory with the release's source, which it reads from the repository's history.
@@ -64,13 +65,7 @@ func (r release) build(t *testing.T) string {
 	t.Helper()
 	dir := r.extract(t)
 	file := filepath.Join(dir, "effectd-"+r.version)
-	var flags []string
-	if r == release1 {
-		// This release's dependencies are not in the build cache, so they have to be compiled.
-		// Disabling inlining cuts the compile time by a third.
-		flags = append(flags, "-gcflags=github.com/...=-l -dwarf=false")
-	}
-	return testkit.Build(t, dir+"/cmd/effectd", file, flags...)
+	return testkit.Build(t, dir+"/cmd/effectd", file)
 }
 
 const upgradeChargeContract = `
@@ -158,13 +153,13 @@ func (c *chargeSubmitter) awaitProgress(when string) {
 func TestRollingUpgradeFromLastRelease(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	replaceNodes(t, release9.build(t), release9.format)
+	replaceNodes(t, release10.build(t), release10.format)
 }
 
 // This test runs the same upgrade from each earlier release.
 func TestRollingUpgrade(t *testing.T) {
 	tiertest.Soak(t)
-	for _, r := range []release{release1, release2, release3, release4, release5, release6, release7, release8} {
+	for _, r := range []release{release1, release2, release3, release4, release5, release6, release7, release8, release9} {
 		// Run the subtests serially, because nodes of versions before 0.3.0 fail over if the
 		// machine stalls even briefly.
 		t.Run(r.version, func(t *testing.T) { replaceNodes(t, r.build(t), r.format) })
@@ -462,7 +457,7 @@ func TestNewerFileFormatIsNotReportedAsCorruption(t *testing.T) {
 func TestReleasedClientsWorkWithThisNode(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release4, release5, release6, release7, release8, release9} {
+	for _, r := range []release{release4, release5, release6, release7, release8, release9, release10} {
 		t.Run(r.version, r.runClientTests)
 	}
 }
@@ -492,7 +487,7 @@ func (r release) runClientTests(t *testing.T) {
 func TestReleasedCommandLineRetriesExpiredApprovalOnce(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release5, release6, release7, release8, release9} {
+	for _, r := range []release{release5, release6, release7, release8, release9, release10} {
 		t.Run(r.version, r.retryExpiredApproval)
 	}
 }
@@ -526,7 +521,7 @@ func (r release) retryExpiredApproval(t *testing.T) {
 func TestReleasedOnceSharesKeysWithThisVersion(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release6, release7, release8, release9} {
+	for _, r := range []release{release6, release7, release8, release9, release10} {
 		t.Run(r.version, r.shareOnceKeys)
 	}
 }

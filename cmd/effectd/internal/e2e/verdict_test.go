@@ -110,7 +110,7 @@ func TestEveryStateHasOneVerdictAndAWayOut(t *testing.T) {
 func TestStatesThatTheLastReleaseLeft(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	checkLedgerStates(t, release9.build(t))
+	checkLedgerStates(t, release10.build(t))
 }
 
 func checkLedgerStates(t *testing.T, program string) {

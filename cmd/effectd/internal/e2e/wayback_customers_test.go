@@ -30,8 +30,14 @@ adapter: {kind: http, method: POST, url: "URL/${payload.to}"}
 outcomes: [{when: response.status == 200, outcome: succeeded}]
 `
 
-// Version 0.9.0 verifies, serves and restores a ledger with the test of a failing task, a denial at a
+// Version 0.10.0 verifies, serves and restores a ledger with the test of a failing task, a denial at a
 // full quota, and an auditor's own consumer.
+func TestWayBackToRelease10AfterTroubleOfCustomers(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	release10.checkWayBackAfterTrouble(t)
+}
+
 func TestWayBackToRelease9AfterTroubleOfCustomers(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()

@@ -12,8 +12,14 @@ import (
 
 const noOverwriteSetting = "payload_overwrite: false\n" // since 0.9.0
 
-// Version 0.9.0 verifies, serves and restores what this version has written. Add any new behaviour
+// Version 0.10.0 verifies, serves and restores what this version has written. Add any new behaviour
 // that stores something to [agingLedger.useNewBehaviour].
+func TestWayBackToRelease10(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	release10.checkWayBack(t, noOverwriteSetting, func(string) bool { return false })
+}
+
 func TestWayBackToRelease9(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
