@@ -105,6 +105,9 @@ linters:
         text: read the clock
       - path: _test\.go$|embedded/internal/testnode/
         linters: [errcheck, bodyclose, gochecksumtype]
+      # S2 is deprecated for new data, but the projection's records are stored in it.
+      - linters: [staticcheck]
+        text: S2 is superseded
       # httpcall reads each response from a dedicated connection, and closes the connection instead.
       - path: dispatcher/httpcall/
         linters: [bodyclose]

@@ -63,8 +63,8 @@ func Launch(ctx context.Context, dir string) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start the node: %w", err)
 	}
-	exited := make(chan error, 1)
-	go func() { exited <- cmd.Wait() }()
+	exited := make(chan struct{})
+	go func() { _ = cmd.Wait(); close(exited) }() // cmd.ProcessState has the result
 	for {
 		if info, err := nodefile.Read(dir); err == nil && info.PID == cmd.Process.Pid {
 			return nil
