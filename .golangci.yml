@@ -30,8 +30,6 @@ linters:
       forbid:
         - pattern: ^time\.(Now|Since|Until)$
           msg: pass the time as an argument; only cmd and embedded read the clock
-        - pattern: ^synctest\.Test$
-          msg: call tiertest.Bubble, which does not crash the race detector
     depguard:
       rules:
         # The event types and the decision rules perform no I/O.
@@ -105,10 +103,11 @@ linters:
       - path: (^|/)(cmd|embedded)/|_test\.go$
         linters: [forbidigo]
         text: read the clock
-      - path: events/tiertest/bubble\.go$
-        linters: [forbidigo]
       - path: _test\.go$|embedded/internal/testnode/
         linters: [errcheck, bodyclose, gochecksumtype]
+      # S2 is deprecated for new data, but the projection's records are stored in it.
+      - linters: [staticcheck]
+        text: S2 is superseded
       # httpcall reads each response from a dedicated connection, and closes the connection instead.
       - path: dispatcher/httpcall/
         linters: [bodyclose]
