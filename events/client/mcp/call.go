@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"strings"
 	"time"
@@ -160,9 +159,9 @@ func (s *Server) submit(ctx context.Context, o events.OperationName, a *toolArgs
 func (s *Server) send(ctx context.Context, o events.OperationName, a *toolArgs) (client.Result, error) {
 	run := string(cmp.Or(a.place.run, s.cfg.Run))
 	request := client.Request{Task: string(s.cfg.Task), Run: run, RunPrefix: a.place.prefix, Step: string(a.Step),
-		Operation: string(o), Payload: json.RawMessage(a.Payload), Retry: a.Retry, Replaces: a.Replaces, MaxAttempts: 1, Version: a.version}
+		Operation: string(o), Payload: a.Payload, Retry: a.Retry, Replaces: a.Replaces, MaxAttempts: 1, Version: a.version}
 	if len(a.Precondition) > 0 && string(a.Precondition) != "null" {
-		request.Precondition = json.RawMessage(a.Precondition)
+		request.Precondition = a.Precondition
 	}
 	answer, err := s.cfg.Client.Do(ctx, request)
 	if a.onSubmit != nil && err == nil {

@@ -219,7 +219,7 @@ func (c *comparison) findStepsInOtherColumns() {
 		return
 	}
 	i, beginnings := 0, c.absentBeginnings()
-	for cells := range c.file.Rows() {
+	for cells := range c.file.Rows() { //nolint:errcheck // the plan's first pass over the rows reports their errors
 		r := c.rows[i]
 		i++
 		for _, s := range c.longer[r] {

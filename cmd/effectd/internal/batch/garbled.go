@@ -92,7 +92,7 @@ func (g *garblings) indexSteps() {
 	g.byStep = map[string][]*row{}
 	byLine := map[int]string{}
 	if p.file.IsRecoded() { // encoding a step again does not restore its padding, or a character with two codes
-		for cells := range p.file.AsWindows1252().Rows() {
+		for cells := range p.file.AsWindows1252().Rows() { //nolint:errcheck // the plan's first pass over the rows reports their errors
 			byLine[cells.Line], _ = p.readStep(cells)
 		}
 	}

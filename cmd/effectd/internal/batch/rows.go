@@ -129,7 +129,7 @@ func (p *Plan) hasLabel(r *row) bool {
 	if isWord(r) && !slices.ContainsFunc(p.rows, func(other *row) bool { return other != r && isWord(other) }) {
 		return true
 	}
-	for cells := range p.file.Rows() {
+	for cells := range p.file.Rows() { //nolint:errcheck // the plan's first pass over the rows reports their errors
 		if cells.Line == r.line {
 			return slices.ContainsFunc(strings.Fields(strings.Join(cells.Cells, " ")), table.IsTotal)
 		}
@@ -148,7 +148,7 @@ func (p *Plan) checkEnd(last table.Row) error {
 	}
 	cell := last.Cells[column]
 	isShortStep, lacksDecimals := slices.Contains(p.stepColumns, column), p.isNumeric(column) && !twoDecimals.MatchString(cell)
-	for r := range p.file.Rows() {
+	for r := range p.file.Rows() { //nolint:errcheck // the plan's first pass over the rows reports their errors
 		if other := r.Cells[column]; r.Line != last.Line {
 			isShortStep = isShortStep && len(cell) < len(other)
 			lacksDecimals = lacksDecimals && twoDecimals.MatchString(other)

@@ -144,7 +144,7 @@ func (f *File) hasTooManyRows() bool {
 		return false
 	}
 	n := 0
-	for range f.Rows() {
+	for range f.Rows() { //nolint:errcheck // the caller's own pass reports them
 		n++
 		if n > MaxRows {
 			return true

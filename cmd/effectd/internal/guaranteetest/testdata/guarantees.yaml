@@ -1957,14 +1957,18 @@
         - cmd/effectd/internal/e2e.TestFormat8BackupRestores
         - cmd/effectd/internal/e2e.TestRelease9LedgerOpensUnchanged
         - cmd/effectd/internal/e2e.TestRelease9BackupRestores
+        - cmd/effectd/internal/e2e.TestRelease10LedgerOpensUnchanged
+        - cmd/effectd/internal/e2e.TestRelease10BackupRestores
+        - cmd/effectd/internal/e2e.TestRelease10SpareRestores
         - cmd/effectd/internal/e2e.TestRollingUpgradeFromLastRelease (system)
         - cmd/effectd/internal/e2e.TestRollingUpgrade (soak)
 
-    - guarantee: Versions 0.8.0 and 0.9.0 verify, serve and restore what this version has written
+    - guarantee: Versions 0.8.0 to 0.10.0 verify, serve and restore what this version has written
       code: [events/event.go]
       tests:
         - cmd/effectd/internal/e2e.TestWayBackToRelease8 (system)
         - cmd/effectd/internal/e2e.TestWayBackToRelease9 (system)
+        - cmd/effectd/internal/e2e.TestWayBackToRelease10 (system)
         - aggregate.TestFormat8StaysReadable
         - aggregate.TestReleasedFormatsKeepDecisionsAndDigests
 
