@@ -24,7 +24,6 @@ const (
 	concurrentQueues = 16
 	// firstListingTimeout is short, because a stream that is electing a leader drops requests silently.
 	firstListingTimeout = time.Second
-	stopsRetryInterval  = 100 * time.Millisecond
 	// offPollInterval is how often the corrections of a queue that is off are read.
 	offPollInterval = 2 * maxPollInterval
 )
@@ -75,32 +74,6 @@ func (i *Intake) noteStall() {
 	select {
 	case i.stalls <- struct{}{}:
 	default:
-	}
-}
-
-// LogAllStops repeats [Intake.TryAllStops] until `patience` has passed since the first failure.
-//
-// Deprecated: Use [Intake.TryAllStops], which also returns the queues that are unread.
-func (i *Intake) LogAllStops(ctx context.Context, restored []archive.Message, patience time.Duration) error {
-	var giveUp <-chan time.Time
-	for failures := 0; ; failures++ {
-		err := i.TryAllStops(ctx, restored, failures).Err
-		if err == nil {
-			return nil
-		}
-		// An untrusted clock also prevents claims, so giving up would gain nothing.
-		refusal, isRefusal := errors.AsType[*wire.Error](err)
-		isClockUntrusted := isRefusal && refusal.Code == wire.ClockUntrusted
-		if giveUp == nil || isClockUntrusted {
-			giveUp = time.After(patience)
-		}
-		select {
-		case <-time.After(stopsRetryInterval):
-		case <-giveUp:
-			return err
-		case <-ctx.Done():
-			return err
-		}
 	}
 }
 

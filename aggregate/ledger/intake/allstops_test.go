@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -55,23 +54,22 @@ func TestAllStopsCoverEveryTenantAndRestoredRequests(t *testing.T) {
 		}
 	}
 	restored := []archive.Message{{Seq: 1, Time: 1, Subject: wire.RequestsSubject("main", "q"), Data: []byte(queuedCorrection)}}
-	err := i.LogAllStops(t.Context(), restored, time.Minute)
+	err := i.TryAllStops(t.Context(), restored, 3).Err
 	if got, want := l.stops.Load(), int64(2*concurrentQueues+2); err != nil || got < want {
 		t.Errorf("stops = %d, error = %v, want %d and no error", got, err, want)
 	}
 }
 
-func TestAllStopsEndWhenTheyCannotBeLogged(t *testing.T) {
+func TestAllStopsNameTheQueuesThatAreUnread(t *testing.T) {
 	for name, c := range map[string]struct {
-		code             wire.Code
-		refusals, stops  int64
-		patience         time.Duration
-		isMissing, fails bool
+		code                wire.Code
+		refusals, stops     int64
+		isMissing, isUnread bool
 	}{
-		"a short failure": {code: wire.LedgerUnavailable, refusals: 2, stops: 1, patience: time.Minute},
-		"a long failure":  {code: wire.LedgerUnavailable, refusals: 1000, patience: time.Millisecond, fails: true},
-		"a missing queue": {isMissing: true, patience: time.Minute},
-		"a clock jump":    {code: wire.ClockUntrusted, refusals: 4, stops: 1, patience: 2 * stopsRetryInterval},
+		"no failure":            {stops: 1},
+		"an unavailable ledger": {code: wire.LedgerUnavailable, refusals: 1, isUnread: true},
+		"a clock jump":          {code: wire.ClockUntrusted, refusals: 1, isUnread: true},
+		"a missing queue":       {isMissing: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := &stopCounter{code: c.code}
@@ -82,9 +80,15 @@ func TestAllStopsEndWhenTheyCannotBeLogged(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			err := i.LogAllStops(t.Context(), nil, c.patience)
-			if got := l.stops.Load(); got != c.stops || (err != nil) != c.fails {
-				t.Errorf("stops = %d, error = %v, want %d stops and failure = %t", got, err, c.stops, c.fails)
+			unread := i.TryAllStops(t.Context(), nil, 3)
+			if got := l.stops.Load(); got != c.stops || unread.Has(aggregate.Caller{Tenant: "main", Principal: "p"}) != c.isUnread {
+				t.Errorf("stops = %d, unread = %+v; want %d stops, and the queue unread: %t", got, unread, c.stops, c.isUnread)
+			}
+			if !c.isUnread {
+				return
+			}
+			if err := i.TryAllStops(t.Context(), nil, 3).Err; err != nil || l.stops.Load() != 1 {
+				t.Errorf("the next try: stops = %d, error = %v; want 1 and no error", l.stops.Load(), err)
 			}
 		})
 	}

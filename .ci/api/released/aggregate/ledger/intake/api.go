@@ -12,7 +12,6 @@ import (
 	nats "github.com/nats-io/nats.go"
 	jetstream "github.com/nats-io/nats.go/jetstream"
 	slog "log/slog"
-	time "time"
 )
 
 type Config struct {
@@ -50,9 +49,6 @@ type Intake struct {
 	_ int
 }
 
-func (*Intake) LogAllStops(ctx context.Context, restored []archive.Message, patience time.Duration) error {
-	panic(0)
-}
 func (*Intake) IndexDenials(ctx context.Context) { panic(0) }
 func (*Intake) Serve([]events.User)              { panic(0) }
 func (*Intake) Find(ctx context.Context, q Query) (isQueued bool, d *wire.Denial, err error) {
