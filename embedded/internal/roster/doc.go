@@ -19,4 +19,6 @@
 //	    could have replaced the leader.
 //	Q4  When this process resumes after a stall, it serves the reads that arrived during the stall.
 //	    It does not serve the commands, because other nodes may already have replied to them.
+//	Q5  A request is not ignored because another node has answered an earlier one with its ID. Of the
+//	    open requests that share an ID, only one is reassigned if their node fails.
 package roster

@@ -49,6 +49,7 @@ func (r *Roster) Tick() {
 			delete(r.takenByOthers, id)
 		}
 	}
+	r.received.expire(now, r.timers.remember)
 	r.mu.Unlock()
 	runAssignments(mine)
 }
@@ -149,16 +150,24 @@ func (r *Roster) markTaken(by events.Incarnation, all []ID) {
 		if q := r.kept[id]; q != nil {
 			q.assignee, q.taken = by, true
 		} else if _, own := r.own[id]; !own {
-			r.takenByOthers[id] = r.now()
+			r.expectTaken(id)
 		}
 	}
 }
 
 func (r *Roster) forget(id ID) {
 	if r.kept[id] == nil {
-		r.takenByOthers[id] = r.now()
+		r.expectTaken(id)
 	}
 	delete(r.kept, id)
+}
+
+// expectTaken makes this node ignore a request whose report has overtaken it. A report that follows
+// its request says nothing about the next one with that ID (invariant Q5).
+func (r *Roster) expectTaken(id ID) {
+	if !r.received.has(id) {
+		r.takenByOthers[id] = r.now()
+	}
 }
 
 // Alive records that node i is running, even if it does not send heartbeats. For example, nodes

@@ -19,8 +19,8 @@ const (
 	Unknown             // report an unknown outcome, because the leader has not replied
 )
 
-// An ID identifies a request across all nodes, and is unique for a few minutes. It is limited to 53
-// bits so that it fits in a JSON number.
+// An ID identifies a request across all nodes. It recurs if a client reuses a reply subject. It is
+// limited to 53 bits so that it fits in a JSON number.
 type ID = int64
 
 // IDOf returns the ID of the request with the given reply subject.
@@ -74,7 +74,8 @@ type Roster struct {
 	heir          events.Incarnation // the next leader, if another node is handing over leadership
 	nodes         map[events.Incarnation]node
 	kept          map[ID]*bufferedRequest
-	takenByOthers map[ID]time.Time // when other nodes reported that they had taken each request
+	takenByOthers map[ID]time.Time // when other nodes reported taking requests that have yet to arrive
+	received      recentIDs        // requests that have arrived
 	own           map[ID]struct{}  // requests that this node has taken but not yet replied to
 	nextBeat      wire.NodeBeat    // the next heartbeat
 	lastTick      time.Time        // when this process last ran
@@ -112,7 +113,9 @@ func New(self events.Incarnation, silence time.Duration, now func() time.Time, w
 func (r *Roster) Receive(q Request) {
 	r.mu.Lock()
 	r.detectStall()
+	r.received.add(q.ID)
 	if _, over := r.takenByOthers[q.ID]; over {
+		delete(r.takenByOthers, q.ID)
 		r.mu.Unlock()
 		return
 	}
