@@ -50,7 +50,8 @@ async function publish(step) {
   };
   for (;;) {
     try {
-      await jetstream(nc).publish("effects.requests.main.producer", JSON.stringify(request), { timeout });
+      const ack = await jetstream(nc).publish("effects.requests.main.producer", JSON.stringify(request), { timeout });
+      if (ack.stream !== "EFFECT_REQUESTS") throw new Error("the acknowledgement is from another stream");
       unpublished.delete(step);
       return record(step, "queued");
     } catch (error) {
@@ -64,6 +65,10 @@ async function publish(step) {
 async function lookUp(step, incomplete) {
   const reply = await call("effect.get", { run_id: run, causal_id: step, wait: "admitted", timeout_ms: 100 });
   const effect = reply.error ? reply.error.effect : reply;
+  if (effect && (effect.run_id !== run || ![effect.causal_id, effect.causal_id.replace(/#\d+$/, "")].includes(step))) {
+    await pause("the reply is about another step");
+    return lookUp(step, incomplete);
+  }
   const { request } = effect ?? reply.error;
   if (!effect && statuses.get(step) !== "queued") return; // keep a result that the ledger no longer has
   if (request?.advice) return record(step, request.advice); // it may have happened in spite of the denial

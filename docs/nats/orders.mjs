@@ -40,7 +40,9 @@ function toRequest({ id, account, amount }) {
 async function queue(request, message) {
   for (;;) {
     try {
-      return await jetstream(ledger).publish("effects.requests.main.producer", JSON.stringify(request));
+      const ack = await jetstream(ledger).publish("effects.requests.main.producer", JSON.stringify(request));
+      if (ack.stream !== "EFFECT_REQUESTS") throw new Error("the acknowledgement is from another stream");
+      return;
     } catch (error) {
       if (error.code === 10054 || error.name === "InvalidArgumentError") throw error; // the request is too large
       console.error("waiting:", error.message);

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/internal/jsreply"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -214,6 +215,9 @@ func parseReply[Reply any](verb string, m *nats.Msg) (Reply, error) {
 	var reply Reply
 	if m.Header.Get(wire.HeaderErrorCode) != "" {
 		return reply, parseRefusal(m)
+	}
+	if len(m.Data) == 0 || jsreply.Is(m) {
+		return reply, errJetStreamReply
 	}
 	if err := decodeReply(m.Data, &reply); err != nil {
 		return reply, fmt.Errorf("%s: decode reply: %w", verb, err)

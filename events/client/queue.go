@@ -51,8 +51,9 @@ func (c *Client) Queue(ctx context.Context, r wire.SubmitRequest) (wire.Queued, 
 			Description string `json:"description"`
 		} `json:"error"`
 	}
-	if err := json.Unmarshal(m.Data, &ack); err != nil || ack.Error == nil && ack.Stream != wire.RequestStream {
-		return wire.Queued{}, fmt.Errorf("queue: %w: invalid acknowledgement", ErrNoAnswer)
+	// The server can deliver JetStream's reply to another request, and even an error then proves nothing.
+	if err := json.Unmarshal(m.Data, &ack); err != nil || ack.Stream != wire.RequestStream || ack.Error == nil && ack.Seq == 0 {
+		return wire.Queued{}, fmt.Errorf("queue: %w: the reply is not an acknowledgement of %s", ErrNoAnswer, wire.RequestStream)
 	}
 	if ack.Error != nil {
 		return wire.Queued{}, convertPublishError(ack.Error.ErrCode, ack.Error.Description)

@@ -19,6 +19,8 @@ const requestIDHeader = "Effectd-Request-Id"
 
 var errStrayReply = fmt.Errorf("%w: the reply is about another request; check any proxy", ErrNoAnswer)
 
+var errJetStreamReply = fmt.Errorf("%w: the reply is not from the ledger; run effectd doctor", ErrNoAnswer)
+
 // effectIn returns the effect in a decoded reply or in its refusal, or nil.
 func effectIn(reply any, err error) *wire.Effect {
 	if refusal, ok := errors.AsType[*wire.Error](err); ok {

@@ -120,7 +120,10 @@ func publish(nc *nats.Conn, step string) {
 		"payload": map[string]any{"name": step, "text": "Hello."},
 	}
 	for {
-		_, err := js.Publish(context.Background(), "effects.requests.main.producer", encode(body))
+		ack, err := js.Publish(context.Background(), "effects.requests.main.producer", encode(body))
+		if err == nil && ack.Stream != "EFFECT_REQUESTS" {
+			err = errors.New("the acknowledgement is from another stream")
+		}
 		if err == nil {
 			record(step, "queued")
 			return
@@ -137,6 +140,9 @@ func lookUp(nc *nats.Conn, step string, incomplete bool) {
 	r := call(nc, "effect.get", map[string]any{"run_id": run, "causal_id": step, "wait": "admitted", "timeout_ms": 100})
 	e := cmp.Or(r.effect, r.Error.Effect)
 	switch newest := cmp.Or(e.Request, r.Error.Request); {
+	case e.Step != "" && (e.Run != run || e.Step != step && !strings.HasPrefix(e.Step, step+"#")):
+		pause("the reply is about another step")
+		lookUp(nc, step, incomplete)
 	case e.ID == "" && state.Status[step] != "queued": // keep a result that the ledger no longer has
 	case newest.Advice != "": // it may have happened in spite of the denial
 		record(step, newest.Advice)

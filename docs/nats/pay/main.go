@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"log"
@@ -29,7 +30,10 @@ func main() {
 		request := fmt.Appendf(nil, `{"task_id": "shop", "operation": "charge", "run_id": "january", "causal_id": "order-%d",
 			"payload": {"account": "customer-%d", "cents": 500}}`, n, n)
 		for {
-			_, err := js.Publish(context.Background(), "effects.requests.main.producer", request)
+			ack, err := js.Publish(context.Background(), "effects.requests.main.producer", request)
+			if err == nil && ack.Stream != "EFFECT_REQUESTS" {
+				err = errors.New("the acknowledgement is from another stream")
+			}
 			if err == nil {
 				break
 			}

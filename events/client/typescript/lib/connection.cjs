@@ -3,6 +3,7 @@
 const { Denied, InvalidRequest } = require("./errors.cjs");
 const { natsLibrary } = require("./load.cjs");
 const { Semaphore } = require("./semaphore.cjs");
+const { isFromJetStream, jetStreamReply } = require("./stray.cjs");
 
 /**
  * The outcome of one request. `undelivered` means that the request was not sent or that no node
@@ -75,7 +76,7 @@ class Connection {
     }
     try {
       const reply = message.json();
-      if (!message.headers?.has("Nats-Service-Error-Code")) return { reply };
+      if (!message.headers?.has("Nats-Service-Error-Code")) return isFromJetStream(message, reply) ? { lost: new Error(jetStreamReply) } : { reply };
       const code = message.headers.get("Nats-Service-Error");
       return { refusal: /** @type {any} */ (reply).error ?? { code, message: "the ledger refused the request without giving a reason" } };
     } catch (error) {

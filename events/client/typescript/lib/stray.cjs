@@ -3,6 +3,7 @@
 // Recognizes a reply that is about another request.
 
 const strayReply = "the reply is about another request; check any proxy";
+const jetStreamReply = "the reply is not from the ledger; run effectd doctor";
 
 /** The keys whose step has a "#" appended, because they could be taken for an attempt of another key. */
 const likeAttempt = /#([2-9]|[1-9][0-9]|100)#*$/;
@@ -34,6 +35,16 @@ function isOfOtherStep({ run_id, causal_id, retry_number }, run, name) {
 }
 
 /**
+ * Reports whether a message that is no refusal is a stored message, an acknowledgement or a reply of the JetStream API.
+ *
+ * @param {import("@nats-io/transport-node").Msg} message
+ * @param {any} body
+ */
+function isFromJetStream({ headers, reply }, body) {
+  return Boolean(headers?.has("Nats-Stream") || reply?.startsWith("$JS.ACK.") || Object.keys(body)[0] === "stream" || body.error?.code > 0 || body.type?.startsWith("io.nats."));
+}
+
+/**
  * Returns the answer, or counts it as lost if it is about another request.
  *
  * @param {string} verb
@@ -46,4 +57,4 @@ function unlessStray(verb, request, answer) {
   return isStray(verb, request, effect) ? { lost: new Error(strayReply) } : answer;
 }
 
-module.exports = { isStray, strayReply, unlessStray };
+module.exports = { isFromJetStream, isStray, jetStreamReply, strayReply, unlessStray };

@@ -27,6 +27,15 @@ describe("the client", { skip: !url && "needs a NATS server: EFFECTD_TEST_NATS" 
   }
   const request = { task: "t", run: "r", step: "s", operation: "pay", payload: { cents: 1 } };
 
+  test("takes a reply of JetStream for a lost one", async (t) => {
+    const stored = headers();
+    stored.set("Nats-Stream", "EFFECT_FEED");
+    const replies = [['{"stream":"EFFECT_REQUESTS","seq":7}'], ['{"error":{"code":503},"stream":"EFFECT_REQUESTS"}'], ['{"type":"io.nats.jetstream.api.v1.x"}'],
+      ["{}", { headers: stored }], ["{}", { reply: "$JS.ACK.EFFECT_FEED.c.1.1.1.1.0" }]];
+    const client = await asking(t, "strayed", (message) => nats.publish(message.reply, ...replies.pop()));
+    while (replies.length > 0) await assert.rejects(client.call("effect.submit", {}), NoAnswer);
+  });
+
   test("stops when its signal is aborted", async (t) => {
     const stop = new AbortController();
     const reason = "";
