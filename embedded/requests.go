@@ -13,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/walltime"
+	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -38,7 +39,7 @@ type requestServer struct {
 	tracer       trace.Tracer
 	// denials is the middleware that records refused requests for which no log entry is written.
 	denials middleware
-	// called for each request that has no reply subject
+	// called for each request that has no usable reply subject
 	dropped func(endpoint.Request)
 	// called with the outcome of each request
 	replied func(context.Context, endpoint.Request, *wire.Error)
@@ -191,6 +192,21 @@ func (rs *requestServer) rejectExpiredUser(next endpoint.Serve) endpoint.Serve {
 	}
 }
 
+// withholdFromNextUser replaces the reply to a request that has outlasted its user, because the inbox
+// now belongs to the name's next user.
+func (rs *requestServer) withholdFromNextUser(next endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		name := events.ActorOf(r.Tenant, r.Principal)
+		sender, wasKnown := rs.ledger.State().User(name)
+		reply, refusal := next(ctx, r)
+		if owner, isKnown := rs.ledger.State().User(name); wasKnown && isKnown && owner.Identity() != sender.Identity() {
+			return nil, wire.NewError(wire.CommitUnknown, "the user's name was given to another user while the request was served, so "+
+				"the reply is withheld; ask an operator whether the request took effect")
+		}
+		return reply, refusal
+	}
+}
+
 // markCommitUnknown turns ledger_unavailable into commit_unknown if the ledger has more than one
 // node. This node did not write the command, but every node receives every request, so a new leader
 // may have committed it.
@@ -268,9 +284,10 @@ func (rs *requestServer) serve(ctx context.Context, conn *nats.Conn, a handlers,
 		rs.service.Share(shared)
 	}
 	rs.service.OnDrop(rs.dropped)
+	rs.service.RestrictReplies(rs.mayAskAuthority)
 	rs.byVerb = rs.routes(a)
 	for verb, serve := range rs.byVerb {
-		if err := rs.service.Add(verb, rs.inWallTime(serve)); err != nil {
+		if err := rs.service.Add(verb, chain(serve, rs.withholdFromNextUser, rs.inWallTime)); err != nil {
 			return err
 		}
 	}
@@ -320,6 +337,14 @@ func (rs *requestServer) callHandler(ctx context.Context, serve endpoint.Serve, 
 		defer context.AfterFunc(ctx, cancel)()
 		return serve(serving, r)
 	}, r)
+}
+
+// mayAskAuthority reports whether a user may publish on an executor's subject for authority checks.
+// An external server can accept an executor that the log does not list.
+func (rs *requestServer) mayAskAuthority(user endpoint.Caller, subject string) bool {
+	tenant, operation, _ := wire.AskedOf(subject)
+	u, known := rs.ledger.State().User(events.ActorOf(user.Tenant, user.Principal))
+	return user.Tenant == tenant && (!known || slices.Contains(u.Operations, string(operation)) || slices.Contains(u.Operations, natsserver.AllOperations))
 }
 
 // serveAuthority handles a request in which an executor checks whether the effect that it is

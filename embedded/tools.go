@@ -209,6 +209,10 @@ func CheckMarks(ctx context.Context, opts Options, log eventlog.Log) (err error)
 	return offline.CheckMarks(ctx, opts.toSite(), log)
 }
 
+// ErrCrossAccountAPI is returned by [CheckPermissions], with a complete report, if a server has the
+// configuration of a release before 0.11.0.
+var ErrCrossAccountAPI = offline.ErrCrossAccountAPI
+
 // CheckPermissions verifies that the external NATS servers restrict users correctly. It connects as
 // each user whose key is in the directory, and checks that the user is denied access to a sample of
 // forbidden subjects and does not belong to the ledger's NATS account. The error wraps

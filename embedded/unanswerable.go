@@ -5,8 +5,8 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// denyUnanswerable records a command that was dropped because it has no reply subject. Its sender
-// gets no error, so the denial is the only sign that the work was not done.
+// denyUnanswerable records a command that was dropped because it has no usable reply subject. Its
+// sender gets no error, so the denial is the only sign that the work was not done.
 func (n *Node) denyUnanswerable(r endpoint.Request) {
 	isCommand := n.handlers.commands[r.Verb] != nil || r.Verb == wire.LedgerUpgrade || r.Verb == wire.ArchiveRun
 	// Every node receives the message, and the roster identifies a request by its reply subject.
@@ -14,7 +14,8 @@ func (n *Node) denyUnanswerable(r endpoint.Request) {
 	if !isCommand || !isResponsible {
 		return
 	}
-	message := "the message has no reply subject, so it was ignored; send it as a NATS request"
+	message := "the message has no reply subject in the inbox " + wire.Inbox(r.Tenant, r.Principal) + ", so it was ignored; " +
+		"send it as a NATS request with that inbox prefix"
 	if r.Verb == wire.EffectSubmit {
 		message += ", or queue it on " + wire.RequestsSubject(r.Tenant, r.Principal)
 	}

@@ -158,6 +158,6 @@ func AccountsConfig(l Layout) (string, error) {
 	}
 	return globalAccountWarning + "# effectd's NATS accounts. Include this file inside your accounts block: accounts { include effectd-accounts.conf }\n" +
 		"# Do not use either of these names for another account, because the later definition would replace the earlier one.\n" +
-		"# When you first add this file, reload each server twice, or restart it. The first reload does not activate the imports.\n" +
+		"# When you first add this file, reload each server twice, or restart it. Before 2.15.4, one reload does not activate the imports.\n" +
 		l.requirementsComment() + l.formatAccountDefinitions(members), nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -15,6 +16,10 @@ import (
 // relayPrefix is prepended to an auditor's requests about shared consumers when they leave the
 // auditor's account, so that JetStream does not see them.
 const relayPrefix = "effects.auditors."
+
+// replyThreshold is how long the server forwards the reply to an auditor's API request, which may wait
+// for its effect. It must not be much longer, because its timer keeps a stopped server in memory.
+const replyThreshold = wire.MaxWait + time.Minute
 
 // gatedSubjects returns the subjects on which the [consumerGate] answers auditors.
 func gatedSubjects() (subjects []string) {
@@ -30,7 +35,7 @@ func pullSubjects(consumer string) []string {
 	return []string{consumerAPI + "MSG.NEXT." + wire.FeedStream + "." + consumer, jetStreamAck + wire.FeedStream + "." + consumer + ".>"}
 }
 
-// directSubjects returns what an auditor of the embedded server may publish to the ledger's account
+// directSubjects returns what an auditor of the embedded server may publish to another account
 // unchanged. It includes the state of every consumer that the auditor can list.
 func directSubjects(u events.User) []string {
 	subjects := PermissionsOf(u).Publish
@@ -64,6 +69,7 @@ func embeddedPermissionsOf(u events.User) Permissions {
 type auditorAccounts struct {
 	server *server.Server
 	ledger *server.Account
+	users  *server.Account // has the API
 	// routes passes on the pulls and acknowledgements of shared consumers. It is not the ledger's
 	// account, because the server compares each message of an account with all of its mappings.
 	routes *server.Account
@@ -77,10 +83,17 @@ func newAuditorAccounts(s *server.Server) (*auditorAccounts, error) {
 	if err != nil {
 		return nil, err
 	}
+	users, err := s.LookupAccount(UsersAccount)
+	if err != nil {
+		return nil, err
+	}
 	routes, err := s.RegisterAccount("EFFECTD_ROUTES")
 	if err != nil {
 		return nil, err
 	}
+	err = errors.Join(users.AddServiceExport(wire.APIPrefix+">", nil),
+		users.SetServiceExportResponseThreshold(wire.APIPrefix+">", replyThreshold),
+		users.AddServiceExportWithResponse(monitorSubject, server.Streamed, nil))
 	for _, subject := range gatedSubjects() {
 		err = errors.Join(err, ledger.AddServiceExport(relayPrefix+subject, nil))
 	}
@@ -89,7 +102,7 @@ func newAuditorAccounts(s *server.Server) (*auditorAccounts, error) {
 			routes.SetServiceExportResponseThreshold(relayPrefix+subject, pullThreshold),
 			routes.AddServiceImport(ledger, subject, subject))
 	}
-	return &auditorAccounts{server: s, ledger: ledger, routes: routes, byName: map[string]*server.Account{}}, err
+	return &auditorAccounts{server: s, ledger: ledger, users: users, routes: routes, byName: map[string]*server.Account{}}, err
 }
 
 // accountOf returns an auditor's account, which it creates on first use.
@@ -105,7 +118,11 @@ func (a *auditorAccounts) accountOf(u events.User) (*server.Account, error) {
 		return nil, err
 	}
 	for _, subject := range directSubjects(u) {
-		err = errors.Join(err, account.AddServiceImport(a.ledger, subject, subject))
+		exporter := a.ledger
+		if subject == monitorSubject || strings.HasPrefix(subject, wire.APIPrefix) {
+			exporter = a.users
+		}
+		err = errors.Join(err, account.AddServiceImport(exporter, subject, subject))
 	}
 	for _, subject := range gatedSubjects() {
 		err = errors.Join(err, account.AddServiceImport(a.ledger, subject, relayPrefix+subject))

@@ -68,10 +68,6 @@ func Config(l Layout) (string, error) {
 	return b.String(), nil
 }
 
-// replyThreshold is how long the server forwards the reply to an API request, which may wait for its
-// effect. It must not be much longer, because its timer keeps a stopped server in memory.
-const replyThreshold = wire.MaxWait + time.Minute
-
 // pullThreshold is how long the server forwards messages to a silent pull of ten minutes at most.
 // After it, the server counts them as delivered and drops them. It must not be much longer, because
 // each pull of a reader that keeps its inbox stays in memory for up to twice this time.
@@ -88,10 +84,8 @@ type serviceExport struct {
 // further restrict which of these services that user can call.
 func exports() []serviceExport {
 	out := []serviceExport{
-		{subject: "effects.api.>", threshold: replyThreshold.String()},
-		{subject: wire.AuthorityPattern},    // lets executors check that they are still authorized
 		{subject: wire.RequestPrefix + ">"}, // the intake stream stores these requests
-		{subject: monitorSubject, stream: true},
+		{subject: ProbeInbox + "*"},
 		{subject: jetStreamAPI + "INFO"},
 		{subject: jetStreamAPI + "STREAM.NAMES"},
 		{subject: jetStreamAPI + "STREAM.LIST"},

@@ -2,11 +2,12 @@
 // the subject permissions for both embedded and external servers.
 //
 //	account EFFECTD_USERS                        account EFFECTD (JetStream)
-//	  producer ─ effects.api.main.producer.… ──▶ answer ─ endpoints
+//	  producer ─ effects.requests.main.… ──────▶ EFFECT_REQUESTS
 //	  auditor  ─ $JS.API.DIRECT.GET.EFFECTS  ──▶ EFFECTS, EFFECT_FEED, …
 //	  auditor  ◀─ effects.event.> ────────────── feed, live; one way
 //	  executor ◀─ effects.exec.main.charge ─┐    ledger ─ effects.log
 //	  dispatch ─────────────────────────────┘
+//	  any user ─ effects.api.… ─▶ answer
 //
 // Two accounts are needed because NATS checks permissions only for a message's subject, not for its
 // reply subject, and JetStream publishes its reply to whichever subject the client names. With a
@@ -15,8 +16,14 @@
 // store arbitrary data there. With two accounts, the reply goes to the requester's account, which
 // does not have any streams.
 //
+// The API stays inside the users' account, because a service import replaces a request's reply
+// subject with six random characters. If an open request to the same account already has those, the
+// server sends its reply to the newer request. JetStream's replies still run that risk, and so do the
+// API's replies among the auditors who have separate accounts.
+//
 // On the embedded server, dispatch has a separate account, whose requests the users' account
-// imports. Any other message to an executor's subject is dropped.
+// imports as a stream, with their reply subjects. Any other message to an executor's subject is
+// dropped.
 //
 // On the embedded server, auditors who may read the log can also create pull consumers of the feed,
 // which they share. Each of these auditors has a separate account:
@@ -25,6 +32,7 @@
 //	  own NEXT, ACK ──────────────────────────────────────▶ JetStream
 //	  other NEXT, ACK ───────▶ only if it is shared ──────▶ JetStream
 //	  CREATE, DELETE, … ──────────────────────────────────▶ gate ─ checks, forwards ─▶ JetStream
+//	  effects.api.… ─────────▶ answer, in EFFECTD_USERS
 //
 // Invariants:
 //
@@ -36,8 +44,8 @@
 //	N4  No user can create, change or delete a stream or a consumer, other than a shared consumer.
 //	N5  No user can read another user's inbox. An auditor with a separate account may use any
 //	    inbox in it.
-//	N6  The connection that replies to users cannot write to the log, and the connection that
-//	    writes to the log cannot subscribe to users' subjects.
+//	N6  The connection that serves the API is outside the streams' account, and can publish only
+//	    replies. The connection that writes to the log cannot subscribe to users' subjects.
 //	N7  The user list can be changed while the server is handling traffic, without reloading the
 //	    server. Users who are removed or changed are disconnected.
 //	N8  A message is fsynced before it is acknowledged.
@@ -48,4 +56,6 @@
 //	    auditor, or a subject on which that auditor may publish.
 //	N11 On the embedded server, only dispatch can send a message to an executor's subject, either
 //	    directly or through a reply subject.
+//	N12 A request to the node or to an executor arrives with its own reply subject, unless it comes
+//	    from an auditor with a separate account.
 package natsserver

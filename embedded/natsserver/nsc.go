@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/natsconn"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // nscFunctions contains the shell functions used by the script that [NSCScript] generates.
@@ -62,6 +63,10 @@ func NSCScript(l Layout, id events.LedgerID, files KeyFiles) (string, error) {
 	b.WriteString("check_account \"$ledger\" " + jetStream + "\ncheck_account \"$users\"\n")
 	line("check_first_run", natsconn.CredsFile(files.Ledger))
 	b.WriteString("add_account \"$ledger\" " + jetStream + "\nadd_account \"$users\"\n\n")
+	// Up to 0.10.0, the API crossed the accounts.
+	for _, subject := range []string{wire.APIPrefix + ">", wire.AuthorityPattern, monitorSubject} {
+		line("stop_sharing", nscName("service", subject), subject)
+	}
 	for _, e := range l.exports() {
 		flags := "--service"
 		if e.stream {

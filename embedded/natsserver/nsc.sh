@@ -55,6 +55,16 @@ share() {
   fi
 }
 
+# stop_sharing NAME SUBJECT removes what share has added, if anything.
+stop_sharing() {
+  if grep -qF "\"$1\"" "$work/$users.json"; then
+    nsc delete import --account "$users" --subject "$2"
+  fi
+  if grep -qF "\"$1\"" "$work/$ledger.json"; then
+    nsc delete export --account "$ledger" --subject "$2"
+  fi
+}
+
 # revoke_others ACCOUNT [USER...] revokes effectd's users in the account, except the listed ones.
 revoke_others() {
   account=$1
@@ -71,7 +81,9 @@ revoke_others() {
     case " $* " in
     *" $name "*) ;;
     *)
-      nsc delete user --account "$account" --name "$name" --revoke
+      # nsc delete user --revoke would keep the time of an earlier revocation, which spares later JWTs.
+      nsc revocations add-user --account "$account" --name "$name"
+      nsc delete user --account "$account" --name "$name"
       revoked=yes
       ;;
     esac
@@ -98,8 +110,8 @@ mark_issued() {
 # only when it first loads an account, and uses two minutes after an update.
 note_restart() {
   if [ -s "$work/$ledger.json" ] && [ "$(nsc describe account --name "$ledger" --json)" != "$(cat "$work/$ledger.json")" ]; then
-    echo "Then restart the servers, one at a time, because the account $ledger has changed. Until then, a pull or a" \
-      "request that waits for over two minutes can lose its reply." >&2
+    echo "Then restart the servers, one at a time, because the account $ledger has changed. Until then, a pull" \
+      "that waits for over two minutes can lose its messages." >&2
   fi
 }
 

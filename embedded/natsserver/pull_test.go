@@ -8,8 +8,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/effectd/effectd/events/wire"
 )
 
 // wantLongPulls checks the response thresholds that a server has loaded for all of an account's
@@ -19,7 +17,7 @@ func wantLongPulls(t *testing.T, s *server.Server, name string, want int) {
 	account, pulls := must(s.LookupAccount(name))(t), 0
 	for _, e := range must(s.Accountz(&server.AccountzOptions{Account: name}))(t).Account.Exports {
 		subject := string(e.Subject)
-		if !e.IsService() || subject == wire.APIPrefix+">" {
+		if !e.IsService() {
 			continue
 		}
 		got := must(account.ServiceExportResponseThreshold(subject))(t)

@@ -61,7 +61,7 @@ func TestServicesCannotConnectWhileStreamsAreRestored(t *testing.T) {
 
 // The threshold must outlast the longest wait, and its timer keeps a stopped server in memory.
 func TestReplyThresholdJustExceedsTheLongestWait(t *testing.T) {
-	account, err := backendOf(startServer(t)).nats.Load().LookupAccount(LedgerAccount)
+	account, err := backendOf(startServer(t)).nats.Load().LookupAccount(UsersAccount)
 	if err != nil {
 		t.Fatal(err)
 	}

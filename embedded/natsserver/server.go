@@ -231,7 +231,7 @@ func (s *Server) initAuth(users []events.User) (err error) {
 		if err != nil {
 			return err
 		}
-		account, permissions := auth.accounts[LedgerAccount], PermissionsOfService(svc)
+		account, permissions := auth.accounts[svc.account()], PermissionsOfService(svc)
 		switch svc {
 		case Dispatch:
 			account = dispatch

@@ -39,9 +39,8 @@ func PermissionsOfService(s Service) Permissions {
 			Subscribe: []string{wire.NodePrefix + ">", own},
 		}
 	case Answer:
-		// The server uses the prefix "_R_." for replies to another account.
 		return Permissions{
-			Publish:   []string{"_R_.>", wire.InboxPrefix + ">"},
+			Publish:   []string{wire.CrossAccountPrefix + ">", wire.InboxPrefix + ">"},
 			Subscribe: []string{wire.APIPrefix + ">", wire.AuthorityPattern, monitorSubject, own},
 		}
 	case Dispatch:
@@ -50,14 +49,18 @@ func PermissionsOfService(s Service) Permissions {
 	return Permissions{}
 }
 
-// account returns the name of the service's account on an external server. The [Dispatch] service
-// belongs to the users' account, because the executors are in that account.
+// account returns the name of the service's account. The services that exchange requests with users
+// share their account (invariant N12), except for [Dispatch] on the embedded server.
 func (s Service) account() string {
-	if s == Dispatch {
-		return UsersAccount
+	if s == Ledger || s == gateService {
+		return LedgerAccount
 	}
-	return LedgerAccount
+	return UsersAccount
 }
+
+// ProbeInbox begins the only subjects on which the [Answer] service reaches the [Ledger] service.
+// One more token follows it. The messages only show that a route exists.
+var ProbeInbox = serviceInbox(Ledger) + ".probe."
 
 func serviceInbox(s Service) string { return wire.Inbox(events.SystemTenant, events.Principal(s)) }
 

@@ -14,8 +14,10 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/testhook"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/tiertest"
@@ -312,13 +314,14 @@ func TestUnauthorizedExecutorIsDenied(t *testing.T) {
 	testnode.WantSettled(t, submitShipment(r, "nobody"), events.OutcomeNoEffect)
 }
 
-// An external server delivers a reply to an executor if a user names its subject. The executor does
-// not take it for a request.
+// An external server delivers JetStream's reply to an executor if a user names its subject, and with the
+// configuration of 0.10.0 also the API's, which this test relays. The executor does not take either for
+// a request.
 func TestExecutorIgnoresDivertedReplies(t *testing.T) {
 	t.Parallel()
 	r := newExecutorFixture(t)
 	r.Stop()
-	r.SwitchToExternalServer()
+	x := r.SwitchToExternalServer()
 	r.Start()
 	var performed atomic.Int64
 	executor := r.UserClient("executor")
@@ -328,17 +331,29 @@ func TestExecutorIgnoresDivertedReplies(t *testing.T) {
 	})
 	done := submitShipment(r, "done")
 	testnode.WantSettled(t, done, events.OutcomeSucceeded)
+	ship := wire.ExecSubject("main", "ship")
+	divert := func(publish func() error) {
+		received := executor.Conn().Stats().InMsgs
+		testnode.Must(t, publish())
+		testnode.Eventually(t, "the executor receives the reply", func() bool { return executor.Conn().Stats().InMsgs > received })
+	}
+	divert(func() error {
+		return r.UserClient("auditor").Conn().PublishRequest("$JS.API.DIRECT.GET."+wire.LogStream, ship, []byte(`{"last_by_subj":"`+wire.LogSubject+`"}`))
+	})
+	keys, err := home.LoadServiceKeys(x.KeyFile)
+	testnode.Must(t, err)
+	relay, err := natsserver.Dial(t.Context(), x.Server.ClientURL(), natsserver.Dispatch, keys[natsserver.Dispatch], testnode.NewLogger())
+	testnode.Must(t, err)
+	defer relay.Close()
 	for _, request := range []struct{ user, subject, body string }{
 		{"producer", wire.APISubject("main", "producer", wire.EffectGet), `{"effect_id":"` + string(done.EffectID) + `"}`},
-		{"auditor", "$JS.API.DIRECT.GET." + wire.LogStream, `{"last_by_subj":"` + wire.LogSubject + `"}`},
 		{"executor", wire.AuthoritySubject("main", "other"), `{}`},
 	} {
-		sender := r.UserClient(request.user).Conn()
-		received := executor.Conn().Stats().InMsgs
-		if err := sender.PublishRequest(request.subject, wire.ExecSubject("main", "ship"), []byte(request.body)); err != nil {
-			t.Fatal(err)
-		}
-		testnode.Eventually(t, "the executor receives the reply", func() bool { return executor.Conn().Stats().InMsgs > received })
+		reply, err := r.UserClient(request.user).Conn().Request(request.subject, []byte(request.body), testnode.WaitTimeout)
+		testnode.Must(t, err)
+		divert(func() error {
+			return relay.PublishMsg(&nats.Msg{Subject: ship, Header: reply.Header, Data: reply.Data})
+		})
 	}
 	stop()
 	if n := performed.Load(); n != 1 {

@@ -1,15 +1,12 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
-	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -23,15 +20,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const (
-	// maxCheckedUsers is the maximum number of users that [CheckPermissions] connects as.
-	maxCheckedUsers = 100
-	// The cross-account probe is retried, because a subscription takes time to propagate to the
-	// other servers in a cluster.
-	crossAccountProbeInterval, crossAccountProbeAttempts = 250 * time.Millisecond, 20
-)
-
-var errIsolated = errors.New("the user's requests do not reach the ledger's NATS account")
+// maxCheckedUsers is the maximum number of users that [CheckPermissions] connects as.
+const maxCheckedUsers = 100
 
 // PermissionReport is documented as embedded.PermissionReport.
 type PermissionReport struct {
@@ -62,8 +52,9 @@ func CheckPermissions(ctx context.Context, o site.Options) (r PermissionReport, 
 	}
 	defer func() { err = errors.Join(err, conns.Close(ctx)) }()
 	r.Users = len(users)
-	if names := findIsolatedServers(ctx, conns, h, users); len(names) > 0 {
-		return r, fmt.Errorf("users' requests on NATS server %s do not reach the ledger's account: %w", strings.Join(names, ", "), nats.ErrNoResponders)
+	layoutErr := checkLayouts(ctx, conns, h, users)
+	if errors.Is(layoutErr, nats.ErrNoResponders) {
+		return r, layoutErr
 	}
 	for i, u := range users {
 		if r.Checked+len(r.Failed) == maxCheckedUsers || ctx.Err() != nil {
@@ -82,45 +73,7 @@ func CheckPermissions(ctx context.Context, o site.Options) (r PermissionReport, 
 			}
 		}
 	}
-	return r, ctx.Err()
-}
-
-// findIsolatedServers names the servers on which the users' account does not import the ledger's
-// services. A reload that creates an account leaves its service imports inactive until the next one.
-// A server on which no user can connect from here is skipped.
-func findIsolatedServers(ctx context.Context, conns *site.Connections, h *home.Home, users []events.User) []string {
-	urls := conns.Ledger.Servers()
-	names := make([]string, len(urls))
-	var probing sync.WaitGroup
-	for i, url := range urls {
-		probing.Go(func() { names[i] = nameIfIsolated(ctx, conns, url, h, users) })
-	}
-	probing.Wait()
-	slices.Sort(names)
-	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
-}
-
-// nameIfIsolated probes one server as the first user whom it accepts.
-func nameIfIsolated(ctx context.Context, conns *site.Connections, url string, h *home.Home, users []events.User) (name string) {
-	for _, u := range users[:min(len(users), maxCheckedUsers)] {
-		key := h.SeedFile(u)
-		if key == "" {
-			continue
-		}
-		c, err := dialUser(conns, url, key, u)
-		if errors.Is(err, nats.ErrAuthorization) {
-			continue
-		}
-		if err != nil {
-			break
-		}
-		if _, err := isSameAccount(ctx, c.Conn(), conns.Replies); errors.Is(err, errIsolated) {
-			name = c.Conn().ConnectedServerName()
-		}
-		c.Close()
-		break
-	}
-	return name
+	return r, cmp.Or(layoutErr, ctx.Err())
 }
 
 func dialUser(conns *site.Connections, url, key string, u events.User) (*client.Client, error) {
@@ -180,37 +133,9 @@ func checkUser(ctx context.Context, conns *site.Connections, key string, u, othe
 			excess = append(excess, forbidden.verb+" "+forbidden.subject)
 		}
 	}
-	shared, err := isSameAccount(ctx, nc, conns.Replies)
+	shared, err := isInLogAccount(ctx, conns, nc)
 	if shared {
 		excess = append(excess, "is in the same NATS account as the log")
 	}
 	return excess, err
-}
-
-// isSameAccount reports whether the user's connection and the node's connection belong to the same
-// NATS account. It relies on the fact that the server rewrites a request's reply subject only when
-// the request crosses accounts.
-func isSameAccount(ctx context.Context, user, node *nats.Conn) (bool, error) {
-	subject, reply := "$SRV.DOCTOR."+rand.Text(), user.NewInbox()
-	sub, err := node.SubscribeSync(subject)
-	if err != nil {
-		return false, err
-	}
-	defer func() { _ = sub.Unsubscribe() }()
-	if err := node.FlushTimeout(client.Patience); err != nil {
-		return false, err
-	}
-	for range crossAccountProbeAttempts {
-		if err := errors.Join(user.PublishRequest(subject, reply, nil), user.FlushTimeout(client.Patience)); err != nil {
-			return false, err
-		}
-		m, err := sub.NextMsg(crossAccountProbeInterval)
-		if err == nil {
-			return m.Reply == reply, errors.Join(m.Respond(nil), node.FlushTimeout(client.Patience))
-		}
-		if !errors.Is(err, nats.ErrTimeout) || ctx.Err() != nil {
-			return false, fmt.Errorf("receive a request: %w", err)
-		}
-	}
-	return false, errIsolated
 }

@@ -24,6 +24,8 @@ type Config struct {
 	Domain string // the JetStream domain of the log
 	// DialLedger connects as the user that reads the log.
 	DialLedger Dialer
+	// ProbeInbox, followed by one token, is a subject on which companions reach the ledger connection.
+	ProbeInbox string
 	Logger     *slog.Logger
 
 	timers  timers                         // the zero value selects defaultTimers
@@ -44,7 +46,7 @@ type Pool struct {
 	given      []string            // the configured URLs, as the client spells them
 	current    route               // the route of the ledger connection
 	discovered map[route]time.Time // when each announced route was last seen
-	companions []*link             // connections that can publish to the ledger connection's inbox
+	companions []*link             // connections that can publish to Config.ProbeInbox
 	listeners  []*link             // other connections that reconnect
 	avoided    []string            // names of the servers that are cut off from the log
 	isCutOff   bool                // the last check failed
@@ -79,7 +81,7 @@ func Open(ctx context.Context, cfg Config) (*Pool, error) {
 // Ledger returns the ledger connection.
 func (p *Pool) Ledger() *nats.Conn { return p.ledger.conn }
 
-// DialCompanion opens a lasting connection whose user may publish to the ledger connection's inbox.
+// DialCompanion opens a lasting connection whose user may publish to [Config.ProbeInbox].
 func (p *Pool) DialCompanion(ctx context.Context, dial Dialer) (*nats.Conn, error) {
 	l, err := p.openLink(ctx, dial)
 	if err != nil {

@@ -1,7 +1,9 @@
 package serverpool
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"slices"
 
@@ -60,7 +62,7 @@ func (p *Pool) Reaches(ctx context.Context, companion *nats.Conn) bool {
 	if id := companion.ConnectedServerId(); id == "" || id == ledger.ConnectedServerId() {
 		return id != ""
 	}
-	sub, err := ledger.SubscribeSync(ledger.NewInbox())
+	sub, err := ledger.SubscribeSync(cmp.Or(p.cfg.ProbeInbox, nats.InboxPrefix) + rand.Text())
 	if err != nil {
 		return false
 	}

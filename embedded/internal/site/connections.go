@@ -52,6 +52,8 @@ type Connections struct {
 	Replies *nats.Conn
 	// Dispatch opens a dedicated connection for sending one effect to executors.
 	Dispatch func(context.Context, ...nats.Option) (*nats.Conn, error)
+	// DialAnswer opens another connection like Replies, to one external server.
+	DialAnswer serverpool.Dialer
 	// Pool chooses the server of all these connections. It is nil if the server is embedded.
 	Pool *serverpool.Pool
 
@@ -137,18 +139,19 @@ func DialExternal(ctx context.Context, o Options, t home.TLSConfig) (*Connection
 			return natsserver.Dial(ctx, urls, s, keys[s], o.Logger, slices.Concat(options[s], more)...)
 		}
 	}
-	l.Pool, err = serverpool.Open(ctx, serverpool.Config{URLs: o.NATSURL, Domain: l.Settings.Domain, DialLedger: dialAs(natsserver.Ledger), Logger: o.Logger})
+	l.Pool, err = serverpool.Open(ctx, serverpool.Config{URLs: o.NATSURL, Domain: l.Settings.Domain, DialLedger: dialAs(natsserver.Ledger),
+		ProbeInbox: natsserver.ProbeInbox, Logger: o.Logger})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrServer, err)
 	}
-	l.Ledger = l.Pool.Ledger()
+	l.Ledger, l.DialAnswer = l.Pool.Ledger(), dialAs(natsserver.Answer)
 	l.Dispatch = func(ctx context.Context, opts ...nats.Option) (*nats.Conn, error) {
 		return l.Pool.Dial(ctx, dialAs(natsserver.Dispatch), opts...)
 	}
 	l.Pool.AwaitLog(ctx, 0)
 	l.Feed, err = l.Pool.DialCompanion(ctx, dialAs(natsserver.Ledger))
 	if err == nil {
-		l.Replies, err = l.Pool.DialCompanion(ctx, dialAs(natsserver.Answer))
+		l.Replies, err = l.Pool.DialCompanion(ctx, l.DialAnswer)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrServer, err), l.Close(ctx))

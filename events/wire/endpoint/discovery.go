@@ -55,6 +55,10 @@ func (s *Service) serveDiscovery() error {
 	for verb, reply := range replies {
 		for _, scope := range []string{"", "." + s.identity.Name, "." + s.identity.Name + "." + s.identity.ID} {
 			_, err := s.subscribe(micro.APIPrefix+"."+verb.String()+scope, "", func(m *nats.Msg) {
+				// The subject names no caller, and every user may read the reply.
+				if !mayReplyTo(m.Reply, func(Caller) bool { return true }) {
+					return
+				}
 				body, _ := json.Marshal(reply()) // these types always encode
 				_ = m.Respond(body)              // the caller times out
 			})

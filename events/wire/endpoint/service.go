@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/internal/jsreply"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/workers"
 	"github.com/nats-io/nats.go"
@@ -90,6 +91,8 @@ type Service struct {
 	started  time.Time
 	shared   Shared        // if nil, this service replies to every request that it receives
 	dropped  func(Request) // may be nil
+	// mayPublish, which may be nil, identifies the possible senders on a subject without a caller.
+	mayPublish func(user Caller, subject string) bool
 
 	limit         int
 	workers       workers.Workers
@@ -131,6 +134,11 @@ func (s *Service) Share(with Shared) { s.shared = with }
 // OnDrop makes the service call f for each request of a valid caller that it drops because it cannot
 // reply (invariant N2). f must not block. OnDrop must be called before [Service.Add].
 func (s *Service) OnDrop(f func(Request)) { s.dropped = f }
+
+// RestrictReplies makes the service reply on a subject of [Service.Listen] only to the inboxes of the
+// users who may publish there (invariant N2). f must not block. RestrictReplies must be called before
+// [Service.Listen].
+func (s *Service) RestrictReplies(f func(user Caller, subject string) bool) { s.mayPublish = f }
 
 // Add registers the handler for a verb. The handler serves requests from all principals.
 func (s *Service) Add(verb wire.Verb, serve Serve) error {
@@ -178,10 +186,10 @@ func (s *Service) accept(verb wire.Verb, m *meter, serve Serve, msg *nats.Msg) {
 	r, reply := Request{Verb: verb, Subject: msg.Subject, Body: msg.Data, Header: msg.Header}, msg.Reply
 	var named bool
 	r.Tenant, r.Principal, named = wire.CallerOf(r.Subject)
-	// Send replies only to inbox subjects (invariant N2).
-	if !strings.HasPrefix(reply, wire.InboxPrefix) && !strings.HasPrefix(reply, wire.CrossAccountPrefix) {
-		s.log.Warn("dropping a request because its reply subject is not an inbox", "verb", r.Verb, "subject", r.Subject)
-		if named && s.dropped != nil {
+	if !mayReplyTo(reply, func(owner Caller) bool { return s.mayBeSender(r, owner) }) {
+		s.log.Warn("dropping a request because its reply subject is not in the caller's inbox", "verb", r.Verb, "subject", r.Subject)
+		// Any user can direct JetStream's reply to this subject, which then proves no caller.
+		if named && s.dropped != nil && !jsreply.Is(msg) {
 			s.dropped(r)
 		}
 		return

@@ -30,15 +30,15 @@ const importsCheck = "imports"
 func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (found []Diagnosis) {
 	const check = "permissions"
 	users, _ := h.Users() // checkUsers reports any error
-	if h.Joined() && !slices.ContainsFunc(users, func(u events.User) bool { return h.SeedFile(u) != "" }) {
-		return []Diagnosis{newOKDiagnosis(check, "not checked here, because this directory has no user's key")}
-	}
 	next := nextStep{"regenerate the configuration with ", hint.New("nats-config", ""), ", and load it on every NATS server"}
 	if o.NATS.Creds != "" {
 		next = nextStep{"revoke any JWT whose permissions differ from those defined by the ledger, run the script printed by \"",
 			hint.New("nats-config", "--nsc"), "\", and then push both NATS accounts"}
 	}
 	r, err := embedded.CheckPermissions(ctx, o)
+	if errors.Is(err, embedded.ErrCrossAccountAPI) {
+		found, err = append(found, newFaultDiagnosis("replies", err.Error(), remedyForCrossAccountAPI(o)...)), nil
+	}
 	for _, excess := range r.Excess {
 		found = append(found, newFaultDiagnosis(check, "the NATS server does not enforce the ledger's permissions: "+excess, next...))
 	}
@@ -48,12 +48,14 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 	switch {
 	case errors.Is(err, nats.ErrNoResponders):
 		if o.NATS.Creds == "" {
-			next = append(nextStep{"reload each such server once more, or restart it, because the reload that adds an account does not activate its imports; " +
-				"if that does not help, "}, next...)
+			next = append(nextStep{"reload each such server once more, or restart it, because before nats-server 2.15.4, the reload that adds an account does not " +
+				"activate its imports; if that does not help, "}, next...)
 		}
 		return append(found, newFaultDiagnosis(importsCheck, err.Error(), next...))
 	case err != nil:
 		return append(found, newWarningDiagnosis(check, "not checked: "+err.Error(), ""))
+	case h.Joined() && !slices.ContainsFunc(users, func(u events.User) bool { return h.SeedFile(u) != "" }):
+		return append(found, newOKDiagnosis(check, "not checked here, because this directory has no user's key"))
 	case len(r.Excess) > 0:
 		return found
 	case r.Checked == 0:
@@ -61,6 +63,17 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 	}
 	return append(found, newOKDiagnosis(check, fmt.Sprintf("%d of %d users are outside the log's account. The server denied them access to the log's subject and to a sample of another "+
 		"user's subjects. This check runs as a client, so it cannot cover other subjects, other servers, other keys accepted by the accounts, or exports to other accounts", r.Checked, r.Users)))
+}
+
+// remedyForCrossAccountAPI moves the connection that serves the API to the users' account.
+func remedyForCrossAccountAPI(o embedded.Options) nextStep {
+	const first = "once every node runs 0.11.0 or later, "
+	if o.NATS.Creds == "" {
+		return nextStep{first + "regenerate the configuration with ", hint.New("nats-config", ""),
+			" and the flags that you used before, and reload all NATS servers together"}
+	}
+	return nextStep{first + "run the script printed by \"", hint.New("nats-config", "--nsc"), "\" with the flags that you used before, " +
+		"copy ledger.creds to every node, push both NATS accounts, and restart the servers one at a time"}
 }
 
 // checkSync checks that the servers sync every write to persistent storage. These settings are

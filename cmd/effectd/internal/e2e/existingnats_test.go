@@ -185,15 +185,17 @@ func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 	if out, err := shell(script("--account", "SHOP")); err == nil || !strings.Contains(out, "does not belong to this ledger") {
 		t.Fatalf("the script used another account: %v\n%s", err, out)
 	}
-	// An upgrade gives the exports of an earlier release their thresholds, and changes them only once.
+	// An upgrade gives the exports of an earlier release their thresholds, removes those of the API, and
+	// changes them only once.
 	current := script("--account", "PAY")
-	sh("sed 's/ --response-type Stream --response-threshold .*//' " + strings.TrimPrefix(current, "sh ") + " | sh")
+	sh("sed 's/ --response-type Stream --response-threshold .*//; s/^stop_sharing \\(effectd.*\\)/share \\1 --service/' " + strings.TrimPrefix(current, "sh ") + " | sh")
 	for _, isChanged := range []bool{true, false} {
 		if out, err := shell(current); err != nil || strings.Contains(out, "restart the servers") != isChanged {
 			t.Fatalf("script = %v, want success, and a request for a restart = %t\n%s", err, isChanged, out[max(0, len(out)-3000):])
 		}
 	}
 	sh(`nsc describe account --name PAY --json | tr -d ' \n' > account.json`)
+	sh(`nsc describe account --name PAY_USERS --json > users.json; ! grep -E 'effects\.(api|exec)|SRV' account.json users.json`)
 	pulls := regexp.MustCompile(`\{[^{}]*\.(NEXT|ACK)\.[^{}]*\}`).FindAllString(readFile(t, filepath.Join(store, "account.json")), -1)
 	for _, e := range pulls {
 		if !strings.Contains(e, `"response_threshold":660000000000,"response_type":"Stream"`) || !strings.Contains(e, `"token_req":true`) {
@@ -273,6 +275,8 @@ func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer running.Close()
+	// An earlier change, such as that of a role, may have revoked the key's earlier JWTs.
+	sh("nsc revocations add-user --account PAY_USERS --at 1000 --user-public-key " + mustGet(home.PublicKeyOf(x.keyPath("producer.nk")))(t))
 	x.runCommand("user", "rotate", "producer").want(t, 1).wantStderr(t, "cannot connect yet", "--nsc")
 	x.runCommand("user", "remove", "executor").want(t, 0).wantStderr(t, "--nsc")
 	if exists(x.keyPath("executor.creds")) {

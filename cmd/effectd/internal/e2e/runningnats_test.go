@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -16,6 +17,7 @@ import (
 	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/wire"
 )
 
 const shopAccount = "SHOP { jetstream: enabled, users: [{user: web, password: web}] }"
@@ -72,8 +74,8 @@ func (c *runningCluster) reload(i, times int) {
 	}
 }
 
-// The manual's steps add a ledger to running servers, and `doctor` names a server on which the last
-// reload was left out (specification section 12).
+// The manual's steps add a ledger to running servers, and `doctor` names a server whose imports
+// are inactive, as they are after one reload before nats-server 2.15.4 (specification section 12).
 func TestManualAddsLedgerToRunningServers(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -100,12 +102,15 @@ func TestManualAddsLedgerToRunningServers(t *testing.T) {
 	c.servers.AwaitMetaLeader(3)
 
 	command, file, _ := strings.Cut(block("--accounts-only"), ">")
-	writeFileInDir(t, c.dir, strings.TrimSpace(file), x.runCommand(strings.Fields(command)[1:]...).want(t, 0).out)
+	accounts := x.runCommand(strings.Fields(command)[1:]...).want(t, 0).out
+	writeFileInDir(t, c.dir, strings.TrimSpace(file), accounts)
 	c.configure(settings, strings.Replace(block("SHOP { … }"), "SHOP { … }", shopAccount, 1))
 	reloads := strings.Count(block("--signal reload"), "--signal reload")
 	c.reload(0, reloads)
 	c.reload(1, reloads)
-	c.reload(2, reloads-1)
+	writeFileInDir(t, c.dir, strings.TrimSpace(file), regexp.MustCompile(`(?m)^ *\{service: \{account:.*\n`).ReplaceAllString(accounts, ""))
+	c.reload(2, reloads)
+	writeFileInDir(t, c.dir, strings.TrimSpace(file), accounts)
 
 	writeFileInDir(t, x.dir, "effectd.yaml", longFailoverTimeoutConfig)
 	flags := []string{"--nats", c.servers[0].ClientURL(), "--nkey", x.keyPath("ledger.nk")}
@@ -120,15 +125,19 @@ func TestManualAddsLedgerToRunningServers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer user.Close()
-	if _, err := user.Status(t.Context()); !errors.Is(err, nats.ErrNoResponders) {
-		t.Fatalf("status = %v before the last reload, want no responders", err)
+	queue := func() error {
+		_, err := user.Conn().Request(wire.RequestsSubject("main", "producer"), nil, waitTimeout)
+		return err
+	}
+	if err := queue(); !errors.Is(err, nats.ErrNoResponders) {
+		t.Fatalf("queue = %v before the last reload, want no responders", err)
 	}
 	x.runCommand("doctor").want(t, 1).wantStdout(t, "NATS server s2 do not reach", "once more")
 	c.reload(2, 1)
-	if _, err := user.Status(t.Context()); err != nil {
-		t.Errorf("status = %v after the last reload, want a reply", err)
-	}
 	x.runCommand("doctor").want(t, 0).wantStdout(t, "5 of 5 users")
+	if err := queue(); err != nil {
+		t.Errorf("queue = %v after the last reload, want a reply", err)
+	}
 
 	// The users' access does not depend on the log, so it is also checked while the log has no leader.
 	node.signalAndWait(t, syscall.SIGTERM)

@@ -1436,6 +1436,14 @@
         - embedded/natsserver.TestAuditorHearsNoReplyToAnotherUser
         - embedded/natsserver.TestNamesNextAuditorHearsNoLateReply
 
+    - guarantee: No reply of the API reaches another request, except among the embedded server's log auditors
+      code: [embedded/natsserver/services.go, events/wire/endpoint/replysubject.go]
+      tests:
+        - embedded/natsserver.TestReplySubjectsArriveUnchanged
+        - embedded/internal/effecttest.TestNodeRepliesOnlyToCallersInbox
+        - embedded/internal/effecttest.TestNamesNextUserHearsNoLateReply
+        - cmd/effectd/internal/e2e.TestReloadMovesAPIIntoUsersAccount
+
     - guarantee: On the embedded server, only the node's requests reach an executor, whatever reply subject a user names
       code: [embedded/natsserver/executors.go]
       tests: [embedded/natsserver.TestOnlyDispatcherReachesExecutors]

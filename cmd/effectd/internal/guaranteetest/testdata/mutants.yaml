@@ -1819,6 +1819,13 @@ a name's next auditor inherits its account:
   new: 'name := "EFFECTD_AUDITOR_" + wire.NameOf(u.Tenant, u.Principal)'
   test: embedded/natsserver.TestNamesNextAuditorHearsNoLateReply
 
+the node replies in any user's inbox:
+  guarantee: No reply of the API reaches another request
+  file: events/wire/endpoint/replysubject.go
+  old: 'return user == r.Caller'
+  new: 'return true'
+  test: embedded/internal/effecttest.TestNodeRepliesOnlyToCallersInbox
+
 replies reach executors:
   guarantee: On the embedded server, only the node's requests
   file: embedded/natsserver/executors.go
