@@ -26,7 +26,7 @@ func (r *Reconciler) findDoubt(q *runningAttempt, found operation.Finding, end a
 		if found.IsCached {
 			return answerWasCached
 		}
-		if q.isDatedInsideWindow(found.Response) {
+		if r.isDatedInsideWindow(q, found.Response) {
 			return answerIsOld
 		}
 	}
@@ -39,14 +39,15 @@ func (r *Reconciler) findDoubt(q *runningAttempt, found operation.Finding, end a
 
 // isDatedInsideWindow reports whether a query that began after the settling window has got an answer from
 // within it, as from a cache that keeps the Date and adds no Age. A Date before the send is a wrong clock's.
-func (q *runningAttempt) isDatedInsideWindow(response operation.Response) bool {
+func (r *Reconciler) isDatedInsideWindow(q *runningAttempt, response operation.Response) bool {
 	date, err := http.ParseTime(response.Headers["date"])
 	if err != nil || q.effect.State != wire.StateUnknown {
 		return false
 	}
 	windowEnd := q.effect.Unknown.Since.Add(q.contract.Reconcile.SettlingWindow)
-	latest := date.Add(time.Second) // the header has whole seconds
-	return q.began >= windowEnd && latest.After(q.input.SentAt) && !latest.After(q.clock.WallTime(windowEnd).Time())
+	now, _ := r.ledger.Now()
+	latest := now.Add(date.Sub(r.cfg.Now()) + time.Second) // the header has whole seconds
+	return q.began >= windowEnd && q.effect.SentAt() < latest && latest <= windowEnd
 }
 
 // findJobDoubt returns the reason why the service may yet show the job whose failure `end` reports, or "". The

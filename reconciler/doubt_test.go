@@ -82,8 +82,9 @@ func TestCachedAnswerProvesNoAbsence(t *testing.T) {
 func TestAnswerDatedInsideTheWindowProvesNoAbsence(t *testing.T) {
 	for afterSend, counts := range map[time.Duration]bool{time.Second: false, storyWindow - time.Second: false, storyWindow + time.Second: true, -time.Hour: true} {
 		s := newLostRequest(t)
+		s.cfg.Now = func() time.Time { return s.world.At.Time() }
 		s.timeOut()
-		date := s.world.At.Add(afterSend).Time().UTC().Format(http.TimeFormat)
+		date := s.cfg.Now().Add(afterSend).UTC().Format(http.TimeFormat)
 		s.wait(time.Hour)
 		if e := s.query(withHeader(absent, "date", date)); (e.State == wire.StateSettled) != counts {
 			t.Errorf("with a Date %v after the send, the effect is %s; want the absence to count: %v", afterSend, e.State, counts)
