@@ -146,7 +146,11 @@ func (f *fixture) keyPath(who string) string { return filepath.Join(f.dir, "keys
 func (f *fixture) clientAs(who string) *client.Client {
 	f.Helper()
 	if f.users[who] == nil {
-		c, err := client.Dial(f.node.Ready().NATSURL, f.keyPath(who), "main", events.Principal(who), func(o *nats.Options) error { o.TLSConfig = f.trust; return nil })
+		var options []nats.Option
+		if strings.HasPrefix(f.node.Ready().NATSURL, "tls://") { // behind a proxy, only the console has TLS
+			options = append(options, nats.Secure(f.trust))
+		}
+		c, err := client.Dial(f.node.Ready().NATSURL, f.keyPath(who), "main", events.Principal(who), options...)
 		if err != nil {
 			f.Fatal(err)
 		}

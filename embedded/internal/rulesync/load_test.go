@@ -89,7 +89,8 @@ func TestStandbyLoadsItsPolicyAfterTheLeadersCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := New(Config{Home: h, Ledger: checkingLeader{refusingLedger{w}, time.Now().Add(3 * time.Second)}, Server: acceptingServer{},
-			Logger: slog.New(slog.DiscardHandler), ReloadTLS: func() error { return nil }, Announce: func(nodefile.Reload) error { return nil }})
+			Logger: slog.New(slog.DiscardHandler), ReloadTLS: func() error { return nil }, Announce: func(nodefile.Reload) error { return nil },
+			ReportProblem: func(string) {}})
 		if s.LoadOnStandby(t.Context()); !errors.Is(s.refusal, errSubmitted) {
 			t.Errorf("the load ended with %v, want another attempt after the check", s.refusal)
 		}

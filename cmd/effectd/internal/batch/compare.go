@@ -265,7 +265,8 @@ func (p *Plan) hasOtherCost(r *row) bool {
 
 // describeDoubt returns why a row may repeat another step, or "". It also returns that step, if it is known.
 func (c *comparison) describeDoubt(r *row) (doubt, remedy string, other *attempt) {
-	if doubt, other = c.garbled.describe(r); doubt != "" && (other.mayHappen() || r.lookalike() == nil) {
+	doubt, other = c.garbled.describe(r)
+	if doubt != "" && (other.mayHappen() || r.lookalike() == nil) {
 		return doubt, "remove the row", other
 	}
 	switch a := r.lookalike(); {

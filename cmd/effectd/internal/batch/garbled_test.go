@@ -44,7 +44,8 @@ func TestRowThatExistsUnderAGarbledNameIsRefused(t *testing.T) {
 		for _, o := range []option{inRun("suppliers"), inRun("other"), retry, func(o *Options) { o.Replace = true }} {
 			f.wantRefusal(saved, "was read in the wrong encoding", o)
 		}
-		if f.encoding = (table.Encoding{}); !c.needsItsFile {
+		f.encoding = table.Encoding{}
+		if !c.needsItsFile {
 			f.wantRefusal(head+c.name+";2,00\n", "was read in the wrong encoding")
 		}
 	}

@@ -61,11 +61,11 @@ func TestCommandsOfAbsentStepsSelectNothingDeclined(t *testing.T) {
 	}
 }
 
-func TestStepsWithoutAWindowAreNotListedAsAbsent(t *testing.T) {
+func TestAbsenceWithoutAWindowSettlesNothing(t *testing.T) {
 	t.Parallel()
 	do, _ := startLedgerWithScriptedService(t, strings.Replace(queriedChargeContract, "WINDOW", "0s", 1), http.StatusBadGateway, 404)
 	do(stepArgs("submit", "lost")...).want(t, 3)
-	do(stepArgs("reconcile", "lost")...).wantStdout(t, "no_effect")
+	do(stepArgs("reconcile", "lost")...).want(t, 3).wantStdout(t, `lacks a positive "settling_window"`)
 	if r := do("attention").want(t, 1); strings.Contains(r.out, "absent") {
 		t.Errorf("attention = %s, want no absent step", r.out)
 	}

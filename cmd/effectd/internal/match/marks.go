@@ -72,7 +72,8 @@ const (
 )
 
 func roleOf(name string) role {
-	switch name = strings.ReplaceAll(normalize(name), "_", " "); {
+	name = strings.ReplaceAll(normalize(name), "_", " ")
+	switch {
 	case failureName.MatchString(name):
 		return failureRole
 	case paidStatuses[strings.TrimPrefix(name, "is ")]:

@@ -217,7 +217,8 @@ func listSucceededSteps(t *testing.T, operator *client.Client) map[string]string
 				references[e.Resource] = e.ProviderRef
 			}
 		}
-		if request.Cursor = page.Cursor; page.Cursor == "" {
+		request.Cursor = page.Cursor
+		if page.Cursor == "" {
 			return references
 		}
 	}
