@@ -371,7 +371,7 @@ func (s *State) isLateAbsence(e *Effect, r queryResult, isAboutJob bool) bool {
 func describeAbsence(r queryResult) string {
 	switch {
 	case r.Outcome == events.OutcomeFailed && r.mayShowRecord() && r.noRecord:
-		return "the rule " + r.Evidence.Rule + " identifies no record of the effect"
+		return "the rule " + r.Evidence.Rule + " has matched an answer that may have no record of the effect"
 	case r.Outcome == events.OutcomeUnknown || r.showsNoRecord():
 		return "the service has no record of the effect"
 	case r.Retry:

@@ -172,7 +172,7 @@ func (r *Reconciler) judge(q *runningAttempt, found operation.Finding, evidence 
 	if doubt := r.findDoubt(q, found, end); doubt != "" {
 		return r.endUnanswered(evidence, doubt)
 	}
-	if doubt := findJobDoubt(q, end); doubt != "" {
+	if doubt := findJobDoubt(q, verdict); doubt != "" {
 		return r.endInconclusive(evidence, doubt)
 	}
 	if verdict.NotFound {

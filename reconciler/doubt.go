@@ -38,7 +38,8 @@ func (r *Reconciler) findDoubt(q *runningAttempt, found operation.Finding, end a
 }
 
 // isDatedInsideWindow reports whether a query that began after the settling window has got an answer from
-// within it, as from a cache that keeps the Date and adds no Age. A Date before the send is a wrong clock's.
+// within it, as from a cache that keeps the Date and adds no Age. A Date at which no cache can have had the
+// answer is a wrong clock's.
 func (r *Reconciler) isDatedInsideWindow(q *runningAttempt, response operation.Response) bool {
 	date, err := http.ParseTime(response.Headers["date"])
 	if err != nil || q.effect.State != wire.StateUnknown {
@@ -47,26 +48,38 @@ func (r *Reconciler) isDatedInsideWindow(q *runningAttempt, response operation.R
 	windowEnd := q.effect.Unknown.Since.Add(q.contract.Reconcile.SettlingWindow)
 	now, _ := r.ledger.Now()
 	latest := now.Add(date.Sub(r.cfg.Now()) + time.Second) // the header has whole seconds
-	return q.began >= windowEnd && q.effect.SentAt() < latest && latest <= windowEnd
+	return q.began >= windowEnd && q.firstCacheableTime() < latest && latest <= windowEnd
 }
 
-// findJobDoubt returns the reason why the service may yet show the job whose failure `end` reports, or "". The
+// firstCacheableTime returns the time from which a cache can have stored an answer for the query's URL. All
+// attempts with one key have the same URL.
+func (q *runningAttempt) firstCacheableTime() events.Instant {
+	if !q.contract.QueryURLNamesEffect() {
+		return 0
+	}
+	if link := q.effect.Prepared.Binding.Retry; link != nil && link.FirstClaimAt != 0 {
+		return link.FirstClaimAt
+	}
+	return q.effect.SentAt()
+}
+
+// findJobDoubt returns the reason why the service may yet show the job whose failure the verdict reports, or "". The
 // ledger cannot tell, because most polls are logged only after their answer.
-func findJobDoubt(q *runningAttempt, end aggregate.EndAttempt) string {
-	isUnnamedRefusal := end.Result.Outcome == events.OutcomeNoEffect && end.Result.ProviderRef == ""
-	restsOnAbsence := end.NoRecord || isUnnamedRefusal
+func findJobDoubt(q *runningAttempt, v operation.Verdict) string {
+	isUnnamedRefusal := v.Outcome == events.OutcomeNoEffect && v.ProviderRef == ""
+	restsOnAbsence := v.NoRecord || v.Unidentified || isUnnamedRefusal
 	if !q.effect.Accepted() || !restsOnAbsence {
 		return ""
 	}
-	const doubt = "the service has no record of the job, but that proves nothing "
+	const doubt = "the answer does not identify a record of the job, so it proves nothing "
 	window := q.contract.Reconcile.SettlingWindow
 	accepted := max(q.effect.Settled.Evidence.At, q.clock.WallTime(q.effect.SentAt()))
 	switch {
-	case end.Result.Retry:
+	case v.Retry:
 		return "the service has no record of the job, which proves nothing, because it had accepted the job"
-	case end.NoRecord && window <= 0:
+	case v.NoRecord && window <= 0:
 		return doubt + `without a positive "settling_window" in its version of the operation. Check the service's records, and settle the job with evidence`
-	case q.clock.WallTime(q.began).Sub(accepted) < window:
+	case window > 0 && q.clock.WallTime(q.began).Sub(accepted) < window:
 		return doubt + `until the "settling_window" has passed since its acceptance`
 	}
 	return ""

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -49,6 +50,7 @@ func TestCachedAnswerProvesNoAbsence(t *testing.T) {
 		"a malformed Age":          {pages: []operation.Response{withHeader(absent, "age", "-1")}},
 		"RFC 9211":                 {pages: []operation.Response{withHeader(absent, "cache-status", "Edge; hit")}},
 		"nginx":                    {pages: []operation.Response{withHeader(absent, "x-cache-status", "STALE")}},
+		"Fastly":                   {pages: []operation.Response{withHeader(absent, "x-cache-hits", "0, 2")}},
 		"Squid":                    {pages: []operation.Response{withHeader(absent, "x-cache", "HIT from proxy")}},
 		"a refusal with retry":     {pages: []operation.Response{withHeader(respond(200, `{"busy": true, "id": "p1"}`), "age", "9")}},
 
@@ -88,6 +90,28 @@ func TestAnswerDatedInsideTheWindowProvesNoAbsence(t *testing.T) {
 		s.wait(time.Hour)
 		if e := s.query(withHeader(absent, "date", date)); (e.State == wire.StateSettled) != counts {
 			t.Errorf("with a Date %v after the send, the effect is %s; want the absence to count: %v", afterSend, e.State, counts)
+		}
+	}
+}
+
+func TestAnswerDatedBeforeTheSendCanBeCached(t *testing.T) {
+	for name, prepare := range map[string]func() *story{
+		"the absence of the first attempt": func() *story { return newLostRequest(t) },
+		"a list for all effects":           func() *story { return newLostRequest(t, "/${idempotency_key}", "") },
+	} {
+		s := prepare()
+		s.cfg.Now = func() time.Time { return s.world.At.Time() }
+		date := s.cfg.Now().Add(-time.Hour)
+		if s.contract.QueryURLNamesEffect() {
+			s.loseRequest()
+			date = s.cfg.Now()
+			s.wait(time.Minute)
+			s.claim()
+		}
+		s.timeOut()
+		s.wait(storyWindow)
+		if e := s.query(withHeader(absent, "date", date.UTC().Format(http.TimeFormat))); e.State != wire.StateUnknown {
+			t.Errorf("%s: the effect is %s, want unknown", name, e.State)
 		}
 	}
 }
@@ -144,6 +168,54 @@ func TestFailureCountsAtOnceOnlyIfItIdentifiesARecord(t *testing.T) {
 				t.Errorf("settled = %+v, want a failure", e.Settled)
 			}
 		})
+	}
+}
+
+// Services echo the key, and give each response an ID.
+func TestFailureIsNotDeceivedByAnEnvelope(t *testing.T) {
+	const id = "response.json.id"
+	for name, c := range map[string]struct {
+		when, reference string
+		status          int64
+		body            string
+		isRecord        bool
+	}{
+		"another effect's list": {"!response.json.data.exists(p, p.key == idempotency_key && p.state == 'paid')", id, 200, `{"id": "r1", "data": [{"key": "x"}]}`, false},
+		"a default reference":   {"response.json.state != 'paid'", "response.json.?id.orValue('no id')", 200, `{"state": "?"}`, false},
+		"a header's reference":  {"response.json.state != 'paid'", "response.headers['x-request-id']", 200, `{"state": "?"}`, false},
+		"an outage":             {"response.json.state != 'paid'", id, 503, `{"id": "r1", "state": "error"}`, false},
+		"an error with the key": {"response.json.error == 'no payment ' + idempotency_key", "", 400, `{"error": "no payment KEY"}`, false},
+		"a count of zero":       {"response.json.key == idempotency_key && response.json.total == 0", id, 200, `{"id": "r1", "key": "KEY", "total": 0}`, false},
+		"null under the key":    {"response.json.results[idempotency_key] == null", "", 200, `{"results": {"KEY": null}}`, false},
+		"a nested list":         {"size(response.json.results[0].rows) < 1", id, 200, `{"id": "r1", "results": [{"rows": []}]}`, false},
+		"an omitted list":       {"response.json.?data.orValue([]) == []", id, 200, `{"id": "r1"}`, false},
+		"an omitted record":     {"!has(response.json.payment)", id, 200, `{"id": "r1"}`, false},
+		"a filter by invoice":   {"size(response.json.data.filter(p, p.invoice == 'INV-7')) == 0", id, 200, `{"id": "r1", "data": [{"invoice": "x"}]}`, false},
+		"a word for nothing":    {"response.json.state in ['NOT_FOUND', 'failed']", id, 200, `{"id": "r1", "state": "NOT_FOUND"}`, false},
+		"a list with a status":  {"response.json.status == 'ok' && size(response.json.data) == 0", id, 200, `{"id": "r1", "status": "ok", "data": []}`, false},
+
+		"a decline":            {"response.json.state == 'declined'", id, 402, `{"id": "p1", "state": "declined"}`, true},
+		"a flag":               {"!response.json.success && sent_status == 0", id, 200, `{"id": "p1", "success": false}`, true},
+		"nothing was captured": {"response.json.state == 'declined' && response.json.captured == 0", id, 200, `{"id": "p1", "state": "declined", "captured": 0}`, true},
+		"no captures": {"response.json.key == idempotency_key && response.json.state == 'declined' && size(response.json.captures) == 0", id, 200,
+			`{"id": "p1", "key": "KEY", "state": "declined", "captures": []}`, true},
+	} {
+		rule := fmt.Sprintf(`{when: %q, outcome: failed, provider_ref: %q}`, c.when, c.reference)
+		rule = strings.Replace(rule, `, provider_ref: ""`, "", 1)
+		for kind, begin := range map[string]func(*story){"unknown": (*story).timeOut, "job": acceptJob} {
+			t.Run(name+", "+kind, func(t *testing.T) {
+				s := newStory(t, inQuery(rule, ", settling_window: 10m"))
+				begin(s)
+				body := strings.ReplaceAll(c.body, "KEY", string(s.latest().Prepared.Binding.IdempotencyKey))
+				e := s.query(withHeader(respond(c.status, body), "x-request-id", "r1"))
+				if hasEnded := e.Settled != nil && !e.Accepted(); hasEnded != c.isRecord {
+					t.Errorf("an early query has ended the effect: %v, want %v", hasEnded, c.isRecord)
+				}
+				if last := e.Attempts[len(e.Attempts)-1]; !c.isRecord && last.Evidence.Rule != "reconcile.rules[0]" {
+					t.Errorf("evidence = %+v, want the first rule to match", *last.Evidence)
+				}
+			})
+		}
 	}
 }
 

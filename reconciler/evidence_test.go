@@ -138,7 +138,7 @@ func TestEachRuleWaitsForItsProof(t *testing.T) {
 		{on404 + ", outcome: no_effect" + ref, "", [9]awaited{now, now, pos, never, never, pos, pos, now, no}},
 		{on200 + ", outcome: no_effect" + ref, "", [9]awaited{now, now, now, now, now, now, now, now, no}},
 		{onEmpty + ", outcome: no_effect" + ref, "", [9]awaited{now, now, pos, pos, never, pos, pos, now, no}},
-		{on200 + ", outcome: no_effect" + ownRef, "", [9]awaited{now, now, pos, pos, never, now, now, now, no}},
+		{on200 + ", outcome: no_effect" + ownRef, "", [9]awaited{now, now, pos, pos, never, win, win, now, no}},
 
 		{on404 + ", outcome: no_effect, retry: true", "", [9]awaited{now, now, pos, never, never, never, never, now, no}},
 		{on200 + ", outcome: no_effect, retry: true", "", [9]awaited{now, now, pos, pos, never, never, never, now, no}},
@@ -147,8 +147,8 @@ func TestEachRuleWaitsForItsProof(t *testing.T) {
 		{on200 + ", outcome: no_effect, retry: true" + ref, "", [9]awaited{now, now, pos, pos, never, now, now, now, no}},
 
 		{on404 + ", outcome: failed" + free, "", [9]awaited{now, now, pos, never, never, pos, pos, now, now}},
-		{on200 + ", outcome: failed" + free, "", [9]awaited{now, now, pos, pos, never, now, now, now, now}},
-		{on200 + ", outcome: failed" + ownRef + free, "", [9]awaited{now, now, pos, pos, never, now, now, now, now}},
+		{on200 + ", outcome: failed" + free, "", [9]awaited{now, now, pos, pos, never, win, win, now, now}},
+		{on200 + ", outcome: failed" + ownRef + free, "", [9]awaited{now, now, pos, pos, never, win, win, now, now}},
 		{onEmpty + ", outcome: failed" + free, "", [9]awaited{now, now, pos, pos, never, pos, pos, now, now}},
 		{onEmpty + ", outcome: failed" + ref + free, "", [9]awaited{now, now, pos, pos, never, pos, pos, now, now}},
 		{on200 + ", outcome: failed" + ref + free, "", [9]awaited{now, now, now, now, now, now, now, now, now}},

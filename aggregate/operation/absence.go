@@ -40,7 +40,7 @@ func (c *compiler) warnAboutAbsences(out *Contract, reconcile *node) {
 			c.warn(item, "this rule never settles an unknown effect, because the MCP server keeps running and may process a call late", "remove the rule")
 		case r.SettlingWindow > 0 && rule.retry:
 			isRetried = true
-		case r.SettlingWindow == 0 && rule.isUnnamedFailure() && out.canMatchSuccess(rule):
+		case r.SettlingWindow == 0 && rule.isUnnamedFailure() && !rule.testsOnlyForLack && out.canMatchSuccess(rule):
 			c.warn(item, `this rule identifies no record, so without a positive "settling_window" it never counts for an unknown effect`,
 				`if it describes the service's record, add its "provider_ref"; otherwise `+setSettlingWindow)
 		case r.SettlingWindow == 0:
@@ -61,6 +61,8 @@ func (c *Contract) needsWindow(r *rule) bool {
 	switch {
 	case r.notFound:
 		return c.Reconcile.NotFoundIsConclusive
+	case r.testsOnlyForLack:
+		return true
 	case r.outcome == events.OutcomeFailed:
 		isForUnknownEffects := !c.QueryNeedsProviderRef()
 		return isForUnknownEffects && r.isUnnamedFailure() && !identifiesEffect(r.when)

@@ -36,10 +36,13 @@ type Verdict struct {
 	NotFound bool // the service has no record of the effect; Outcome is then empty
 	// NoRecord is true if a query's rule gives `failed` or `no_effect`, but has identified no record of
 	// the effect in the response.
-	NoRecord    bool
-	ProviderRef string
-	Cost        events.Amounts // measured cost by unit; units whose value is invalid are omitted
-	CostInvalid bool           // a reported cost is not an integer or is out of range
+	NoRecord bool
+	// Unidentified is true if nothing identifies that record, but nothing shows that it is missing either.
+	// For a job, that does not set NoRecord.
+	Unidentified bool
+	ProviderRef  string
+	Cost         events.Amounts // measured cost by unit; units whose value is invalid are omitted
+	CostInvalid  bool           // a reported cost is not an integer or is out of range
 	// Named holds the values that the rule extracted from the response, such as `provider_ref` and
 	// `cost`. It is nil if the rule did not extract any.
 	Named events.Raw
@@ -147,7 +150,7 @@ func (c *Contract) applyRules(rules []rule, v *scope) (Verdict, bool) {
 		if ok && rules[i].inconclusive {
 			return Verdict{Incomplete: "according to " + rules[i].name + ", the response proves nothing"}, false
 		}
-		verdict.NoRecord = ok && rules[i].showsNoRecord(verdict, v)
+		rules[i].markRecord(&verdict, v)
 		if ok && rules[i].needsReadableResponse(verdict, v) && (nameless != "" || v.response.garbled) {
 			// The service may have a record that the rules could not read (invariant O9).
 			break

@@ -26,7 +26,7 @@ func (c Call) withoutCache() Call {
 // isCached reports whether a cache has marked the response as one that it had stored. Many ignore the
 // request's headers. An `Age` that is not a number counts as positive (RFC 9111, section 5.1).
 func (r Response) isCached() bool {
-	if strings.Trim(r.Headers["age"], "0, ") != "" {
+	if strings.Trim(r.Headers["age"]+r.Headers["x-cache-hits"], "0, ") != "" {
 		return true
 	}
 	for name, value := range r.Headers { // such as Cache-Status, X-Cache and CF-Cache-Status
@@ -39,6 +39,16 @@ func (r Response) isCached() bool {
 		}
 	}
 	return false
+}
+
+// QueryURLNamesEffect reports whether the query's URL has the effect's key or ID, so that no cache can have an
+// answer for it from before the first send.
+func (c *Contract) QueryURLNamesEffect() bool {
+	if c.Reconcile == nil || c.Reconcile.query == nil {
+		return false
+	}
+	url := c.Reconcile.query.url
+	return url.readsPath("idempotency_key") || url.readsPath("effect_id")
 }
 
 // actsByGet reports whether the contract's own request has an effect, although a cache may answer it.

@@ -29,6 +29,8 @@ type rule struct {
 	cost         []costTerm
 	audit        []requirement
 	cleanup      []requirement
+
+	testsOnlyForLack bool // of a query's failure; see the function
 }
 
 // A ruleKind identifies the kind of a rule: an outcome rule, a query rule or a webhook rule.
@@ -89,6 +91,9 @@ func (c *compiler) parseRule(n *node, name string, l *exprCompiler, set ruleKind
 		return out
 	}
 	out.outcome = events.Outcome(c.parseEnumValue(s.requireField("outcome"), "succeeded", "failed", "partial", "no_effect"))
+	if set == ruleQuery && (out.outcome == events.OutcomeFailed || out.outcome == events.OutcomeNoEffect) {
+		out.testsOnlyForLack = testsOnlyForLack(s.get("when"))
+	}
 	out.means = c.parseMeans(s.get("means"), out.outcome)
 	if set == ruleOutcome && c.acceptedOnly && out.means == events.MeansCompleted {
 		out.means = events.MeansAccepted

@@ -667,7 +667,7 @@ absence of an ended query counts:
 absence completes a job:
   guarantee: An absence frees a step only
   file: reconciler/doubt.go
-  old: 'case end.Result.Retry:'
+  old: 'case v.Retry:'
   new: 'case false:'
   test: reconciler.TestEachRuleWaitsForItsProof
 
@@ -681,8 +681,8 @@ absence from a cache counts:
 absence named failed counts at once:
   guarantee: An absence frees a step only
   file: aggregate/operation/norecord.go
-  old: 'return r.holdsForAnotherEffect(v)'
-  new: 'return false'
+  old: 'byComparison && r.holdsForAnotherEffect(v)'
+  new: 'false'
   test: reconciler.TestFailureCountsAtOnceOnlyIfItIdentifiesARecord
 
 absence counts after the key has expired:
