@@ -33,6 +33,9 @@ func (c *MatchCmd) printWarnings(e *cli.Env, result *match.Result, ledger *match
 	if c.AmountColumn == "" {
 		e.Note("warning: without --amount-column, amounts are not compared, and a return counts as a payment")
 	}
+	if n := result.CountOmitted(); n > 0 && c.WriteUnknown != "" {
+		e.Note("warning: --write-unknown omits %s that a row may refer to; check each with the service", words.Count(n, "unknown effect", "unknown effects"))
+	}
 	if ledger.Foreign > 0 {
 		e.Note("warning: the comparison leaves out %s in other currencies", words.Count(ledger.Foreign, "effect", "effects"))
 	}
@@ -146,13 +149,15 @@ func printMatchSummary(p *cli.Page, s match.Summary) {
 	}
 }
 
-func isUnknownCall(f match.Finding) bool { return f.Class == match.StillUnknown && f.Entries[0].IsCall }
+func isUnknownCall(f match.Finding) bool {
+	return f.Class == match.StillUnknown && f.Entries[0].IsCall || slices.ContainsFunc(f.ToAskAbout(), func(e *match.Entry) bool { return e.IsCall })
+}
 
 func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int, findings []match.Finding) {
 	if counts[match.Resolvable] > 0 && !c.Settle {
 		e.Note("  → to record the resolvable effects as succeeded, add --settle")
 	}
-	if counts[match.StillUnknown] > 0 {
+	if counts[match.StillUnknown] > 0 || slices.ContainsFunc(findings, func(f match.Finding) bool { return len(f.ToAskAbout()) > 0 }) {
 		if c.WriteUnknown == "" {
 			e.Note("  → to list the effects that are still unknown for the service, add --write-unknown FILE")
 		}
@@ -161,6 +166,10 @@ func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int, findings [
 	}
 	if slices.ContainsFunc(findings, isUnknownCall) {
 		e.Note("  → %s", words.ConfirmCallEnded)
+	}
+	if slices.ContainsFunc(findings, func(f match.Finding) bool { return f.HasOldRow }) {
+		e.Note("  → check whether a row that is older than its effect paid the same thing; if not, match a statement that begins after it, " +
+			"because --since leaves out no rows; if its date is not the booking date, pass --date-column")
 	}
 	fees := 0
 	for _, f := range findings {

@@ -47,13 +47,17 @@ func addAmounts(a, b int64) int64 {
 	return max(-limit, min(a+b, limit))
 }
 
-// classify compares the rows and the effects of a key that is on the statement.
-func (r *Result) classify(g *group) Finding {
+// classifyRows compares the effects of a key with all of its rows.
+func (r *Result) classifyRows(g *group) Finding {
 	m := r.sortRows(g.rows)
 	candidates := slices.DeleteFunc(slices.Clone(g.entries), func(e *Entry) bool { return e.standing == notPerformed })
 	f := Finding{Entries: candidates, Rows: g.rows}
 	if len(candidates) == 0 {
 		f.Entries = g.entries
+	}
+	declines := ""
+	if !isRepayment(candidates, m) {
+		declines = r.describeDeclines(g, candidates, m)
 	}
 	switch split, fee := r.describeSplitReturn(candidates, m), r.findFee(candidates, m); {
 	case g.isShared:
@@ -63,6 +67,8 @@ func (r *Result) classify(g *group) Finding {
 		if len(m.returns) == 0 {
 			f.Detail = "paid by a later attempt"
 		}
+	case declines != "":
+		f.Class, f.Detail = Agrees, declines
 	case split != "":
 		f.Class, f.Detail = Agrees, split
 	case fee > 0:
@@ -70,6 +76,9 @@ func (r *Result) classify(g *group) Finding {
 		f.MayBeFee = true
 	case len(candidates) > 1:
 		f.Class, f.Detail = Ambiguous, fmt.Sprintf("%d effects with this key were or may have been performed", len(candidates))
+		if len(m.void) > 0 {
+			f.Detail += fmt.Sprintf(", and it is unclear which of them failed in line %d", m.void[0].Line)
+		}
 	case len(m.unclear) > 0:
 		f.Class, f.Detail = Differs, m.unclear[0].remark
 	case len(candidates) == 0 && len(m.void) == len(g.rows):
@@ -95,7 +104,7 @@ func (r *Result) classify(g *group) Finding {
 	if f.Class == Resolvable {
 		f.Class, f.Detail = r.checkExcluded(candidates[0], g)
 	}
-	if f.Class == Agrees && g.isChargedInFull() {
+	if f.Class == Agrees && (g.isChargedInFull() || declines != "" && len(m.payments) > 0) {
 		f.Class, f.Detail = r.checkExcludedReturn(g, f.Detail)
 	}
 	return f
@@ -158,8 +167,8 @@ func (r *Result) classifyOne(e *Entry, m movements) (Class, string) {
 		return Differs, "on the statement, but recorded as failed"
 	case m.net != e.Amount:
 		return Differs, "another amount"
-	case m.payments[0].isDateNamed && m.payments[0].isBefore(e.At), m.payments[0].isBefore(e.At.Add(-maxBookingDelay)):
-		return Differs, "the row is dated before the effect"
+	case m.payments[0].isTooOldFor(e):
+		return Differs, r.statement.describeAge(m.payments[0])
 	case e.standing == unknown:
 		return Resolvable, ""
 	}

@@ -62,8 +62,12 @@ type Finding struct {
 	Detail  string
 	// MayBeFee is set if the only difference is what the service has kept of a recorded return.
 	MayBeFee bool
+	// HasOldRow is set if a row is older than every effect with its key.
+	HasOldRow bool
 
-	mayBeExcluded bool // the payment may be a row that --where leaves out, or that has only a part of the key
+	differsOnlyByAge bool
+	missing          []*Entry // the unknown effects of the period that have no row, or only old ones
+	mayBeExcluded    bool     // the payment may be a row that --where leaves out, or that has only a part of the key
 }
 
 // HasRowOfUnknown reports whether a row names an unknown effect.
@@ -212,7 +216,7 @@ func (r *Result) addMissing(g *group) {
 		case charged, failedInFull:
 			f.Class = OnlyInLedger
 		case unknown:
-			f.Class = StillUnknown
+			f.Class, f.missing = StillUnknown, f.Entries
 		default:
 			continue
 		}

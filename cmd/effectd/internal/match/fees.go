@@ -100,7 +100,7 @@ func (r *Result) compareBooking(a, b *Row) int {
 func findLineOrder(rows []*Row) int {
 	var dates []events.Instant
 	for _, row := range rows {
-		if row.HasDate() {
+		if row.HasDate() && row.status == booked {
 			dates = append(dates, row.date.latest)
 		}
 	}

@@ -186,7 +186,7 @@ func (r *Result) checkLikeness(groups []*group) {
 
 // differsOnlyByLabel reports whether a status or a direction keeps an unknown effect's only row from being a payment.
 func (r *Result) differsOnlyByLabel(f *Finding) bool {
-	if f.Class != Differs || len(f.Rows) != 1 || f.Entries[0].standing != unknown {
+	if f.Class != Differs || f.HasOldRow || len(f.Rows) != 1 || f.Entries[0].standing != unknown {
 		return false
 	}
 	if f.Rows[0].hasOpenStatus {

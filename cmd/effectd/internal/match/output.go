@@ -3,6 +3,7 @@ package match
 import (
 	"bytes"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -126,14 +127,34 @@ func (r *Result) FindingsCSV() []byte {
 func (r *Result) UnknownCSV() []byte {
 	out := newCSV(idColumn, "run_id", "step", "key", "key_sent", "sent_at", "amount", "unit", reviewColumn)
 	for _, f := range r.Findings {
-		if f.Class != StillUnknown || f.mayBeExcluded {
-			continue
+		for _, e := range f.ToAskAbout() {
+			amount := r.Describe(Finding{Entries: []*Entry{e}}).Ledger
+			out.add(sheet.Quote(string(e.ID)), sheet.Quote(string(e.Run)), sheet.Quote(e.Step), sheet.Quote(e.Key), sheet.Quote(e.KeySent),
+				e.At.String(), r.decimal(amount), r.unitCell(), sheet.Quote(e.token()))
 		}
-		e := f.Entries[0]
-		out.add(sheet.Quote(string(e.ID)), sheet.Quote(string(e.Run)), sheet.Quote(e.Step), sheet.Quote(e.Key), sheet.Quote(e.KeySent),
-			e.At.String(), r.decimal(r.Describe(f).Ledger), r.unitCell(), sheet.Quote(e.token()))
 	}
 	return out.finish()
+}
+
+// ToAskAbout returns the unknown effects that no row can have paid.
+func (f *Finding) ToAskAbout() []*Entry {
+	if !f.HasOldRow && f.Class != StillUnknown || f.mayBeExcluded {
+		return nil
+	}
+	return f.missing
+}
+
+// CountOmitted returns the number of unknown effects that are neither resolvable nor in [Result.UnknownCSV].
+func (r *Result) CountOmitted() int {
+	omitted := map[*Entry]bool{} // a row with several keys repeats their effects
+	for _, f := range r.Findings {
+		for _, e := range f.Entries {
+			if e.standing == unknown && f.Class != Resolvable && f.Class != Agrees && !slices.Contains(f.ToAskAbout(), e) {
+				omitted[e] = true
+			}
+		}
+	}
+	return len(omitted)
 }
 
 func (r *Result) decimal(n *int64) string {

@@ -29,7 +29,7 @@ const (
 func (r *Result) checkOwner(e *Entry, row *Row, others []*Entry) (Class, string) {
 	switch old := r.statement.findOldDate(e, row); {
 	case row.isBefore(e.At):
-		return Differs, "the row is dated before the effect"
+		return Differs, r.statement.describeAge(row)
 	case row.date.earliest > e.At.Add(maxBookingDelay):
 		return Ambiguous, fmt.Sprintf("the row may be a later payment, because it is dated more than %d days after the effect", maxBookingDays)
 	case old >= 0:
@@ -38,7 +38,8 @@ func (r *Result) checkOwner(e *Entry, row *Row, others []*Entry) (Class, string)
 	case e.rival != "":
 		return Ambiguous, "the row also fits an effect of the operation " + string(e.rival)
 	case slices.ContainsFunc(others, e.isAttemptWithOtherKey):
-		return Ambiguous, "the step was sent with several idempotency keys, so the row may be an earlier attempt; use --by key"
+		return Ambiguous, "the step was sent with several idempotency keys, so the row may be an earlier attempt; use --by key, " +
+			"or ask the service and run effectd settle " + string(e.ID)
 	case wasSentInGap(others):
 		return Ambiguous, "the row may be the payment that was recorded with --already-sent"
 	case e.restoredAt != 0 && row.date.earliest <= e.restoredAt:

@@ -105,6 +105,8 @@ func (r *Result) checkPartialKeys(ix *index) {
 				f.Detail = fmt.Sprintf("line %d has this amount and a part of this key; it may be the payment, so --write-unknown omits the effect", line)
 				f.mayBeExcluded = true
 			}
+		case f.HasOldRow:
+			f.missing = slices.DeleteFunc(f.missing, func(e *Entry) bool { return find(e, payments) > 0 })
 		}
 	}
 }

@@ -49,5 +49,5 @@ func (e *Entry) isReturned() bool {
 // MayLackReturn reports whether f is a difference that the recording of a return could explain. With a return
 // already recorded, another would release the payment that has followed it.
 func (f Finding) MayLackReturn() bool {
-	return f.Class == Differs && !slices.ContainsFunc(f.Entries, (*Entry).isReturned)
+	return f.Class == Differs && !f.differsOnlyByAge && !slices.ContainsFunc(f.Entries, (*Entry).isReturned)
 }

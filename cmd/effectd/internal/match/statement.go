@@ -31,7 +31,7 @@ type Row struct {
 	cells, keys      []string
 	credit           int64
 	amount, refunded int64
-	openAmount       int64  // of a row with an open status, if it is readable
+	openAmount       int64  // of a row that has failed or has an open status, if it is readable
 	kind             string // the service's name for the type of transaction
 	remark           string // why the row is not booked
 	doubt            string // why the row proves nothing, although it counts as booked
@@ -80,7 +80,7 @@ type Statement struct {
 	rows                      []*Row
 	columns                   []string
 	roles                     []role
-	status                    int                // its column, or -1
+	status, date              int                // their columns, or -1
 	dates                     map[int]dateReader // by column; the booking date is one of them
 	compared                  []int              // the columns in which a payment must be like the rows that agree
 	paid                      wordSet            // the statuses of a payment
@@ -112,8 +112,8 @@ func ReadStatement(f *table.File, l Layout) (*Statement, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Statement{KeyColumns: len(r.keys), columns: labelColumns(f), roles: r.roles, status: r.status, dates: r.dates, paid: r.paid,
-		declaredPaid: r.declaredPaid, hasCredits: r.credit >= 0}
+	s := &Statement{KeyColumns: len(r.keys), columns: labelColumns(f), roles: r.roles, status: r.status, date: r.date, dates: r.dates,
+		paid: r.paid, declaredPaid: r.declaredPaid, hasCredits: r.credit >= 0}
 	if s.rows, err = r.readAll(); err != nil {
 		return nil, err
 	}
@@ -275,10 +275,11 @@ func (r *rowReader) read(cells table.Row, row *Row) error {
 		} else if column == r.amount && r.credit < 0 {
 			row.remark += "; if credits have their own column, pass --credit-column"
 		}
-		if open := new(Row); row.hasOpenStatus && r.readAmounts(cells, open) == nil {
+		if open := new(Row); (row.hasOpenStatus || status == void) && r.readAmounts(cells, open) == nil {
 			row.openAmount = open.amount
 		}
 		r.readLabels(cells, row)
+		_ = r.readDate(cells, row) // a row that is not booked may lack its date
 		return nil
 	}
 	if err := r.readAmounts(cells, row); err != nil {
