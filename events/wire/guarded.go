@@ -1,10 +1,10 @@
 package wire
 
 import (
-	"strconv"
 	"strings"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/hint"
 )
 
 // These are the operations of `effectd guard`. Only an executor who is given one of them by name may
@@ -46,11 +46,9 @@ func (c GuardedCall) DescribeUnmatchedAsk() string {
 	if !isUnmatched {
 		return ""
 	}
-	if name == "" || strings.Contains(name, " ") {
-		name = strconv.Quote(name)
-	}
-	return "--ask " + name + " names no tool that a guarded server has listed, so every write needs approval until you correct " +
-		"that name in the client's configuration, or start the server that has the tool"
+	name = hint.Quote(name)
+	return "--ask " + name + " names no tool that a guarded server has listed, so every write needs approval. Start the server that has the tool, " +
+		"or replace the name in the client's configuration with `effectd guard FILE --forget " + name + " --ask TOOL --write` and restart the client"
 }
 
 // GuardSubject returns the subject on which the guard that has admitted an effect receives it.

@@ -183,13 +183,11 @@ func (run *guardRun) printServers(p *cli.Page) {
 
 func (run *guardRun) printNotes(p *cli.Page) {
 	var withoutReads, warnings []string
-	hasAsk := false
 	for _, r := range run.guardedFiles() {
 		for _, s := range r.Servers {
 			if !s.Guarded {
 				continue
 			}
-			hasAsk = hasAsk || len(s.Ask) > 0
 			if !s.TrustHints && len(s.ReadOnly) == 0 && !slices.Contains(s.Allow, "*") && !slices.Contains(withoutReads, labelOfEntry(s)) {
 				withoutReads = append(withoutReads, labelOfEntry(s))
 			}
@@ -211,8 +209,10 @@ func (run *guardRun) printNotes(p *cli.Page) {
 		p.Line("Every tool of " + strings.Join(withoutReads, ", ") + " will need your approval, even one that only reads, unless --allow names it.")
 		p.Line("To let reads pass, add --trust-hints, which relies on each server's own description, or --read-only TOOL.")
 	}
-	if hasAsk {
-		p.Line("While a name in --ask is not a tool of any guarded server that has started, every write will need your approval.")
+	for _, r := range run.guardedFiles() {
+		for _, line := range r.describeUnmatchedAsks() {
+			p.Line(line)
+		}
 	}
 	p.Line("The arguments of every write enter the log in " + strings.Join(run.ledgers(), " or ") + ". Command lines, environments and headers do not.")
 	p.Line("Guard prevents mistakes. It does not confine an agent that has a shell or can edit its configuration.")

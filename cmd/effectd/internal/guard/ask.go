@@ -18,8 +18,8 @@ type ToolRecord interface {
 	OtherTools() map[string][]string
 }
 
-// isFullName reports whether a pattern stands for one tool of a server.
-func isFullName(pattern string) bool { return !strings.Contains(path.Base(pattern), "*") }
+// IsFullName reports whether a pattern stands for one tool of a server.
+func IsFullName(pattern string) bool { return !strings.Contains(path.Base(pattern), "*") }
 
 var dropSeparators = strings.NewReplacer("-", "", "_", "", ".", "", " ", "")
 
@@ -28,7 +28,7 @@ var dropSeparators = strings.NewReplacer("-", "", "_", "", ".", "", " ", "")
 func (g *guard) isAskedByName(tool string) bool {
 	fold := func(name string) string { return strings.ToLower(dropSeparators.Replace(name)) }
 	return slices.ContainsFunc(g.Ask, func(pattern string) bool {
-		return isFullName(pattern) && namesTool(fold(pattern), fold(g.Name), fold(tool))
+		return IsFullName(pattern) && namesTool(fold(pattern), fold(g.Name), fold(tool))
 	})
 }
 
@@ -49,7 +49,12 @@ func (g *guard) withoutOtherServersTools(patterns []string) []string {
 	if len(patterns) == 0 {
 		return nil
 	}
-	for server, tools := range g.Tools.OtherTools() {
+	return Unmatched(patterns, g.Tools.OtherTools())
+}
+
+// Unmatched returns the patterns that name none of the tools, which are given by server.
+func Unmatched(patterns []string, recorded map[string][]string) []string {
+	for server, tools := range recorded {
 		patterns = withoutMatches(patterns, server, tools)
 	}
 	return patterns
@@ -58,7 +63,7 @@ func (g *guard) withoutOtherServersTools(patterns []string) []string {
 // findUnmatchedAsk returns a full name in Ask that no guarded server had when the write began.
 func (w *write) findUnmatchedAsk() (name string, isFound bool) {
 	unmatched := w.g.withoutOtherServersTools(w.foreignAsks)
-	if i := slices.IndexFunc(unmatched, isFullName); i >= 0 {
+	if i := slices.IndexFunc(unmatched, IsFullName); i >= 0 {
 		return unmatched[i], true
 	}
 	return "", false

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -42,7 +43,9 @@ func (w *world) wantAsked(id int, tool string, want bool) {
 	w.set(func() { w.hasDesktop = false })
 	w.call(id, tool, step)
 	if want {
-		w.wantClient("names no tool")
+		if got := w.wantClient("names no tool"); !strings.Contains(got, "effectd guard FILE --forget ") {
+			w.Errorf("question = %s, want the command that removes the name", got)
+		}
 		w.wantEffect(step, wire.StatePrepared)
 		return
 	}

@@ -40,7 +40,12 @@ func toolOf(choice string, e *clientconfig.Entry) string {
 
 // forgets reports whether a value of --forget covers an earlier choice of the entry.
 func forgets(choice string, e *clientconfig.Entry, earlier string) bool {
-	return guard.Matches(toolOf(choice, e), cmp.Or(toolOf(earlier, e), earlier))
+	return choice == earlier || guard.Matches(toolOf(choice, e), cmp.Or(toolOf(earlier, e), earlier))
+}
+
+// asksFor reports whether an entry's --ask has exactly this value, which may name a server that does not exist.
+func asksFor(e *clientconfig.Entry, value string) bool {
+	return slices.Contains(listOf(e.Draft(), askFlag), value)
 }
 
 // Check returns an error if an option names something that no entry of the scope has.
@@ -62,7 +67,10 @@ func (o *Options) Check() error {
 		}
 	}
 	for _, choice := range o.allChoices() {
-		if !slices.ContainsFunc(o.Scope, func(e *clientconfig.Entry) bool { return toolOf(choice, e) != "" }) {
+		concerns := func(e *clientconfig.Entry) bool {
+			return toolOf(choice, e) != "" || slices.Contains(o.Forget, choice) && asksFor(e, choice)
+		}
+		if !slices.ContainsFunc(o.Scope, concerns) {
 			return fmt.Errorf("%q is neither TOOL nor SERVER/TOOL for one of the servers, which are %s", choice, strings.Join(names, ", "))
 		}
 	}
@@ -78,10 +86,10 @@ func (o *Options) Check() error {
 func (o *Options) checkForgotten(choice string) error {
 	err := fmt.Errorf("--forget %s matches no earlier choice", choice)
 	for _, e := range o.Scope {
-		if !isSelected(e, o.Only) || toolOf(choice, e) == "" {
+		if !isSelected(e, o.Only) || toolOf(choice, e) == "" && !asksFor(e, choice) {
 			continue
 		}
-		if slices.Contains(listOf(e.Draft(), askFlag), toolOf(choice, e)) {
+		if asksFor(e, choice) || asksFor(e, toolOf(choice, e)) {
 			err = nil // the user wants --allow to cover it again
 			continue
 		}

@@ -171,6 +171,17 @@ func TestChoicesAccumulate(t *testing.T) {
 	}
 }
 
+func TestForgetReplacesAnyMisspelledAsk(t *testing.T) {
+	for _, wrong := range []string{"pya", "pya_*", "*/pya", "shop/pya", "shpo/pay"} {
+		text := `{"servers": {"shop": {"command": "effectd", "args": ["guard", "--name", "shop", "--allow", "*", "--ask", "` + wrong + `", "--", "x"]}}}`
+		o := newOptions()
+		o.Forget, o.Ask = []string{wrong}, []string{"pay"}
+		if _, got := mustGuard(t, text, o); !reflect.DeepEqual(got[0].Ask, o.Ask) || len(got[0].Allow) != 1 {
+			t.Errorf("--forget %s: report = %+v, want --ask pay and --allow '*'", wrong, got[0])
+		}
+	}
+}
+
 func TestUndoMakesNoHeaderOfAnAddedVariable(t *testing.T) {
 	text, _ := mustGuard(t, fileOf(`{"url":"https://h.test","headers":{"K":"v"}}`), newOptions())
 	text = strings.Replace(text, `"env":{`, `"env":{"HTTPS_PROXY":"secret",`, 1)

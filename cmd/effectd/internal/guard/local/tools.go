@@ -13,14 +13,14 @@ import (
 	"github.com/effectd/effectd/events/atomicfile"
 )
 
-// A toolList is the content of a file in [Ledger.toolDir].
+// A toolList is the content of a file in [Node.toolDir].
 type toolList struct {
 	Server string   `json:"server"`
 	Tools  []string `json:"tools"`
 }
 
 // toolDir has a file for each guarded server, with the tools that the server has last listed.
-func (l *Ledger) toolDir() string { return filepath.Join(l.Dir, "guarded-tools") }
+func (n Node) toolDir() string { return filepath.Join(n.Dir, "guarded-tools") }
 
 // RecordTools implements guard.ToolRecord.
 func (l *Ledger) RecordTools(tools []string) error {
@@ -48,12 +48,19 @@ func (l *Ledger) RecordTools(tools []string) error {
 
 // OtherTools implements guard.ToolRecord.
 func (l *Ledger) OtherTools() map[string][]string {
+	all := l.RecordedTools()
+	delete(all, l.Name)
+	return all
+}
+
+// RecordedTools returns the tools that guarded servers have last listed, by server. It needs no running node.
+func (n Node) RecordedTools() map[string][]string {
 	all := map[string][]string{}
-	files, _ := os.ReadDir(l.toolDir()) // a list that is missing only causes a prompt
+	files, _ := os.ReadDir(n.toolDir()) // a list that is missing only causes a prompt
 	for _, f := range files {
 		var list toolList
-		text, err := os.ReadFile(filepath.Join(l.toolDir(), f.Name()))
-		if err == nil && strings.HasSuffix(f.Name(), ".json") && json.Unmarshal(text, &list) == nil && list.Server != l.Name {
+		text, err := os.ReadFile(filepath.Join(n.toolDir(), f.Name()))
+		if err == nil && strings.HasSuffix(f.Name(), ".json") && json.Unmarshal(text, &list) == nil {
 			all[list.Server] = list.Tools
 		}
 	}
