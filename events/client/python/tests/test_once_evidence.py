@@ -11,6 +11,7 @@ import sys
 import threading
 import urllib.error
 import urllib.request
+import warnings
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler
@@ -182,22 +183,97 @@ FREES_KEY = {
 }
 
 
+def send_all(send: Send, url: str, requests: str, error: type[Exception]) -> None:
+    for method, path in map(str.split, requests.split(", ")):
+        with contextlib.suppress(Exception):
+            send(method, url + path)
+    raise error
+
+
 @each_client
 @pytest.mark.parametrize("error", [effectd.NothingDone, effectd.Declined, KeyError])
 def test_earlier_request_overrules_any_claim(
     plain: Any, url: str, send: Send, error: type[Exception]
 ) -> None:
     def function(requests: str) -> None:
-        for method, path in map(str.split, requests.split(", ")):
-            with contextlib.suppress(Exception):
-                send(method, url + path)
-        raise error
+        send_all(send, url, requests, error)
 
     listed = [KeyError] if error is KeyError else []
     for requests in FREES_KEY:
         with pytest.raises(error):
             plain.once(requests, nothing_done=listed)(function)(requests)
-    assert {key: outcome != "unknown" for key, outcome in plain.outcomes.items()} == FREES_KEY
+    want = FREES_KEY.copy()
+    if error is effectd.Declined:
+        want |= {requests: False for requests in want if requests.endswith("429")}
+    assert {key: outcome != "unknown" for key, outcome in plain.outcomes.items()} == want
+
+
+IS_DECLINE = {
+    "POST 402": True,
+    "GET 200, POST 402": True,
+    "POST 401, POST 200/oauth/token, POST 402": True,
+    "POST 429, POST 402": True,
+    "POST 402, GET 403": True,
+    "GET 403, POST 200": True,
+    "POST 401": False,
+    "POST 403": False,
+    "POST 429": False,
+    "GET 403": False,
+    "POST 403, GET 200": False,
+}
+
+
+@each_client
+def test_observed_status_overrules_a_decline(plain: Any, url: str, send: Send) -> None:
+    def function(requests: str) -> None:
+        send_all(send, url, requests, effectd.Declined)
+
+    for requests in IS_DECLINE:
+        with pytest.raises(effectd.Declined):
+            plain.once(requests)(function)(requests)
+    assert plain.outcomes == {key: "failed" if ok else "unknown" for key, ok in IS_DECLINE.items()}
+
+
+@pytest.mark.parametrize("error", [effectd.NothingDone, effectd.Declined])
+def test_claim_after_two_requests(plain: Any, url: str, error: type[Exception]) -> None:
+    protect = plain.once(nothing_done=effectd.NotConnected)
+    with pytest.raises(error):
+        protect(lambda: send_all(with_urllib, url, "GET 200, POST 402", error))()
+    assert plain.outcomes == {"k": "unknown"}
+
+
+@each_client
+@pytest.mark.parametrize(
+    ("path", "why"),
+    [("301", "redirected with status 301"), ("503", "status 503"), ("lost", "was lost")],
+)
+def test_warning_names_the_open_request(
+    plain: Any, url: str, send: Send, path: str, why: str
+) -> None:
+    requests = f"GET {path}{'' if path == 'lost' else '?secret'}, POST 402"
+    with pytest.warns(RuntimeWarning, match=why) as caught, pytest.raises(effectd.Declined):
+        plain.once()(lambda: send_all(send, url, requests, effectd.Declined))()
+    assert "secret" not in str([str(warning.message) for warning in caught])
+
+
+def test_only_a_failure_to_connect_suggests_the_listing(dev: Any, url: str, down: Peer) -> None:
+    functions: dict[str, Callable[[], object]] = {
+        "returned": lambda: with_urllib("POST", f"{url}503"),
+        "redirected": lambda: with_urllib("POST", f"{url}301"),
+        "overruled": lambda: send_all(with_urllib, url, "POST 200, POST 402", effectd.Declined),
+        "bug": lambda: throw(KeyError),
+        "second": lambda: (with_urllib("POST", f"{url}200"), with_urllib("POST", down.url)),
+        "refused": lambda: with_urllib("POST", down.url),
+    }
+    for key, function in functions.items():
+        protected = effectd.once(key, "k")(function)
+        with warnings.catch_warnings(record=True) as caught, contextlib.suppress(Exception):
+            warnings.simplefilter("always")
+            protected()
+        with pytest.raises(effectd.OutcomeUnknown) as repeat:
+            protected()
+        texts = [str([str(warning.message) for warning in caught]), str(repeat.value)]
+        assert ["NotConnected" in text for text in texts] == [key == "refused"] * 2, key
 
 
 def test_cause_overrules_a_claim(plain: Any) -> None:

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
-import { Declined, Found, NothingDone, OutcomeUnknown } from "@effectd/client";
+import { Declined, Found, NotConnected, NothingDone, OutcomeUnknown } from "@effectd/client";
 import { setUp } from "./fakenode.js";
 import { closedPort, host, httpService, listen } from "./services.js";
 
@@ -24,6 +24,12 @@ const clients = {
   fetch: (url, method = "POST") => fetch(url, { method }),
   "node:http": async (url, method = "POST") => (await once(http.request(url, { method }).end(), "response"))[0].resume(),
 };
+
+/** Makes requests such as "GET 200, POST 402", and then throws. */
+async function sendAll(post, url, requests, type) {
+  for (const [method, path] of requests.split(", ").map((request) => request.split(" "))) await post(url + path, method).catch(() => {});
+  throw new type("no");
+}
 
 class Receipt {
   constructor(raw) {
@@ -75,13 +81,70 @@ for (const [name, post] of Object.entries(clients)) {
     for (const [requests, isFreed] of Object.entries(cases)) {
       for (const [type, freed] of [[NothingDone, "no_effect"], [Declined, "failed"], [Listed, "no_effect"]]) {
         const key = `${requests}: ${type.name}`;
-        const fn = async () => {
-          for (const [method, path] of requests.split(", ").map((request) => request.split(" "))) await post(url + path, method).catch(() => {});
-          throw new type("no");
-        };
+        const fn = () => sendAll(post, url, requests, type);
         await assert.rejects(node.call(key, fn, type === Listed ? { nothingDone: [Listed] } : {}), type);
-        assert.equal(node.reports[key].outcome, isFreed ? freed : "unknown", key);
+        const isThrottled = type === Declined && requests.endsWith("429");
+        assert.equal(node.reports[key].outcome, isFreed && !isThrottled ? freed : "unknown", key);
       }
+    }
+  });
+
+  test(`${name}: an observed 401, 403 or 429 is no decline`, async (t) => {
+    const [node, url] = [await setUp(t), await statusService(t)];
+    const cases = {
+      "POST 402": "failed",
+      "GET 200, POST 402": "failed",
+      "POST 401, POST 200/oauth/token, POST 402": "failed",
+      "POST 429, POST 402": "failed",
+      "POST 402, GET 403": "failed",
+      "GET 403, POST 200": "failed",
+      "POST 401": "unknown",
+      "POST 403": "unknown",
+      "POST 429": "unknown",
+      "GET 403": "unknown",
+      "POST 403, GET 200": "unknown",
+    };
+    for (const [requests, want] of Object.entries(cases)) {
+      await assert.rejects(node.call(requests, () => sendAll(post, url, requests, Declined)), Declined);
+      assert.equal(node.reports[requests].outcome, want, requests);
+    }
+  });
+
+  test(`${name}: with NotConnected, no claim counts after a second request`, async (t) => {
+    const [node, url] = [await setUp(t), await statusService(t)];
+    for (const [requests, isFreed] of Object.entries({ "POST 402": true, "POST 200": true, "POST 429, POST 402": true, "GET 200, POST 402": false })) {
+      for (const type of [NothingDone, Declined]) {
+        const key = `${requests}: ${type.name}`;
+        await assert.rejects(node.call(key, () => sendAll(post, url, requests, type), { nothingDone: [NotConnected] }), type);
+        assert.equal(node.reports[key].outcome !== "unknown", isFreed, key);
+      }
+    }
+  });
+
+  test(`${name}: the warning names what happened to a request`, async (t) => {
+    const [node, url] = [await setUp(t), await statusService(t)];
+    for (const [path, why] of Object.entries({ "301?secret": /redirected with status 301/, "503?secret": /status 503/, lost: /was lost/ })) {
+      await assert.rejects(node.call(path.slice(0, 3), () => sendAll(post, url, `GET ${path}, POST 402`, Declined)), Declined);
+      assert.match(node.warnings.at(-1), why);
+      assert.doesNotMatch(node.warnings.at(-1), /secret/);
+    }
+  });
+
+  test(`${name}: only a failure to connect suggests NotConnected`, async (t) => {
+    const [node, url, closed] = [await setUp(t), await statusService(t), `http://${host}:${await closedPort(t)}`];
+    const functions = {
+      returned: () => post(url + 503),
+      redirected: () => post(url + 301),
+      overruled: () => sendAll(post, url, "POST 200, POST 402", Declined),
+      bug: () => Promise.reject(new RangeError()),
+      second: () => post(url + 200).then(() => post(closed)),
+      refused: () => post(closed),
+    };
+    for (const [key, fn] of Object.entries(functions)) {
+      await assert.rejects(node.call(key, fn));
+      const repeat = await node.call(key, assert.fail).catch((error) => error);
+      assert.ok(repeat instanceof OutcomeUnknown, key);
+      for (const message of [node.warnings.join(), repeat.message]) assert.equal(message.includes("NotConnected"), key === "refused", key);
     }
   });
 

@@ -20,8 +20,11 @@ const tokenPath = /^[^?]*[/_]token\/?(\?|$)/;
 
 /** The network activity of one run of a function. */
 class Activity {
-  /** Whether a request got a redirect or an inconclusive status, or lost part of its response. The refusal of a retry does not undo that. */
-  hasOpenRequest = false;
+  /** Describes the first request that got a redirect or an inconclusive status, or lost part of its response. The refusal of a retry does not undo that. */
+  openRequest = "";
+  /** The status of the last write, or else of the last request. A decline is about that response. @type {number | undefined} */
+  decidingStatus;
+  #hasAnsweredWrite = false;
   /** Whether the service has answered a request with 4xx. */
   hasRejection = false;
   /** Whether the function started a process or a thread, whose sends are invisible. */
@@ -161,7 +164,11 @@ class Activity {
 
   /** A try that follows an invisible mail may be its retry. */
   #doubtPooledMail() {
-    this.hasOpenRequest ||= this.#pooledMail.size > 0;
+    if (this.#pooledMail.size > 0) this.openRequest ||= "another try followed a mail that a pool may have sent";
+  }
+
+  loseResponse() {
+    this.openRequest ||= "the response to a request was lost or cut off";
   }
 
   /** @param {number} id */
@@ -248,14 +255,16 @@ class Activity {
   addResponse(request, status) {
     if (status < 200) return;
     this.#unanswered.delete(request);
+    if (this.#writes.has(request) || !this.#hasAnsweredWrite) this.decidingStatus = status;
+    this.#hasAnsweredWrite ||= this.#writes.has(request);
     if (this.#writes.has(request) && status <= 302) this.replacingRedirect = status > 300 ? status : undefined;
-    if (isRedirect(status) && !this.#refusedByProxy.has(request)) this.hasOpenRequest = true;
+    if (isRedirect(status) && !this.#refusedByProxy.has(request)) this.openRequest ||= `a request was redirected with status ${status}, which can follow an action; use the final address`;
     if (status < 400) return;
     this.lastStatus = status;
     if (this.#refusedByProxy.has(request)) {
       this.proxyStatus = status;
     } else if (!isRejection(status)) {
-      this.hasOpenRequest = true;
+      this.openRequest ||= `a request got the status ${status}, which can follow an action`;
     } else {
       this.hasRejection = true;
       this.#requests.delete(request);
@@ -270,7 +279,7 @@ class Activity {
    */
   fail(request, error) {
     if (!isConnectFailure(error) && !connectErrors.has(error)) {
-      this.hasOpenRequest ||= this.hasSent;
+      if (this.hasSent) this.loseResponse();
     } else if (this.#tries.delete(request)) {
       this.#hasFetchFailedAfterSend ||= this.hasSent;
       for (const link of chainOf(error)) this.#seen.add(link);

@@ -34,7 +34,7 @@ const { describeStatus, hasRunningRequest, proofOf } = require("./outcome.cjs");
 const { findFailure } = require("./returned.cjs");
 const { Scope } = require("./scope.cjs");
 const { sendSigns } = require("./signs.cjs");
-const { resolveUnknown, unknownError } = require("./unknown.cjs");
+const { resolveUnknown, suggestNotConnected, unknownError } = require("./unknown.cjs");
 const { fromStored, isLazy } = require("./values.cjs");
 const { rememberFunction, warn, warnOfSharedName } = require("./warnings.cjs");
 const { unwatched, Watch } = require("./watch.cjs");
@@ -115,10 +115,11 @@ async function perform(call, effect, elapsed) {
   try {
     value = await call.watch.run(() => call.scope.run(call.fn, effect)).finally(stopSigns);
   } catch (error) {
-    const { outcome, isNotConnected, doubt } = proofOf(error, call);
+    const { outcome, isNotConnected, couldList, doubt } = proofOf(error, call);
     call.scope.isPerformed = outcome === "unknown";
     call.scope.isAbandoned = call.scope.isPerformed && wasInterrupted(call, error);
     if (doubt) warn(`${call.label} failed with an error that would free its key, but its outcome is unknown, because ${doubt}`);
+    if (couldList) suggestNotConnected(call, effect);
     await reportError(call, effect, { outcome, doubt }, error);
     if (isNotConnected) throw new NotConnected(`${call.label} could not connect, so nothing was done; call again later with the same key (${errorText(error)})`, { cause: error });
     throw error;

@@ -13,6 +13,7 @@ const { isGreeting, isRejection, smtpReplyOf, twirpVerdictOf, verdictOf } = requ
  * @typedef {object} Proof
  * @property {"no_effect" | "failed" | "unknown"} outcome
  * @property {boolean} [isNotConnected] whether the call throws `NotConnected`
+ * @property {boolean} [couldList] whether the function failed to connect before any send, although the outcome is unknown
  * @property {string} [doubt] why a claim or a listed error leaves the outcome unknown
  */
 
@@ -37,6 +38,9 @@ const inconclusiveMessage = /^(Premature close|socket hang up|terminated$|Invali
 
 /** Matches the message with which a gRPC gateway answers 429 for a response that is too large. */
 const oversizedMessage = /message larger than max/;
+
+/** The statuses with which a service refuses a request before it has considered the action. */
+const unjudgedStatuses = [401, 403, 429];
 
 const otherSend = "the function lists NotConnected, but made more than one request";
 
@@ -63,16 +67,19 @@ function checkListed(option, types = []) {
 function proofOf(error, call) {
   try {
     const canProve = call.scope.canProveNothingDone(error);
+    const chain = chainOf(error);
+    const listsNotConnected = call.options.nothingDone?.includes(NotConnected);
     if (error instanceof NothingDone || error instanceof Declined) {
-      const doubt = findContradiction(error, call.watch);
+      let doubt = findContradiction(error, call.watch);
+      if (error instanceof Declined) doubt ||= doubtDecline(call.watch);
+      if (listsNotConnected && hasOtherSend(chain, call.watch)) doubt ||= otherSend;
       if (!canProve || doubt) return { outcome: "unknown", doubt };
       return { outcome: error instanceof Declined ? "failed" : "no_effect" };
     }
-    const chain = chainOf(error);
     const outcome = canProve ? listedOutcome(chain, call.options) : "unknown";
-    const listsNotConnected = call.options.nothingDone?.includes(NotConnected);
-    if (outcome === "unknown" && !listsNotConnected) return { outcome };
-    if (listsNotConnected && canProve && hasNeverConnected(chain, call.watch)) return { outcome: "no_effect", isNotConnected: true };
+    const isUnconnected = canProve && hasNeverConnected(chain, call.watch);
+    if (listsNotConnected && isUnconnected) return { outcome: "no_effect", isNotConnected: true };
+    if (outcome === "unknown" && !listsNotConnected) return { outcome, couldList: isUnconnected };
     if (!chain.some(isNotConnected) && !call.watch.hasFailedAfterSend) {
       if (outcome === "unknown") return { outcome };
       const doubt = listsNotConnected && hasOtherSend(chain, call.watch) ? otherSend : describeOtherRequest(call.watch);
@@ -80,7 +87,8 @@ function proofOf(error, call) {
     }
     const doubt = canProve ? describeSends(call.watch) : "the function made a nested call, or left work running";
     if (!doubt && outcome !== "unknown") return { outcome };
-    return { outcome: "unknown", doubt: doubt ?? "the library did not observe the failed try, so it cannot rule out an earlier send" };
+    if (doubt) return { outcome: "unknown", doubt };
+    return { outcome: "unknown", couldList: true, doubt: "the library did not observe the failed try, so it cannot rule out an earlier send" };
   } catch {
     return { outcome: "unknown" }; // the causes cannot be read
   }
@@ -95,6 +103,11 @@ function listedOutcome(chain, { nothingDone = [], declined = [] }) {
   if (chain.some(mayHaveActed)) return "unknown";
   if (declined.some((type) => Object.getPrototypeOf(error) === type.prototype) && !chain.some(isUnjudged)) return "failed";
   return nothingDone.some((type) => type !== NotConnected && error instanceof type) ? "no_effect" : "unknown";
+}
+
+/** Returns why the observed response is no decline. @param {Call["watch"]} watch */
+function doubtDecline({ decidingStatus = 0 }) {
+  return unjudgedStatuses.includes(decidingStatus) ? `the status ${decidingStatus} is never a decline` : undefined;
 }
 
 /**
@@ -130,8 +143,8 @@ function hasOtherSend(chain, { connectionCount, hasDelegated, hasRejection, requ
 }
 
 /** Returns why a request may have acted, whatever the last response was. @param {Call["watch"]} watch */
-function describeOtherRequest({ hasOpenRequest, hasOtherWrite, hasRequestInFlight, hasWaitingRequest }) {
-  if (hasOpenRequest) return "a request of the function got no response, or an inconclusive one";
+function describeOtherRequest({ hasOtherWrite, hasRequestInFlight, hasWaitingRequest, openRequest }) {
+  if (openRequest) return openRequest;
   if (hasRequestInFlight || hasWaitingRequest) return "a request of the function is still running";
   return hasOtherWrite ? "the function made another request, which the service may have accepted" : undefined;
 }
@@ -152,8 +165,8 @@ function hasRunningRequest(error, { hasRequestInFlight, hasWaitingRequest }) {
 }
 
 /** @param {Call["watch"]} watch */
-function describeSends({ hasDelegated, hasSent, hasOpenRequest, mayStillSend }) {
-  if (hasSent || hasOpenRequest) return "the function also reached a host, and may have sent a request";
+function describeSends({ hasDelegated, hasSent, mayStillSend, openRequest }) {
+  if (hasSent || openRequest) return "the function also reached a host, and may have sent a request";
   if (hasDelegated) return "the function started a process or a thread, which may have sent a request";
   return mayStillSend ? "another request of the function may have been sent, or may still be" : undefined;
 }
@@ -198,7 +211,7 @@ function isInconclusive(label) {
  */
 function isUnjudged(link) {
   if (verdictOf(link) === "unjudged" || twirpVerdictOf(link) === "unjudged" || isNotConnected(link)) return true;
-  return statusesOf(link).some((status) => [401, 403, 429].includes(status)) || link.code === "rate_limit"; // Stripe can send it with 400
+  return statusesOf(link).some((status) => unjudgedStatuses.includes(status)) || link.code === "rate_limit"; // Stripe can send it with 400
 }
 
 /** @param {any} link */
@@ -269,7 +282,7 @@ function findContradiction(error, watch, harmless = []) {
   const excused = harmless.flatMap(chainOf);
   const { response, status, statusCode } = /** @type {any} */ (error); // its name is the application's, and shows nothing
   const causes = [{ response, status, statusCode }, ...chainOf(error).slice(1).filter((link) => !excused.includes(link))];
-  if (causes.some(mayHaveActed)) return "its cause or its response shows that the service may have acted";
+  if (causes.some(mayHaveActed)) return watch.openRequest || "its cause or its response shows that the service may have acted";
   if (error instanceof Declined && causes.some(isUnjudged)) return "its cause or its response shows that the service has not judged the action";
   const hasFailedToConnect = watch.hasFailedAfterSend || causes.some(isNotConnected);
   return (hasFailedToConnect && describeSends(watch)) || describeOtherRequest(watch);

@@ -9,12 +9,28 @@ const { addReasons, describeRunning } = require("./begin.cjs");
 const { finish, resend, resultMember, settleCommand } = require("./finish.cjs");
 const { findFailure } = require("./returned.cjs");
 const { isLazy } = require("./values.cjs");
+const { warn } = require("./warnings.cjs");
 
 /** @typedef {import("../../wire.js").Effect} Effect */
 /** @typedef {import("./once.cjs").Call} Call */
 
-const notConnectedHint = "If the function could not connect, nothingDone: [NotConnected] can free the keys of future calls. " +
+const notConnectedHint = "After a failure to connect, nothingDone: [NotConnected] can free the keys of future calls. " +
   "By listing `NotConnected`, you state that the function makes one request. Load data before it, and notify after it";
+
+/** The IDs of the latest unknown effects that failed to connect. A producer cannot read that in the ledger. @type {string[]} */
+const unconnected = [];
+const maxUnconnected = 1000;
+
+/**
+ * Suggests `NotConnected`, unless it is listed, now and when this process repeats the call.
+ *
+ * @param {Call} call
+ * @param {Effect} effect
+ */
+function suggestNotConnected({ label, options }, { effect_id }) {
+  if (unconnected.push(effect_id) > maxUnconnected) unconnected.shift();
+  if (!options.nothingDone?.includes(NotConnected)) warn(`${label} failed, and its outcome is unknown. ${notConnectedHint}`);
+}
 
 /**
  * Returns the value that `check` has found, or nothing if the node has accepted `NotFound` and the call should begin
@@ -101,9 +117,9 @@ function unconfirmedError(call, effect, finding, cause) {
 function unknownError(call, effect, why, options) {
   const sentences = [`${call.label} may have been performed: ${why}; do not use another key`];
   if (effect.may_be_running) sentences.push(describeRunning(effect));
-  if (effect.state === "unknown" && !call.options.nothingDone?.includes(NotConnected)) sentences.push(notConnectedHint);
+  if (unconnected.includes(effect.effect_id) && !call.options.nothingDone?.includes(NotConnected)) sentences.push(notConnectedHint);
   sentences.push(`An operator can check the service's records, and then run: ${settleCommand(effect, "OUTCOME")}`);
   return new OutcomeUnknown(sentences.join(". "), effect, options);
 }
 
-module.exports = { resolveUnknown, unknownError };
+module.exports = { resolveUnknown, suggestNotConnected, unknownError };

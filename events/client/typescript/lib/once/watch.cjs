@@ -119,7 +119,7 @@ function onHttpResponse({ request, response }) {
   const watches = requestWatches.get(request);
   if (!watches || response.statusCode < 200 || response.statusCode >= 300) return;
   response.once("close", () => {
-    if (!response.complete) for (const watch of watches) watch.hasOpenRequest = true;
+    if (!response.complete) for (const watch of watches) watch.loseResponse();
   });
 }
 

@@ -8,6 +8,7 @@ import secrets
 import sys
 import time
 import traceback
+from collections import deque
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar, overload
@@ -47,7 +48,7 @@ from .evidence import Evidence
 from .function import Function
 from .misuse import warn_in_test
 from .node import Node
-from .outcome import Verdict
+from .outcome import Verdict, has_never_connected
 from .pulse import Pulse
 from .result import ResultType
 from .returned import Failure, find_failure, find_pending
@@ -68,6 +69,8 @@ _OFFER_NOT_CONNECTED = (
     "By listing `NotConnected`, you state that the function makes one request. "
     "Load data before it, and notify after it."
 )
+# The IDs of the unknown effects that failed to connect. A producer cannot read that in the ledger.
+_unconnected: deque[str] = deque(maxlen=1000)
 
 
 @dataclass(init=False)
@@ -203,6 +206,7 @@ class Call:
         """Take the outcome from an exception of the function itself. May raise NotConnected."""
         if self._outcome["outcome"] != "unknown":
             return
+        could_list = False
         with suppress(Exception):  # an error that cannot be examined proves nothing (invariant O3)
             evidence = Evidence(error, self._earlier_error)
             causes = Causes(error, self._earlier_error)
@@ -211,13 +215,19 @@ class Call:
                 return  # that work can still act, whatever the error says
             if self.scope.can_trust(error):
                 self._verdict = self._function.rules.judge(error, evidence, causes, self.scope)
+                if self._verdict.outcome == "unknown":
+                    could_list = has_never_connected(causes, self.scope)
             if self._verdict.outcome != "unknown":
                 self._outcome = {"outcome": self._verdict.outcome}
                 self.scope.mark_nothing_done()
             elif not (was_interrupted(evidence) or self.scope.has_unfinished_future):
                 self._outcome["ending"] = "complete"
+        if could_list:
+            _unconnected.append(self._effect["effect_id"])
         if self._verdict.doubt:
             self._warn(f"the outcome is unknown, because {self._verdict.doubt}")
+        elif could_list:
+            self._warn(f"the outcome is unknown after a failure to connect. {_OFFER_NOT_CONNECTED}")
         if self._verdict.is_not_connected:
             raise NotConnected(
                 f"{self._label}: the function could not connect, and sent nothing "
@@ -364,7 +374,8 @@ class Call:
         remedy = f"ask an operator to look at `effectd get {self._effect['effect_id']}`"
         if self._effect["state"] == "unknown":
             remedy = self._describe_settlement("unknown")
-            if not self._function.rules.lists_not_connected:
+            is_listed = self._function.rules.lists_not_connected
+            if not is_listed and self._effect["effect_id"] in _unconnected:
                 remedy += f". {_OFFER_NOT_CONNECTED}"
         return OutcomeUnknown(f"{problem}; {remedy}", self._effect)
 

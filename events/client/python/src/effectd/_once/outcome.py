@@ -24,6 +24,7 @@ _INCONCLUSIVE = (
     httpx.RemoteProtocolError,
 )
 _NOT_FINAL = {401, 403, 429}  # the service has not considered the action
+_REDIRECTS = (301, 302, 303, 307, 308)
 
 
 class Verdict(NamedTuple):
@@ -34,12 +35,10 @@ class Verdict(NamedTuple):
 
 _SENT = Verdict("unknown", doubt="the function had already sent something, or opened a connection")
 _SEVERAL = Verdict("unknown", doubt="the function had also made another request or connection")
-_OPEN = Verdict("unknown", doubt="an earlier request got no response, or an inconclusive one")
 _WRITE = Verdict(
     "unknown", doubt="the function had made another request, which the service may have accepted"
 )
 _CONTRADICTED = Verdict("unknown", doubt="an error behind it shows that the service may have acted")
-_UNJUDGED = Verdict("unknown", doubt="its status shows that the service has not judged the action")
 _DELEGATED = Verdict(
     "unknown", doubt="another thread or process may have sent something for the function"
 )
@@ -100,9 +99,9 @@ class ErrorRules:
     ) -> Verdict:
         """The function's own statement needs no observation, but must not contradict one."""
         if evidence.may_have_acted:
-            return _CONTRADICTED
-        if isinstance(error, Declined) and evidence.statuses & _NOT_FINAL:
-            return _UNJUDGED
+            return _doubt_open_request(scope) or _CONTRADICTED
+        if isinstance(error, Declined) and (verdict := _doubt_decline(evidence, scope)):
+            return verdict
         if causes.has_connection_error and (scope.has_sent or scope.may_have_sent):
             return _SENT
         outcome = "failed" if isinstance(error, Declined) else "no_effect"
@@ -111,8 +110,8 @@ class ErrorRules:
     def _judge_response(self, outcome: str, evidence: Evidence, scope: Scope) -> Verdict:
         if outcome == "unknown":
             return Verdict(outcome)
-        if scope.has_open_request:
-            return _OPEN
+        if verdict := _doubt_open_request(scope):
+            return verdict
         if scope.has_unfinished_future:
             return _DELEGATED
         # The refusal of a receipt proves nothing about the payment before it.
@@ -127,6 +126,34 @@ class ErrorRules:
         if type(error) in self._declined and not evidence.statuses & _NOT_FINAL:
             return "failed"
         return "no_effect" if isinstance(error, self._nothing_done) else "unknown"
+
+
+def _doubt_open_request(scope: Scope) -> Verdict | None:
+    if not scope.has_open_request:
+        return None
+    doubt = "the response to a request was lost or cut off"
+    if scope.open_status in _REDIRECTS:
+        doubt = (
+            f"a request was redirected with status {scope.open_status}, which can follow an "
+            "action; use the final address"
+        )
+    elif scope.open_status:
+        doubt = f"a request got the status {scope.open_status}, which can follow an action"
+    return Verdict("unknown", doubt=doubt)
+
+
+def _doubt_decline(evidence: Evidence, scope: Scope) -> Verdict | None:
+    """A decline is about the last write, or else about the last request."""
+    statuses = {*evidence.statuses, scope.last_write_status or scope.last_status} & _NOT_FINAL
+    if not statuses:
+        return None
+    return Verdict("unknown", doubt=f"the status {min(statuses)} is never a decline")
+
+
+def has_never_connected(causes: Causes, scope: Scope) -> bool:
+    """Report whether the error is one for which a listed NotConnected frees the key."""
+    may_have_sent = scope.has_sent or scope.may_have_sent or scope.has_unfinished_future
+    return not may_have_sent and causes.has_connection_error and causes.are_watched_failures(scope)
 
 
 def _check_classes(option: str, given: ErrorTypes) -> tuple[type[Exception], ...]:

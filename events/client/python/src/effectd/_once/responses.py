@@ -101,8 +101,14 @@ def on_response(reader: FrameType, response: object) -> None:
     is_write = _is_write(reader)
     # In another package, or without the context, the request may not have been counted.
     is_counted = package_of(reader) in _PACKAGES and current_scope()
+    is_open = status >= 300 and not is_refusal(status)
     for scope in scopes:
         scope.mark_sent(is_delegated=not current_scope())  # a wrapper has not seen it leave
+        scope.last_status = status
+        if is_write:
+            scope.last_write_status = status
+        if is_open and not scope.open_status:
+            scope.open_status = status
         if is_refusal(status):
             scope.refusals += bool(is_counted)
             scope.has_other_refusal |= is_write or scope.writes + scope.mails > 0
@@ -111,7 +117,7 @@ def on_response(reader: FrameType, response: object) -> None:
             scope.replacing_redirect = 0
         elif is_write and status in (301, 302) and current_scope():
             scope.replacing_redirect = status
-    if status >= 300 and not is_refusal(status):
+    if is_open:
         _mark_open_request()
 
 

@@ -49,6 +49,8 @@ class Scope:
         self.idempotency_key = ""
         self.has_sent = False
         self.has_open_request = False  # one whose response was lost or inconclusive
+        self.open_status = 0  # the first redirect or inconclusive status
+        self.last_status = self.last_write_status = 0
         self.has_tried = False  # to connect
         self.may_have_sent = False  # from a process, or a thread without the context
         self.requests = 0  # a new connection stands for its first request
@@ -130,6 +132,7 @@ class Scope:
     def forget_sends(self) -> None:
         self.has_sent = self.has_tried = self.may_have_sent = self.has_open_request = False
         self.requests = self.refusals = self.writes = self.mails = self.replacing_redirect = 0
+        self.open_status = self.last_status = self.last_write_status = 0
         self.has_other_refusal = False
         self.unused.clear()
         self.attempts.clear()
