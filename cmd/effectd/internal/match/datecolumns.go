@@ -4,7 +4,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/table"
 )
@@ -13,12 +12,12 @@ var (
 	// dateColumns are in order of preference.
 	dateColumns = []string{"booking date", "posting date", "buchungstag", "buchungsdatum", "transaction date", "payment date", "date", "datum",
 		"created date (utc)", "created (utc)", "created utc", "created", "created at", "timestamp", "value date", "wertstellung"}
-	anyDateName = regexp.MustCompile(`(?i)date|d[aá]tum|\bdat[ao]\b|fecha|time|created|posted|booked|completed|\bdt\b|[ _](at|on)$|day$|[dt]ag$|` +
+	anyDateName = regexp.MustCompile(`(?i)date|d[aá]tum|\bdat[ao]\b|fecha|time|created|posted|posting$|booked|completed|\bdt\b|[ _](at|on)$|day$|[dt]ag$|` +
 		`buchung$|valuta|päivä|pvm|tarih|nap$|дата|ημερομηνία|תאריך|تاريخ|tanggal|ngày|วันที่|日|时间|時間|일자|일시|날짜`)
 	// otherDate matches the columns whose dates do not tell when a payment was made.
 	otherDate = regexp.MustCompile(`(?i)invoice|order|due|birth|geburt|expir|period|statement|mandat|customer|account|rechnung|fällig|factu|fattura|` +
-		`échéance|vencimiento|scadenza|splatnost`)
-	numberName = regexp.MustCompile(`(?i)(\b|_)(id|no|nr|by|ref|vs|ss)(\b|_)|(?-i:[a-z]I[dD]$)|num|code|phone|addr|symbol`)
+		`export|download|generated|printed|échéance|vencimiento|scadenza|splatnost`)
+	numberName = regexp.MustCompile(`(?i)(\b|_)(id|no|nr|by|ref|vs|ss|acct|a/c|zip|plz|postal)(\b|_)|(?-i:[a-z]I[dD]$)|num|code|phone|addr|symbol`)
 
 	// dateShape also matches the dates that no layout reads, such as 17 févr. 2026.
 	dateShape = regexp.MustCompile(`^(\pL{2,10}\.?,? )?(\d{1,4}(\.?[-./ ]\d\d?\.?[-./ ]|[-./ ]*\pL[\pL. ]{2,16}[-./, ]*)(\d\d){1,2}|\d\d?,? \d{4})` +
@@ -26,7 +25,6 @@ var (
 	// dateDigits matches a day without separators, and a Unix time since 2011.
 	dateDigits = regexp.MustCompile(`^((20)?[0-3]\d[01]\d[0-3]\d(\d{6})?|[0-3]\d[0-3]\d20\d\d|1[3-9]\d{8}(\d{3})?)$`)
 	onlyTime   = regexp.MustCompile(`^\d\d?:\d\d`)
-	dateInText = regexp.MustCompile(`\b(\d{4}[-./]\d\d?[-./]\d\d?|\d\d?[-./]\d\d?[-./]\d{4})\b`)
 )
 
 // maxSamples is the number of cells by which a column is judged.
@@ -72,8 +70,7 @@ func holdsDates(name string, cells []string) bool {
 	if otherDate.MatchString(name) && !strings.Contains(strings.ToLower(name), "accounting") {
 		return false
 	}
-	isNumber := numberName.MatchString(name) || amountName.MatchString(name) || isDetail(name)
-	isNamed := anyDateName.MatchString(name) && !numberName.MatchString(name)
+	isNumber, isNamed := isNumberName(name), isDateName(name)
 	dates := count(cells, func(cell string) bool {
 		switch {
 		case looksLikeDate(cell):
@@ -88,6 +85,14 @@ func holdsDates(name string, cells []string) bool {
 	return dates > 0 && 2*dates >= count(cells, func(cell string) bool { return strings.ContainsFunc(cell, isDigit) })
 }
 
+func isDateName(name string) bool {
+	return anyDateName.MatchString(name) && !numberName.MatchString(name)
+}
+
+func isNumberName(name string) bool {
+	return numberName.MatchString(name) || amountName.MatchString(name) || isDetail(name)
+}
+
 func isDigit(r rune) bool { return r >= '0' && r <= '9' }
 
 func count[T any](all []T, isWanted func(T) bool) (n int) {
@@ -97,28 +102,4 @@ func count[T any](all []T, isWanted func(T) bool) (n int) {
 		}
 	}
 	return n
-}
-
-// maxInvoiceAge is how much older than its payment a date in a row's text usually is.
-const maxInvoiceAge = 90 * 24 * time.Hour
-
-// findOldDate returns a column, other than that of the booking date, whose date is too old for the effect, or -1.
-// A file without booking dates is searched in every cell.
-func (s *Statement) findOldDate(e *Entry, row *Row) int {
-	for i, cell := range row.cells {
-		if reader, isDate := s.dates[i]; isDate {
-			if date, err := reader.read(cell); err == nil && date.latest.Add(maxBookingDelay) < e.At {
-				return i
-			}
-		}
-		if len(s.dates) > 0 {
-			continue
-		}
-		for _, text := range append(dateInText.FindAllString(cell, -1), cell) {
-			if day, isDate := latestReading(text); isDate && day.Add(maxInvoiceAge).Before(e.At.Time()) && !strings.Contains(e.Key, text) {
-				return i
-			}
-		}
-	}
-	return -1
 }

@@ -2,9 +2,9 @@ package match
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // This file finds the cells that mark a row as unpaid (invariants T6 and T8).
@@ -28,35 +28,8 @@ func (r *rowReader) findStatus(samples [][]string) int {
 }
 
 func isStatusName(name string) bool {
-	return statusName.MatchString(name) && !otherTopic.MatchString(name) && !statusDetail.MatchString(name)
-}
-
-// isUnpaid reports whether a normalized status is known to be no payment.
-func isUnpaid(status string) bool {
-	return unpaidMarks[status] || findUnpaidWords(splitWords(status)) != ""
-}
-
-func splitWords(text string) []string {
-	return strings.FieldsFunc(text, func(c rune) bool { return !isWordRune(c) })
-}
-
-// leadingUnpaidWords returns how many of the first words form one of [unpaidWords].
-func leadingUnpaidWords(words []string) int {
-	for n := 1; n <= min(2, len(words)); n++ {
-		if unpaidWords[strings.Join(words[:n], " ")] {
-			return n
-		}
-	}
-	return 0
-}
-
-func findUnpaidWords(words []string) string {
-	for i := range words {
-		if n := leadingUnpaidWords(words[i:]); n > 0 {
-			return strings.Join(words[i:i+n], " ")
-		}
-	}
-	return ""
+	name = plain(name)
+	return statusName.MatchString(name) && !otherTopic.MatchString(name) && !holderTopic.MatchString(name) && !statusDetail.MatchString(name)
 }
 
 // A role is what a column's name reveals about its cells.
@@ -72,20 +45,29 @@ const (
 )
 
 func roleOf(name string) role {
-	name = strings.ReplaceAll(normalize(name), "_", " ")
+	name = plain(name)
+	subject := strings.Join(slices.DeleteFunc(splitWords(name), func(word string) bool { return isFiller(word) || word == "flag" }), " ")
 	switch {
-	case failureName.MatchString(name):
+	case failureName.MatchString(name), failureName.MatchString(subject):
 		return failureRole
-	case paidStatuses[strings.TrimPrefix(name, "is ")]:
+	case isSuccess(subject):
 		return successRole
 	case statusName.MatchString(name) && otherTopic.MatchString(name):
 		return topicRole
 	case statusName.MatchString(name), labelName.MatchString(name):
 		return labelRole
-	case partyName.MatchString(name):
+	case isPartyName(name):
 		return partyRole
 	}
 	return textRole
+}
+
+// isPartyName accepts Payee bank and Company name, but not Bank response.
+func isPartyName(name string) bool {
+	isOther := func(word string) bool {
+		return len(word) > 3 && !partyName.MatchString(word) && !numberName.MatchString(word)
+	}
+	return strings.Contains(name, "name") || partyName.MatchString(name) && !slices.ContainsFunc(splitWords(name), isOther)
 }
 
 // mark records a cell that speaks against a payment. Unless that is certain, it only prevents a settlement.
@@ -104,7 +86,7 @@ func (r *rowReader) readMarks(row *Row) {
 			continue
 		}
 		switch value, role := normalize(cell), r.roles[i]; {
-		case role == failureRole && !isDenial(value) && !r.declaredPaid[value], role == successRole && refusals[value]:
+		case role == failureRole && !isDenial(value) && !r.declaredPaid[value], role == successRole && isRefusal(value):
 			row.mark(i, r.file.Columns[i], true)
 		case unpaidMarks[value] && !r.paid[value]:
 			row.mark(i, r.file.Columns[i], role != topicRole)
@@ -116,30 +98,35 @@ func (r *rowReader) readMarks(row *Row) {
 
 func isDenial(value string) bool { return denials[value] || strings.Trim(value, "0.,-") == "" }
 
-var phraseEnd = regexp.MustCompile(`[:;,.!|()\[\]*]| [-–/] `)
+func isRefusal(value string) bool {
+	return refusals[value] || strings.Contains(value, "0") && isDenial(value)
+}
 
 // markTexts examines the words within the cells of a row that names e. The words of its key mean nothing.
 func (s *Statement) markTexts(row *Row, e *Entry) {
-	otherWords := func(text string) []string {
-		own := splitWords(normalize(e.Key + " " + e.alias))
-		return slices.DeleteFunc(splitWords(text), func(word string) bool {
-			return slices.Contains(own, word) || fillers[word] || strings.ContainsFunc(word, isDigit)
-		})
-	}
+	key := e.Key + " " + e.alias
+	own := splitWords(normalize(key) + " " + plain(key))
+	hasPaidStatus := s.status >= 0 && s.paid[normalize(row.cells[s.status])]
 	for i, cell := range row.cells {
-		role, value := s.roles[i], normalize(cell)
-		if role == partyRole || s.paid[value] || !isUnpaid(value) {
+		if !strings.ContainsFunc(cell, unicode.IsLetter) || s.paid[normalize(cell)] {
 			continue
 		}
-		if word := findUnpaidWords(otherWords(value)); word == "" || s.paid[word] {
-			continue
+		role, phrases := s.roles[i], splitPhrases(plain(cell), own)
+		words := slices.Concat(phrases...)
+		switch found := findUnpaidWords(words); {
+		case s.paid[found]:
+		case role == partyRole:
+			if found != "" && slices.ContainsFunc(phrases, followsPayment) {
+				row.mark(i, s.columns[i], true)
+			}
+		case found == "":
+			if open := findOpenStatus(words); open != "" && !s.paid[open] {
+				row.mark(i, s.columns[i], role != topicRole && !isDetail(s.columns[i]))
+			}
+		case role == topicRole:
+			row.mark(i, s.columns[i], voidStatuses[found] && !hasPaidStatus)
+		default:
+			row.mark(i, s.columns[i], role == labelRole || slices.ContainsFunc(phrases, statesUnpaid))
 		}
-		// "Payment declined by the bank" states a status, and "for the cancelled order" may not.
-		isStatus := slices.ContainsFunc(phraseEnd.Split(value, -1), func(phrase string) bool {
-			words := otherWords(phrase)
-			n := leadingUnpaidWords(words)
-			return n > 0 && (n == len(words) || causeWords[words[n]])
-		})
-		row.mark(i, s.columns[i], role == labelRole || isStatus && role != topicRole)
 	}
 }

@@ -82,9 +82,10 @@ type Statement struct {
 	roles                     []role
 	status, date              int                // their columns, or -1
 	dates                     map[int]dateReader // by column; the booking date is one of them
-	compared                  []int              // the columns in which a payment must be like the rows that agree
-	paid                      wordSet            // the statuses of a payment
-	declaredPaid              wordSet            // those that --paid-status names
+	keysAndAmounts            []int
+	compared                  []int   // the columns in which a payment must be like the rows that agree
+	paid                      wordSet // the statuses of a payment
+	declaredPaid              wordSet // those that --paid-status names
 	hasCredits, hasSignColumn bool
 	selectsIncoming           bool
 }
@@ -118,7 +119,9 @@ func ReadStatement(f *table.File, l Layout) (*Statement, error) {
 		return nil, err
 	}
 	for i := range f.Columns {
-		if r.where[i] == nil && !r.isKeyOrAmount(i) && (i != r.date || !r.requiresDate()) {
+		if r.isKeyOrAmount(i) {
+			s.keysAndAmounts = append(s.keysAndAmounts, i)
+		} else if r.where[i] == nil && (i != r.date || !r.requiresDate()) {
 			s.compared = append(s.compared, i)
 		}
 	}

@@ -34,8 +34,9 @@ var (
 
 const (
 	// voidWords mean that no money has moved.
-	voidWords = `failed, denied, declined, rejected, refused, canceled, cancelled, void, voided, unsuccessful, rjct, abgelehnt, fehlgeschlagen,
-		zurückgewiesen, abgewiesen, geweigerd, geannuleerd, mislukt, afgewezen, afgekeurd, annulé, annulée, rejeté, rejetée, refusé, refusée,
+	voidWords = `failed, denied, declined, rejected, refused, canceled, cancelled, void, voided, unsuccessful, rjct, aborted, do not honor,
+		do not honour, abgelehnt, fehlgeschlagen, zurückgewiesen, abgewiesen,
+		geweigerd, geannuleerd, mislukt, afgewezen, afgekeurd, annulé, annulée, rejeté, rejetée, refusé, refusée,
 		échoué, échouée, annullato, annullata, rifiutato, rifiutata, respinto, respinta, fallito, fallita, rechazado, rechazada, anulado, anulada,
 		cancelado, cancelada, denegado, denegada, fallido, fallida, recusado, recusada, rejeitado, rejeitada, negado, negada, falhou,
 		odrzucona, odrzucony, odrzucone, odrzucono, anulowana, anulowany, anulowano, zamítnuto, zamítnuta, odmítnuto, zrušeno, zrušena,
@@ -44,8 +45,8 @@ const (
 		dibatalkan, отклонено, отклонена, отклонен, отклонён, отменено, отменена, отменен, отменён, відхилено, скасовано, απορρίφθηκε, ακυρώθηκε,
 		失败, 交易失败, 支付失败, 已取消, 已拒绝, 失敗, 拒否, キャンセル, 실패, 취소, 거절`
 	// heldWords mean that the money has not moved yet, or has come back.
-	heldWords = `pending, pdng, unpaid, returned, reversed, reverted, bounced, recalled, unclaimed, on hold, charged back, not executed, not paid,
-		not booked, not processed, not completed, insufficient funds, vorgemerkt, storniert, zurückgebucht, nicht ausgeführt, nicht gebucht,
+	heldWords = `pending, pdng, unpaid, returned, reversed, reverted, bounced, recalled, unclaimed, on hold, charged back, abandoned, timed out, awaiting,
+		insufficient funds, vorgemerkt, storniert, zurückgebucht, nicht ausgeführt, nicht gebucht,
 		gestorneerd, teruggeboekt, en attente, retourné, renvoyé, impayé, non exécuté, in attesa, in sospeso, non contabilizzato, non eseguito,
 		stornato, stornata, pendiente, devuelto, devuelta, revertido, revertida, pendente, estornado, estornada, devolvido, devolvida,
 		oczekująca, oczekujący, cofnięto, zwrócony, zwrócona, čekající, neprovedeno, stornováno, väntande, returnerad, beklemede, bekliyor,
@@ -72,10 +73,17 @@ var (
 	voidStatuses = newWordSet(voidWords)
 	unpaidWords  = newWordSet(voidWords + "," + heldWords)
 	unpaidMarks  = newWordSet(voidWords + "," + heldWords + "," + openWords)
-	// fillers and causeWords surround a status in a text, as in "card payment declined by the bank".
-	fillers = newWordSet(`payment, payout, transaction, transfer, card, sepa, ach, wire, status, the, is, was, has, been, zahlung, überweisung,
+	// progressWords prove no payment, but their negation excludes one.
+	progressWords = newWordSet("approved, accepted, authorized, authorised, captured, sent, charged, debited, transferred")
+	// These surround a status in a text, as in "card payment was declined by the bank".
+	auxiliaries  = newWordSet("the, is, was, has, be, been, yet")
+	paymentWords = newWordSet(`payment, payout, transaction, transfer, card, sepa, ach, wire, status, charge, authorization, authorisation,
+		direct, debit, standing, cheque, zahlung, überweisung, lastschrift,
 		umsatz, betaling, paiement, virement, pago, transferencia, pagamento, bonifico, przelew, płatność, transakcja, platba, операция, платеж`)
-	causeWords = newWordSet("by, due, because, insufficient, von, wegen, mangels, door, par, pour, por, per, przez")
+	causeWords = newWordSet("by, at, on, to, for, with, as, due, because, insufficient, von, wegen, mangels, door, par, pour, por, per, przez")
+	// goods can be cancelled or returned, and be paid for all the same.
+	goods      = newWordSet("order, orders, goods, item, items, receipt, deposit, subscription, reservation, event, trip, flight")
+	legalForms = newWordSet("ltd, limited, llc, llp, inc, corp, co, plc, gmbh, ag, bv, sa, sarl, srl")
 	// incomingMarks count in any column, unlike IN, which is also a country, and credit, a kind of card.
 	incomingMarks = newWordSet(incomingWords)
 	inflows       = newWordSet(incomingWords + ", in, credit, cr, c, haben, h, crédit, crédito, avere, abono, entrada, ingreso")
@@ -101,11 +109,13 @@ var (
 		`\bnom(e|bre)?\b|kontrahent|odbiorca|název|mottagare|saaja`)
 	purposeName = regexp.MustCompile(`(?i)purpose|descri|r[eé]f[eé]ren|memo|note|[ck]at[eé]gor|zweck|omschrijving|mededeling|libell|concepto|causale|tytuł`)
 
-	statusName = regexp.MustCompile(`(?i)st[aá]tus|(^|[ _#]|transaction|payment)(state|statut|état|etat|stato|estado|stav|stare|situação|tila|` +
+	statusName = regexp.MustCompile(`(?i)st[aá]tus|(^|[ _#]|transaction|payment|payout|transfer)(state|stage|statut|état|etat|stato|estado|stav|stare|situação|tila|` +
 		`állapot|durumu?|result|outcome|ergebnis|résultat|resultado|esito)($|[ _])|статус|состояние|κατάσταση|状态|狀態|状態|ステータス|상태`)
-	// otherTopic matches the status of something other than the payment, and statusDetail a column that accompanies a status.
-	otherTopic = regexp.MustCompile(`(?i)dispute|address|billing|shipping|delivery|card|cvc|cvv|avs|3d|kyc|verif|receipt|beleg|tax|refund|invoice|` +
-		`customer|account|reconcil|review|export|sync|subscription|mandat|merchant|recipient|payee|payer|vendor`)
+	// otherTopic matches the status of something other than the payment, and holderTopic one that may be the payment's too.
+	otherTopic = regexp.MustCompile(`(?i)dispute|address|billing|shipping|delivery|cvc|cvv|avs|3d|kyc|verif|receipt|beleg|tax|refund|invoice|` +
+		`reconcil|review|export|sync|subscription|mandat`)
+	holderTopic = regexp.MustCompile(`(?i)card|customer|account|merchant|recipient|payee|payer|vendor`)
+	// statusDetail matches a column that accompanies a status.
 	statusDetail = regexp.MustCompile(`(?i)dat[eu]|time|reason|grund|descri|message|detail|text`)
 	regionName   = regexp.MustCompile(`(?i)state|stato|estado|[eé]tat`)
 	addressName  = regexp.MustCompile(`(?i)city|zip|postal|address|ciudad|cidade|città|ville`)
