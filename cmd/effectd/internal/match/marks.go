@@ -86,7 +86,7 @@ func (r *rowReader) readMarks(row *Row) {
 			continue
 		}
 		switch value, role := normalize(cell), r.roles[i]; {
-		case role == failureRole && !isDenial(value) && !r.declaredPaid[value], role == successRole && isRefusal(value):
+		case !r.declaredPaid[value] && (role == failureRole && !isDenial(value) || role == successRole && isRefusal(value)):
 			row.mark(i, r.file.Columns[i], true)
 		case unpaidMarks[value] && !r.paid[value]:
 			row.mark(i, r.file.Columns[i], role != topicRole)

@@ -73,6 +73,8 @@ func TestFlagsDecideAStatus(t *testing.T) {
 		{"unknown", "Durum=Tamam", "resolvable", Layout{Where: []string{"Durum=Tamam"}}},
 		{"paid", "Status=Cancelled", "agrees", Layout{PaidStatuses: []string{"Cancelled"}}},
 		{"paid", "Payee=Pending", "agrees", Layout{PaidStatuses: []string{"Pending"}}},
+		{"paid", "Cleared=0", "agrees", Layout{PaidStatuses: []string{"0"}}},
+		{"paid", "Memo=Concert cancelled", "agrees", Layout{PaidStatuses: []string{"Concert cancelled"}}},
 		{"paid", "Status=Declined by issuer", "differs", Layout{Where: []string{"Status=Declined by issuer"}}},
 		{"declined", "State=DECLINED", "agrees", Layout{}},
 		{"declined", "Info=Declined", "differs", Layout{}},
