@@ -58,6 +58,9 @@ type exchangeShot struct {
 	// unsendable returns the error from `prepare` if the failure requires the effect to be settled
 	// without being claimed. Otherwise, it returns nil. This field is optional.
 	unsendable func() error
+	// awaitEnd is called if the outcome is unknown. It records in the evidence whether the request can
+	// still leave this machine. This field is optional.
+	awaitEnd func(ctx context.Context, deadline time.Time, evidence *events.Evidence)
 }
 
 // Fire implements [Shot].
@@ -67,7 +70,11 @@ func (s exchangeShot) Fire(ctx context.Context, deadline time.Time) aggregate.Re
 
 // exchange sends the request once, and classifies the response.
 func (s exchangeShot) exchange(ctx context.Context, deadline time.Time) Exchange {
-	return s.send.classify(s.roundTrip(ctx, deadline))
+	x := s.send.classify(s.roundTrip(ctx, deadline))
+	if s.awaitEnd != nil && x.Result.Outcome == events.OutcomeUnknown {
+		s.awaitEnd(ctx, deadline, &x.Result.Evidence)
+	}
+	return x
 }
 
 // classify applies the contract's rules to a complete response.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/dispatcher/execcall"
+	"github.com/effectd/effectd/dispatcher/internal/orphan"
 	"github.com/effectd/effectd/events"
 )
 
@@ -34,7 +35,12 @@ func (x Exec) Render(s Send) (Shot, error) {
 		return nil, err
 	}
 	call := execcall.Call{Argv: program.Argv, SHA256: program.SHA256, Stdin: s.Payload.Raw()}
-	return exchangeShot{send: s, roundTrip: func(ctx context.Context, deadline time.Time) Exchange {
+	var began time.Time
+	awaitEnd := func(ctx context.Context, deadline time.Time, evidence *events.Evidence) {
+		x.awaitClosedSockets(ctx, began, deadline, evidence)
+	}
+	return exchangeShot{send: s, awaitEnd: awaitEnd, roundTrip: func(ctx context.Context, deadline time.Time) Exchange {
+		began = x.Now()
 		call := call
 		call.Env = append(programEnv(s, deadline), secrets...)
 		exchange := x.run(ctx, call, deadline)
@@ -64,6 +70,23 @@ func (x Exec) run(ctx context.Context, call execcall.Call, deadline time.Time) E
 		lost.Partial = &operation.Response{Body: a.Partial}
 	}
 	return lost
+}
+
+// orphanGrace is the least time that [Exec.awaitClosedSockets] allows. Tests change it.
+var orphanGrace = 2 * time.Second
+
+// awaitClosedSockets waits while the kernel can deliver a request that the program has abandoned. If that
+// outlasts the deadline, the send is not over, so that no absence counts.
+func (x Exec) awaitClosedSockets(ctx context.Context, began, deadline time.Time, evidence *events.Evidence) {
+	if evidence.Cleanup == nil || !evidence.Cleanup.Over {
+		return
+	}
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	if err := orphan.Await(ctx, orphanGrace, func() time.Duration { return x.Now().Sub(began) }); err != nil {
+		evidence.Cleanup.Over = false
+		evidence.Detail = strings.TrimSuffix(err.Error()+"; "+evidence.Detail, "; ")
+	}
 }
 
 // trimLeadingSecretFragment removes any fragment of a secret from the start of text. Such a

@@ -48,5 +48,5 @@
 // a daemon starts on the program's behalf is not part of the run. If this process is killed, the
 // program's process group is killed too, but its other descendants in a cgroup survive until
 // [EndLeft]. All of these can still act, which is why the program receives its deadline. The kernel
-// also goes on sending for a socket that the program has closed itself.
+// also goes on sending for a socket that the program has closed itself, which the caller must check.
 package execcall
