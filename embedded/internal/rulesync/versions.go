@@ -18,7 +18,7 @@ type VersionComparison struct {
 	// Older describes each operation whose newest file has a lower version than the one in force, as
 	// after a revert in Git. Loading such a file changes nothing for a request that names no version.
 	Older []string
-	// Missing describes each operation that is in force without any file.
+	// Missing describes each operation that is in force without a file of an unretired version.
 	Missing []string
 	// Weaker describes each new version that lacks a safeguard of the version that it replaces.
 	Weaker []string
@@ -29,7 +29,19 @@ func (v VersionComparison) Unapplied() []string { return slices.Concat(v.Older, 
 
 // CompareVersions compares the files with the registered versions, before the files are loaded.
 func CompareVersions(files []*operation.Contract, retired []home.Retired, registered []*aggregate.Operation) (found VersionComparison) {
-	newest := newestByName(files)
+	isRetired := map[home.Retired]bool{}
+	for _, r := range retired {
+		isRetired[r] = true
+	}
+	for _, o := range registered {
+		if o.Retired {
+			isRetired[home.Retired{Operation: o.Contract.Name, Version: o.Contract.Version}] = true
+		}
+	}
+	// The file of a retired version does not describe the version that takes over.
+	newest := newestByName(slices.DeleteFunc(slices.Clone(files), func(c *operation.Contract) bool {
+		return isRetired[home.Retired{Operation: c.Name, Version: c.Version}]
+	}))
 	highest := map[events.OperationName]int64{}
 	var active []*operation.Contract
 	withoutFile := map[events.OperationName][]int64{}
@@ -37,7 +49,7 @@ func CompareVersions(files []*operation.Contract, retired []home.Retired, regist
 		c := o.Contract
 		highest[c.Name] = max(highest[c.Name], c.Version)
 		file := newest[c.Name]
-		switch isRetiring := slices.Contains(retired, home.Retired{Operation: c.Name, Version: c.Version}); {
+		switch isRetiring := isRetired[home.Retired{Operation: c.Name, Version: c.Version}]; {
 		case o.Retired:
 		case file == nil:
 			if !isRetiring && needsFile(c) {
@@ -48,8 +60,13 @@ func CompareVersions(files []*operation.Contract, retired []home.Retired, regist
 			active = append(active, c)
 		}
 	}
+	anyFile := newestByName(files)
 	for _, name := range slices.Sorted(maps.Keys(withoutFile)) {
-		found.Missing = append(found.Missing, describeMissing(name, withoutFile[name]))
+		text := describeMissing(name, withoutFile[name])
+		if file := anyFile[name]; file != nil {
+			text = describeTakeover(file, slices.Max(withoutFile[name]), max(highest[name], file.Version)+1)
+		}
+		found.Missing = append(found.Missing, text)
 	}
 	inForce := newestByName(active)
 	for _, name := range slices.Sorted(maps.Keys(inForce)) {
@@ -87,6 +104,12 @@ func describeOlder(file, inForce *operation.Contract, next int64) string {
 	}
 	return fmt.Sprintf("%s; to apply this file, set \"version: %d\" in it; to keep version %d, run effectd policy fetch; to end that version "+
 		"and cancel its unsent effects, run: effectd operation retire %s %[3]d", text, next, inForce.Version, file.Name)
+}
+
+func describeTakeover(retired *operation.Contract, inForce, next int64) string {
+	return fmt.Sprintf("%s has the retired version %d of %s, and version %d is in force without a file; to apply this file, set \"version: %d\" in it; "+
+		"to keep version %[4]d, run effectd policy fetch; to end that version and cancel its unsent effects, run: effectd operation retire %[3]s %[4]d",
+		retired.File, retired.Version, retired.Name, inForce, next)
 }
 
 func describeMissing(name events.OperationName, versions []int64) string {

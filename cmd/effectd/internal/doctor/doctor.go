@@ -5,6 +5,7 @@ package doctor
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/embedded/home"
@@ -121,5 +122,27 @@ func (doc *Doctor) runChecks(ctx context.Context) []Diagnosis {
 	if slices.ContainsFunc(running, func(d Diagnosis) bool { return d.Check == "node" && d.Verdict == OK }) {
 		all = slices.DeleteFunc(all, func(d Diagnosis) bool { return d.Check == "disk" && d.Verdict != OK })
 	}
-	return slices.Concat(all, running, doc.checkServers(ctx, h))
+	return slices.Concat(all, withoutRepeatedFaults(running, found), doc.checkServers(ctx, h))
+}
+
+// withoutRepeatedFaults removes the faults of the operation files from the node's diagnoses. The node
+// joins all problems of its configuration in one message.
+func withoutRepeatedFaults(running, operations []Diagnosis) (kept []Diagnosis) {
+	for _, d := range running {
+		says := d.Says
+		for _, o := range operations {
+			if o.Verdict == Fault && d.Check == "ledger" {
+				says = strings.ReplaceAll(says, "; "+o.Says, "")
+				says = strings.ReplaceAll(says, o.Says+"; ", "")
+			}
+		}
+		// At most the node's name precedes its only problem.
+		isRepeat := func(o Diagnosis) bool {
+			return o.Verdict == Fault && d.Check == "ledger" && strings.HasSuffix(says, o.Says)
+		}
+		if d.Says = says; !slices.ContainsFunc(operations, isRepeat) {
+			kept = append(kept, d)
+		}
+	}
+	return kept
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -126,10 +127,17 @@ func (c *operationRetireCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
+	takeover := c.describeTakeover(e.Ctx, h)
+	showTakeover := func(p *cli.Page) {
+		if takeover != "" {
+			p.Field("in force", takeover)
+		}
+	}
 	if err := c.Ask(e, "Retire it?", func(p *cli.Page) {
 		p.Field("retires", c.Name+" v"+words.Number(c.Version)+", permanently")
 		p.Field("cancels", "the unsent effects of this version, in every tenant")
 		p.Field("prevents", "resubmitting its unknown effects, which then need other evidence")
+		showTakeover(p)
 	}); err != nil {
 		return err
 	}
@@ -160,8 +168,30 @@ func (c *operationRetireCmd) Run(e *cli.Env) error {
 	}{retired, known}, func(p *cli.Page) {
 		p.Field("retired", c.Name+" v"+words.Number(c.Version))
 		p.Field("status", map[bool]string{true: "the running node refuses new effects for this version and cancels unsent ones", false: "takes effect the next time the node starts"}[known])
+		showTakeover(p)
 	})
+	if contracts, invalid := datadir.Contracts(e.Ctx, h); takeover != "" && invalid == nil {
+		unapplied, _ := datadir.CompareVersions(e.Ctx, h, contracts)
+		for _, says := range unapplied {
+			e.Note("warning: %s", cli.Sanitize(says))
+		}
+	}
 	return nil
+}
+
+// describeTakeover names the version that replaces the retired one. It returns "" if another version is
+// in force already, or if the versions cannot be read.
+func (c *operationRetireCmd) describeTakeover(ctx context.Context, h *home.Home) string {
+	active, err := datadir.ActiveVersions(ctx, h, events.OperationName(c.Name))
+	slices.Sort(active)
+	switch n := len(active); {
+	case err != nil || n == 0 || active[n-1] != c.Version:
+		return ""
+	case n == 1:
+		return "no version, until you apply a new one"
+	default:
+		return c.Name + " v" + words.Number(active[n-2]) + " takes over for requests that name no version"
+	}
 }
 
 // applyRetirement tells the running node to retire the version. If no node is

@@ -176,19 +176,24 @@ func (r *fetchedRules) writePolicyAndOperations(h *home.Home) (changed []string,
 	})
 }
 
-// writeOperations adds a file for each version that is newer than the local files of its operation.
-// It never replaces a file. Retired versions, to which the policy may still refer, are written only
-// if withRetired is set, because the owner may have deleted them.
+// writeOperations adds a file for each version that is newer than the unretired local files of its
+// operation. It never replaces a file. Retired versions, to which the policy may still refer, are
+// written only if withRetired is set, because the owner may have deleted them.
 func (r *fetchedRules) writeOperations(h *home.Home, withRetired bool) (written []string, err error) {
 	// An invalid file counts as missing. It is reported when the files are applied.
 	local, _ := embedded.LoadKnownContracts(h, func(v embedded.OperationVersion) events.Digest { return r.contracts[v].Digest })
-	newest := map[events.OperationName]int64{}
+	retiring, _ := h.Retired() // a load reports the error
+	newest, newestActive := map[events.OperationName]int64{}, map[events.OperationName]int64{}
 	for _, c := range local {
 		newest[c.Name] = max(newest[c.Name], c.Version)
+		if !r.retired[embedded.OperationVersion{Name: c.Name, Number: c.Version}] && !slices.Contains(retiring, home.Retired{Operation: c.Name, Version: c.Version}) {
+			newestActive[c.Name] = max(newestActive[c.Name], c.Version)
+		}
 	}
 	var missing []embedded.OperationVersion
 	for v := range r.contracts {
-		if v.Number > newest[v.Name] && (withRetired || !r.retired[v]) {
+		isActive := !r.retired[v] && !slices.Contains(retiring, home.Retired{Operation: v.Name, Version: v.Number})
+		if isActive && v.Number > newestActive[v.Name] || v.Number > newest[v.Name] && (withRetired || !r.retired[v]) {
 			missing = append(missing, v)
 		}
 	}
