@@ -117,7 +117,7 @@ func (c *SubmitCmd) Validate() error {
 		return clierr.Usage("--revert requires --from and --replace; to go back with one step, use --replaces with the ID of its latest attempt", "")
 	case c.hasOptions():
 		return clierr.Usage("--step-column, --column, --money, --decimal, --encoding, --dry-run, --yes and --out require --from", "")
-	case c.Again && !c.continuesStep():
+	case c.Again && !c.continuesStep() && !batch.CanBeGarbled(c.CausalID):
 		return clierr.Usage("--again requires --from, --replace, --replaces or --retry", "")
 	case c.isReplacing() && c.RetryOf != "":
 		return clierr.Usage("--retry-of cannot be used with --replace or --replaces", "")
@@ -165,6 +165,9 @@ func (c *SubmitCmd) submit(e *cli.Env) error {
 		return err
 	}
 	return c.Call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
+		if err := c.checkGarbledStep(ctx, e, l, r); err != nil {
+			return err
+		}
 		request, err := c.buildSubmission(ctx, e, l, r)
 		if err != nil {
 			return err

@@ -28,7 +28,7 @@ type rowFlags struct {
 	Money      map[string]string `mapsep:"none" placeholder:"FIELD=CURRENCY" help:"With --from: read a field's column in this currency, and fill the field in minor units."`
 	Decimal    string            `placeholder:".|," help:"With --from: decimal separator (default: decided by each column)."`
 	Encoding   table.Encoding    `placeholder:"NAME" help:"With --from: encoding in which the file was saved, as a WHATWG label (default: UTF-8, or UTF-16 with a byte order mark)."`
-	Again      bool              `help:"With --from: also submit rows that exist in another run or under a similar name, so that their action happens once more. With --step: replace or retry the step although one with a similar name or business key may have been paid."`
+	Again      bool              `help:"With --from: also submit rows that exist in another run or under a similar name, so that their action happens once more. With --step: submit, replace or retry the step although one with a similar name or business key may have been paid."`
 	Revert     bool              `help:"With --from and --replace: send the rows whose values a correction has stopped, after listing them. Never undoes a correction that was applied."`
 	DryRun     bool              `help:"With --from: check the rows and show the summary, but submit nothing."`
 	Yes        bool              `short:"y" help:"With --from: do not ask for confirmation. Required without a terminal."`
