@@ -100,6 +100,7 @@ func (doc *Doctor) runChecks(ctx context.Context) []Diagnosis {
 		return []Diagnosis{d}
 	}
 	all := []Diagnosis{d}
+	wasKilled := hasKilledNode(h) // a check that reads the log removes the evidence
 	cfg, d := checkConfig(h)
 	// A node that shares or has fetched the user list usually has no user's key.
 	if tenants := doc.listTenants(h); !h.HoldsFiles() || (h.HasUsersInConfig() || h.Joined()) && len(tenants) > 0 && tenants[0].operator == "" {
@@ -114,7 +115,7 @@ func (doc *Doctor) runChecks(ctx context.Context) []Diagnosis {
 	all = append(all, doc.checkSecrets(h, contracts)...)
 	all = append(all, checkPrograms(contracts)...)
 	all = append(all, checkOutdatedExamples(h, contracts)...)
-	running := doc.checkNode(ctx, h, contracts)
+	running := doc.checkNode(ctx, h, contracts, wasKilled)
 	if own := checkPublishedVerdict(h); own != nil {
 		running = append(slices.DeleteFunc(running, func(d Diagnosis) bool { return d.Check == "ledger" }), own...)
 	}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +24,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
@@ -30,26 +33,36 @@ import (
 // requestTimeout is the timeout for requests to a node.
 const requestTimeout = 15 * time.Second
 
+// hasKilledNode reports whether a node that no longer runs has left its node.json behind.
+func hasKilledNode(h *home.Home) bool {
+	_, err := os.Stat(filepath.Join(h.Dir(), nodefile.Name))
+	return err == nil && home.Unlocked(h.Dir()) == nil
+}
+
 // checkNode queries the running node. If no node is running, it checks whether a node could start.
-func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*operation.Contract) []Diagnosis {
+func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*operation.Contract, wasKilled bool) []Diagnosis {
+	stopped := "not running"
+	if wasKilled {
+		stopped += "; the previous node process was killed"
+	}
 	t, tenants := connect.Target{Data: doc.Data}, doc.listTenants(h)
 	if len(tenants) > 0 {
 		t.As = string(tenants[0].operator)
 	}
 	who, err := t.Identity(events.RoleOperator)
 	if errors.Is(err, connect.ErrNotRunning) {
-		return doc.checkStopped(ctx, h, contracts, "not running")
+		return doc.checkStopped(ctx, h, contracts, stopped)
 	}
 	if err != nil {
 		found := []Diagnosis{newFaultDiagnosis("node", err.Error(), "")}
 		if home.Unlocked(h.Dir()) == nil { // the verdict needs no key
-			found = append(found, doc.checkStopped(ctx, h, contracts, "not running")...)
+			found = append(found, doc.checkStopped(ctx, h, contracts, stopped)...)
 		}
 		return found
 	}
 	l, err := who.Dial()
 	if errors.Is(err, connect.ErrNotRunning) {
-		return doc.checkStopped(ctx, h, contracts, "not running; the previous node process was killed")
+		return doc.checkStopped(ctx, h, contracts, stopped)
 	}
 	if err != nil {
 		return []Diagnosis{newUnresponsiveDiagnosis(err)}
