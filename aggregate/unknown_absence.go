@@ -236,7 +236,7 @@ func (s *State) sendCutoff(e *Effect, c *operation.Contract) absenceTerm {
 		return copySendCutoff(e, c)
 	}
 	if c.Kind == operation.KindExec && !hasProgramExited(e) {
-		return absenceTerm{from: Never, obstacle: "the program may still be running"}
+		return absenceTerm{from: Never, obstacle: "the program may still be running, or its request may still be sent"}
 	}
 	var over events.Instant
 	var senders []events.Dispatcher

@@ -135,7 +135,7 @@ type Cleanup struct {
 	By string `json:"by"` // the containment mechanism: "cgroup" or "subreaper"
 	// Killed is the number of processes that were still running when the program exited.
 	Killed int  `json:"killed,omitzero"`
-	Over   bool `json:"over"` // whether all of the processes are known to have exited
+	Over   bool `json:"over"` // whether all of the processes have exited, and no socket of theirs can still send
 }
 
 // Settled records the proven outcome of an effect.

@@ -119,7 +119,7 @@ func describeCleanup(c *events.Cleanup) string {
 	case c == nil:
 		return ""
 	case !c.Over:
-		return "some of the program's processes may still be running"
+		return "the program's processes or sockets may still be active"
 	case c.Killed > 0:
 		return "leftover processes killed: " + Number(int64(c.Killed))
 	}
