@@ -74,6 +74,9 @@ func CompareVersions(files []*operation.Contract, retired []home.Retired, regist
 		if file.Version < current.Version {
 			found.Older = append(found.Older, describeOlder(file, current, highest[name]+1))
 		}
+		if last := anyFile[name]; last.Version > max(file.Version, current.Version) && !slices.Contains(retired, home.Retired{Operation: name, Version: last.Version}) {
+			found.Older = append(found.Older, describeUnlisted(last, current.Version, highest[name]+1))
+		}
 		if lost := listLostSafeguards(current, file); lost != "" && file.Version > highest[name] {
 			found.Weaker = append(found.Weaker, fmt.Sprintf("%s: version %d of %s drops safeguards of version %d: %s; to undo that once it is loaded, "+
 				"restore the file with a higher version", file.File, file.Version, name, current.Version, lost))
@@ -104,6 +107,12 @@ func describeOlder(file, inForce *operation.Contract, next int64) string {
 	}
 	return fmt.Sprintf("%s; to apply this file, set \"version: %d\" in it; to keep version %d, run effectd policy fetch; to end that version "+
 		"and cancel its unsent effects, run: effectd operation retire %s %[3]d", text, next, inForce.Version, file.Name)
+}
+
+// describeUnlisted describes a retirement that has been reverted in the files, although it is permanent.
+func describeUnlisted(file *operation.Contract, inForce, next int64) string {
+	return fmt.Sprintf("%s has version %d of %s, which retired.yaml does not list, but a retirement is permanent, so version %d stays in force; "+
+		"to apply this file, set \"version: %d\" in it; to keep version %[4]d, run: effectd operation retire %[3]s %[2]d", file.File, file.Version, file.Name, inForce, next)
 }
 
 func describeTakeover(retired *operation.Contract, inForce, next int64) string {

@@ -94,7 +94,8 @@ func (s *Syncer) listOtherVersions() []string {
 	if s.doubtful == nil {
 		return nil
 	}
-	return CompareVersions(s.doubtful, nil, s.cfg.Ledger.State().Operations()).Unapplied()
+	retired, _ := s.cfg.Home.Retired() // a load reports the error
+	return CompareVersions(s.doubtful, retired, s.cfg.Ledger.State().Operations()).Unapplied()
 }
 
 // listUnapplied describes the operation files that the last full load has not put in force. The caller must
