@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,8 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -166,18 +169,18 @@ func TestAuditorDetectsForgedLogRead(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	dir, _, export := newLedgerWithMovedArchive(t)
-	url, keeper := startExternalServer(t, dir, copyStore(t, dir))
+	url, _ := startExternalServer(t, dir, copyStore(t, dir))
 	audit := func(args ...string) cmdResult {
 		t.Helper()
 		return effectd(t, append(args, "--nats", url, "--nkey", filepath.Join(dir, "keys", "auditor.nk"))...)
 	}
 	audit("verify").want(t, 4).wantStderr(t, "no node serves log.read")
 
-	auth, err := nats.NkeyOptionFromSeed(keeper)
+	keys, err := home.LoadServiceKeys(filepath.Join(dir, "keys", "ledger.nk"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := nats.Connect(url, auth, nats.Timeout(waitTimeout))
+	conn, err := natsserver.Dial(t.Context(), url, natsserver.Answer, keys[natsserver.Answer], slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
