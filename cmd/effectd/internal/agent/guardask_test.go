@@ -1,8 +1,11 @@
 package agent
 
 import (
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/entries"
@@ -42,5 +45,23 @@ func TestSetupDescribesOnlyUnmatchedAsks(t *testing.T) {
 				t.Errorf("%+v: output = %q, want %q in it", c, &out, want)
 			}
 		}
+	}
+}
+
+func TestGuardRefusesAnEmptyName(t *testing.T) {
+	parse := func(args ...string) (c GuardCmd, err error) {
+		_, err = kong.Must(&c).Parse(args)
+		return c, err
+	}
+	for _, flag := range []string{"--ask", "--allow", "--read-only", "--errors-fail", "--forget", "--only"} {
+		for _, value := range []string{"", " ", ",", "a,", ",a", "a,,b"} {
+			if _, err := parse(flag, "x", flag, value); err == nil || !strings.Contains(err.Error(), flag+": a name is empty") {
+				t.Errorf("%s %q: error = %v, want one about the empty name", flag, value, err)
+			}
+		}
+	}
+	c, err := parse("--ask", `a, b\,c`, "--ask=d")
+	if got, want := c.choices().Ask, []string{"a", "b,c", "d"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("--ask = %q, %v, want %q", got, err, want)
 	}
 }

@@ -21,12 +21,26 @@ type ToolRecord interface {
 // IsFullName reports whether a pattern stands for one tool of a server.
 func IsFullName(pattern string) bool { return !strings.Contains(path.Base(pattern), "*") }
 
-var dropSeparators = strings.NewReplacer("-", "", "_", "", ".", "", " ", "")
+var (
+	dropSeparators  = strings.NewReplacer("-", "", "_", "", ".", "", " ", "")
+	unifySeparators = strings.NewReplacer("-", "_", ".", "_", " ", "_")
+)
+
+func fold(name string) string { return strings.ToLower(dropSeparators.Replace(name)) }
+
+// asksFor reports whether a value of Ask names a tool of a server. A pattern that matches nothing stops no
+// write, so its case and its kind of separator do not matter.
+func asksFor(pattern, server, tool string) bool {
+	if IsFullName(pattern) {
+		return namesTool(pattern, server, tool)
+	}
+	unify := func(name string) string { return strings.ToLower(unifySeparators.Replace(name)) }
+	return namesTool(unify(pattern), unify(server), unify(tool))
+}
 
 // isAskedByName reports whether Ask has the tool's full name, apart from case and separators. A read that
 // is misspelled in that way must not pass either.
 func (g *guard) isAskedByName(tool string) bool {
-	fold := func(name string) string { return strings.ToLower(dropSeparators.Replace(name)) }
 	return slices.ContainsFunc(g.Ask, func(pattern string) bool {
 		return IsFullName(pattern) && namesTool(fold(pattern), fold(g.Name), fold(tool))
 	})
@@ -35,7 +49,7 @@ func (g *guard) isAskedByName(tool string) bool {
 // withoutMatches returns the patterns that name none of a server's tools.
 func withoutMatches(patterns []string, server string, tools []string) []string {
 	return slices.DeleteFunc(slices.Clone(patterns), func(pattern string) bool {
-		return slices.ContainsFunc(tools, func(tool string) bool { return namesTool(pattern, server, tool) })
+		return slices.ContainsFunc(tools, func(tool string) bool { return asksFor(pattern, server, tool) })
 	})
 }
 
@@ -67,6 +81,34 @@ func (w *write) findUnmatchedAsk() (name string, isFound bool) {
 		return unmatched[i], true
 	}
 	return "", false
+}
+
+// findAskForRead returns an unmatched full name in Ask that may have been meant for a tool that counts as
+// a read. Any such name may be, if only a * in ReadOnly says that the tool reads. It runs under guard.mu.
+func (g *guard) findAskForRead(tool string) (name string, isFound bool) {
+	isStated := g.catalog.tools[tool].hasReadHint || slices.ContainsFunc(g.ReadOnly, func(pattern string) bool {
+		return IsFullName(pattern) && namesTool(pattern, g.Name, tool)
+	})
+	suspects := slices.DeleteFunc(g.findForeignAsks(), func(ask string) bool {
+		return !IsFullName(ask) || isStated && !differsByOneSlip(fold(path.Base(ask)), fold(tool))
+	})
+	if unmatched := g.withoutOtherServersTools(suspects); len(unmatched) > 0 {
+		return unmatched[0], true
+	}
+	return "", false
+}
+
+// differsByOneSlip reports whether two names are equal once each has lost at most one byte.
+func differsByOneSlip(a, b string) bool {
+	shorten := func(name string) []string {
+		all := []string{name}
+		for i := range len(name) {
+			all = append(all, name[:i]+name[i+1:])
+		}
+		return all
+	}
+	others := shorten(b)
+	return slices.ContainsFunc(shorten(a), func(name string) bool { return slices.Contains(others, name) })
 }
 
 // recordTools records the server's tools if a listing has been completed since its last call. It must not

@@ -103,8 +103,47 @@ func TestAskFollowsTheServersTools(t *testing.T) {
 func TestRespelledAskDoesNotLeaveARead(t *testing.T) {
 	choices := Choices{TrustHints: true, ReadOnly: []string{"get_*"}, Ask: []string{"get-secret", "Look"}}
 	inWorldWith(t, choices, &fakeToolRecord{}, func(w *world) {
+		w.set(func() { w.tools += `,{"name":"get_secret"},{"name":"get_time","annotations":{"readOnlyHint":true}}` })
 		w.wantAsked(1, "get_secret", true)
 		w.wantAsked(2, "look", true)
 		w.wantAsked(3, "get_time", false)
 	})
+}
+
+func TestUnmatchedAskDoesNotLeaveARead(t *testing.T) {
+	for _, c := range []struct {
+		readOnly, ask, tool string
+		isAsked             bool
+	}{
+		{"p*", "pya", "pay", true},
+		{"p*", "transfer", "pay", true},
+		{"pay", "pya", "pay", true},
+		{"put", "shpo/lok", "look", true},
+		{"p*", "pay", "put", false},
+		{"p*", "send", "put", false},
+		{"p*", "delete_*", "put", false},
+		{"put", "transfer", "put", false},
+		{"*", "transfer", "look", false},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			record := &fakeToolRecord{others: map[string][]string{"mail": {"send"}}}
+			inWorldWith(t, Choices{TrustHints: true, ReadOnly: []string{c.readOnly}, Ask: []string{c.ask}}, record, func(w *world) {
+				w.wantAsked(1, c.tool, c.isAsked)
+				if c.isAsked {
+					w.client(`{"jsonrpc":"2.0","id":2,"method":"tools/call","params":{"name":"` + c.tool + `"}}`) // without a step
+					w.wantClient("--ask " + c.ask + " names no tool")
+				}
+			})
+		})
+	}
+}
+
+func TestAskPatternIgnoresCaseAndSeparators(t *testing.T) {
+	for ask, want := range map[string]bool{"write-*": true, "Write*": true, "Files/*.file": true, "wri_*": false} {
+		g := &guard{Config: Config{Name: "files", Choices: Choices{Allow: []string{"*"}, Ask: []string{ask}}}}
+		isMatched := len(Unmatched(g.Ask, map[string][]string{"files": {"write_file"}})) == 0
+		if isAsked := !g.isAllowed("write_file"); isAsked != want || isMatched != want {
+			t.Errorf("--ask %s: asked, matched = %t, %t, want %t", ask, isAsked, isMatched, want)
+		}
+	}
 }

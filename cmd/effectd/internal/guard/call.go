@@ -37,7 +37,7 @@ func (g *guard) handleCall(line []byte, m message) {
 	g.calls[keyOf(c.id)] = c
 	_, isKnown := g.catalog.tools[c.tool]
 	switch {
-	case g.isRead(c.tool), isKnown && g.undecided.isEmpty():
+	case g.passes(c.tool), isKnown && g.undecided.isEmpty():
 		g.route(line, c)
 	default:
 		g.undecided.add(func() {
@@ -51,13 +51,22 @@ func (g *guard) isRead(name string) bool {
 	return g.countsAsRead(name, g.catalog.tools[name].isRead)
 }
 
+// passes reports whether a call of the tool goes to the server as a read.
+func (g *guard) passes(name string) bool {
+	if !g.isRead(name) {
+		return false
+	}
+	_, mayBeAsked := g.findAskForRead(name)
+	return !mayBeAsked
+}
+
 func (g *guard) isOpen(c *call) bool { return g.calls[keyOf(c.id)] == c }
 
 // route passes a read on, and starts or joins the write of any other call.
 func (g *guard) route(line []byte, c *call) {
 	switch {
 	case !g.isOpen(c):
-	case g.isRead(c.tool):
+	case g.passes(c.tool):
 		g.closeCall(c)
 		g.observeClient(c.message)
 		g.sendToServer(line)
@@ -100,6 +109,11 @@ func (g *guard) parseWrite(c *call) (step string, payload wire.GuardedCall, err 
 		kind = "the server has not listed this tool, which therefore counts as a write"
 		for name = stepArgument; arguments.has(stepPrefix + name); {
 			name = stepPrefix + name
+		}
+	}
+	if g.isRead(c.tool) {
+		if ask, isFound := g.findAskForRead(c.tool); isFound {
+			kind = wire.GuardedCall{Session: wire.UnmatchedAskMark + ask}.DescribeUnmatchedAsk() + ". Until then, " + kind
 		}
 	}
 	step = stringOf(arguments.get(name))

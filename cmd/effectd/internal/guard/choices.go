@@ -17,7 +17,7 @@ type Choices struct {
 
 // isAllowed reports whether a write of the tool normally needs no approval.
 func (g *guard) isAllowed(tool string) bool {
-	return g.isListed(g.Allow, tool) && !g.isListed(g.Ask, tool)
+	return g.isListed(g.Allow, tool) && !slices.ContainsFunc(g.Ask, func(pattern string) bool { return asksFor(pattern, g.Name, tool) })
 }
 
 // countsAsRead reports whether calls of the tool pass. Ask overrides a hint or ReadOnly only with the

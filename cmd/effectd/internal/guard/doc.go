@@ -23,5 +23,5 @@
 //	    needs approval. The mark ends only if the write was not done, or if its result or that of an
 //	    approved repeat was written to a client that had neither left nor canceled the call.
 //	G9  No write is allowed while a full name in Ask is neither a tool of this server's latest listing,
-//	    nor a recorded tool of another guarded server.
+//	    nor a recorded tool of another guarded server. No read passes for which that name may be meant.
 package guard

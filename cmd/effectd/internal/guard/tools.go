@@ -20,7 +20,8 @@ const (
 // A tool is what the guard needs from a tool's definition. The zero value is an unlisted write.
 type tool struct {
 	isRead       bool
-	stepArgument string
+	hasReadHint  bool
+	stepArgument string // a read needs it while an unmatched name in Ask may mean it
 }
 
 // A catalog has the tools that the server has listed since it last announced a change.
@@ -69,14 +70,14 @@ func (g *guard) readDefinition(text jsontext.Value, list map[string]tool) jsonte
 		return text
 	}
 	name := stringOf(definition.get("name"))
-	isHinted := g.TrustHints && definition.child("annotations").get("readOnlyHint").Kind() == 't'
-	if g.countsAsRead(name, isHinted) {
+	hasHint := definition.child("annotations").get("readOnlyHint").Kind() == 't'
+	schema, argument := addStep(definition.get("inputSchema"))
+	if g.countsAsRead(name, g.TrustHints && hasHint) {
 		if _, isRepeated := list[name]; !isRepeated {
-			list[name] = tool{isRead: true}
+			list[name] = tool{isRead: true, hasReadHint: hasHint, stepArgument: argument}
 		}
 		return text
 	}
-	schema, argument := addStep(definition.get("inputSchema"))
 	list[name] = tool{stepArgument: argument}
 	return definition.with("inputSchema", schema).text()
 }
