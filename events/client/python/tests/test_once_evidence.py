@@ -6,17 +6,19 @@ import dataclasses
 import http.client
 import json
 import pickle
+import socket
 import subprocess
 import sys
 import threading
 import urllib.error
 import urllib.request
 import warnings
+from collections import UserList
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
-from types import SimpleNamespace
+from types import MappingProxyType, SimpleNamespace
 from typing import Any
 
 import httpx
@@ -112,9 +114,26 @@ def test_returned_response(plain: Any, url: str, send: Send, status: int) -> Non
     check_returned(plain, lambda: send("POST", f"{url}{status}"), status)
 
 
+class Slotted:
+    __slots__ = ("__raw", "unset")
+
+    def __init__(self, raw: object) -> None:
+        self.__raw = raw
+
+
+class SlottedChild(Slotted):
+    pass
+
+
 @pytest.mark.parametrize("status", [200, 503])
 @pytest.mark.parametrize(
-    "wrap", [lambda r: r, lambda r: ("id", {"r": [r]}), Receipt, lambda r: SimpleNamespace(r=r)]
+    "wrap",
+    [
+        *(lambda r: r, lambda r: ("id", {"r": [r]}), Receipt, lambda r: SimpleNamespace(r=r)),
+        *(lambda r: SimpleNamespace(all=[{"r": r}]), Slotted, lambda r: [SlottedChild((r,))]),
+        *(lambda r: {"a": r}.values(), lambda r: {"a": r}.items(), lambda r: {r: 1}.keys()),
+        *(lambda r: MappingProxyType({"a": r}), lambda r: UserList([r])),
+    ],
 )
 def test_wrapped_response(fake: Any, wrap: Callable[[object], object], status: int) -> None:
     def annotated() -> None:
@@ -122,6 +141,64 @@ def test_wrapped_response(fake: Any, wrap: Callable[[object], object], status: i
 
     check_returned(fake, lambda: wrap(httpx.Response(status)), status)
     check_returned(fake, annotated, status)
+
+
+@each_client
+def test_response_in_nested_instances(plain: Any, url: str, send: Send) -> None:
+    def nest(response: object) -> object:
+        outer = SimpleNamespace(inner=Slotted([SimpleNamespace(r=response)]), module=sys)
+        outer.cycle = outer
+        return outer
+
+    check_returned(plain, lambda: nest(send("POST", f"{url}503")), 503)
+    earlier = send("POST", f"{url}503")  # as a client keeps it
+    check_returned(plain, lambda: (send("POST", f"{url}200"), nest(earlier)), 200)
+
+
+@pytest.mark.parametrize("send", [None, with_http_client, *CLIENTS.values()])
+@pytest.mark.parametrize(
+    ("awaited", "background", "want"),
+    [
+        ("", "POST", "unknown"),
+        ("GET 200", "DELETE", "unknown"),
+        ("POST 429", "POST", "unknown"),
+        ("", "GET", "succeeded"),
+        ("POST 200", "POST", "succeeded"),  # it may be telemetry
+        ("POST 303", "POST", "succeeded"),
+        ("socket", "POST", "succeeded"),
+        ("POST lost", "GET", "succeeded"),
+    ],
+)
+def test_unanswered_write(
+    plain: Any, url: str, send: Send | None, awaited: str, background: str, want: str
+) -> None:
+    if send in (WARM.request, with_async_httpx) and sys.version_info < (3, 12):
+        pytest.skip("the sends of httpx are invisible")
+    with contextlib.ExitStack() as stack:
+        pool = stack.enter_context(ThreadPoolExecutor())
+        silent = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+        silent.settimeout(PATIENCE)
+        host, port = silent.getsockname()
+
+        def function() -> None:
+            if awaited == "socket":
+                with socket.create_connection((host, port)), silent.accept()[0]:
+                    pass
+            elif awaited:
+                with contextlib.suppress(Exception):
+                    (send or with_urllib)(awaited.split()[0], url + awaited.split()[1])
+            if send:
+                pool.submit(send, background, f"http://{host}:{port}/")
+            else:
+                connection = http.client.HTTPConnection(host, port)
+                stack.enter_context(contextlib.closing(connection)).request(background, "/")
+            stack.enter_context(silent.accept()[0]).recv(1)
+
+        with contextlib.suppress(effectd.OutcomeUnknown):
+            plain.once()(function)()
+    assert plain.outcomes == {"k": want}
+    if want == "unknown":
+        assert plain.endings["k"] == "abandoned"
 
 
 def test_own_value_with_a_status(plain: Any) -> None:

@@ -9,6 +9,7 @@ const timers = require("node:timers");
 const fake = Reflect.get(timers.setTimeout, "clock");
 const start = /** @type {typeof timers.setTimeout} */ (fake?._setTimeout ?? timers.setTimeout);
 const clearTimer = /** @type {typeof timers.clearTimeout} */ (fake?._clearTimeout ?? timers.clearTimeout);
+const startImmediate = /** @type {typeof timers.setImmediate} */ (fake?._setImmediate ?? timers.setImmediate);
 
 /** Returns the monotonic time in milliseconds. */
 function now() {
@@ -41,4 +42,9 @@ function sleep(ms, signal) {
   });
 }
 
-module.exports = { clearTimer, now, setTimer, sleep };
+/** Waits for the promises and ticks that need neither I/O nor a timer. @returns {Promise<void>} */
+function nextTurn() {
+  return new Promise((resolve) => startImmediate(resolve));
+}
+
+module.exports = { clearTimer, nextTurn, now, setTimer, sleep };

@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import http from "node:http";
 import http2 from "node:http2";
+import net from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -38,6 +39,22 @@ class Receipt {
 }
 
 const shapes = { itself: (r) => r, "in an array": (r) => ["id", { r }], "in a Map": (r) => new Map([[1, r]]), "in an instance": (r) => new Receipt(r) };
+shapes["in an instance's array"] = (r) => new Receipt([{ r }]);
+shapes["in nested instances"] = (r) => new Receipt(new Receipt(new Set([new Receipt(r)])));
+
+test("a client's earlier response is no failure", async (t) => {
+  const [node, url] = [await setUp(t), await statusService(t)];
+  const client = new Receipt([await clients.fetch(url + 503)]);
+  await node.call("k", () => clients.fetch(url + 200).then(() => new Receipt(client)));
+  assert.equal(node.reports.k.outcome, "succeeded");
+});
+
+test("a returned request must have its response", async (t) => {
+  const [node, url, silent] = [await setUp(t), await statusService(t), await httpService(t, () => {})];
+  const fn = () => clients.fetch(url + 200).then(() => [http.request(silent.url, { method: "POST" }).on("error", () => {}).end()]);
+  await assert.rejects(node.call("k", fn), OutcomeUnknown);
+  assert.deepEqual([node.reports.k.outcome, node.reports.k.ending], ["unknown", "abandoned"]);
+});
 
 for (const [name, post] of Object.entries(clients)) {
   test(`${name}: a returned response must be a success`, async (t) => {
@@ -56,6 +73,30 @@ for (const [name, post] of Object.entries(clients)) {
           assert.match(error, new RegExp(`^OutcomeUnknown\\+sent: HTTP ${status}: `));
         }
       }
+    }
+  });
+
+  test(`${name}: an unanswered write is no success, unless it may be telemetry`, async (t) => {
+    const [node, url, silent] = [await setUp(t), await statusService(t), await httpService(t, () => {})];
+    const streaming = await httpService(t, (response) => response.write("{"));
+    const leave = (method, to = silent.url) => void post(to, method).catch(() => {});
+    const cases = {
+      alone: ["unknown", () => leave("POST")],
+      "after some promises": ["unknown", () => void Array.from({ length: 50 }).reduce((p) => p.then(), Promise.resolve()).then(() => leave("POST"))],
+      "after a read": ["unknown", () => post(url + 200, "GET").then(() => leave("DELETE", url + 503))],
+      "after a refusal": ["unknown", () => post(url + 429).then(() => leave("POST"))],
+      "a read": ["succeeded", () => leave("GET")],
+      "after a write": ["succeeded", () => post(url + 200).then(() => leave("POST"))],
+      "after a write with 303": ["succeeded", () => post(url + 303).then(() => leave("POST"))],
+      "after a socket": ["succeeded", () => once(net.connect(silent.port, host).on("error", () => {}), "connect").then(() => leave("POST"))],
+      "a handled error": ["succeeded", () => post(url + "lost").catch(() => {})],
+      "a streaming body": ["succeeded", async () => void (await post(streaming.url)).on?.("error", () => {})],
+    };
+    for (const [key, [want, fn]] of Object.entries(cases)) {
+      const got = await node.call(key, fn).catch((error) => error);
+      assert.equal(node.reports[key].outcome, want, key);
+      assert.equal(got instanceof OutcomeUnknown, want === "unknown", key);
+      if (want === "unknown") assert.equal(node.reports[key].ending, "abandoned", key);
     }
   });
 

@@ -5,6 +5,7 @@ from typing import Any
 
 import aiohttp
 import httpx2
+import pydantic
 import pytest
 import requests
 import urllib3
@@ -46,3 +47,22 @@ def test_earlier_request(plain: Any, url: str, send: Send) -> None:  # noqa: F81
 @pytest.mark.parametrize("status", [301, 302, 303])
 def test_redirect(plain: Any, url: str, send: Send, status: int) -> None:  # noqa: F811
     evidence.test_post_that_a_redirect_has_replaced(plain, url, send, status)
+
+
+@each_client
+@pytest.mark.parametrize("status", [200, 503])
+def test_response_in_a_model(plain: Any, url: str, send: Send, status: int) -> None:  # noqa: F811
+    class Batch(pydantic.BaseModel, extra="allow"):
+        parts: list[Any] = []
+
+    def post() -> Any:
+        return send("POST", f"{url}{status}")
+
+    evidence.check_returned(plain, lambda: Batch(parts=[post()]), status)
+    evidence.check_returned(plain, lambda: Batch(parts=[Batch(extra=post())]), status)
+
+
+@each_client
+@pytest.mark.parametrize(("awaited", "want"), [("GET 200", "unknown"), ("POST 200", "succeeded")])
+def test_unanswered_write(plain: Any, url: str, send: Send, awaited: str, want: str) -> None:  # noqa: F811
+    evidence.test_unanswered_write(plain, url, send, awaited, "POST", want)

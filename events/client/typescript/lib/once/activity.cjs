@@ -40,6 +40,11 @@ class Activity {
   #writes = new Set();
   /** The HTTP requests that have neither a response nor an error. @type {Set<any>} */
   #unanswered = new Set();
+  /** The statuses that the writes got before the function returned. @type {Set<number>} */
+  writeStatuses = new Set();
+  /** The writes, sent or not, whose end the function has not seen. @type {Set<any>} */
+  #openWrites = new Set();
+  #hasReturned = false;
   #hasSentOtherwise = false;
   #hasFetchFailedAfterSend = false;
   #hasPool = false;
@@ -78,7 +83,25 @@ class Activity {
 
   /** Whether a request has left, and is neither answered nor aborted. */
   get hasRequestInFlight() {
-    return [...this.#unanswered].some(({ aborted, destroyed, res }) => !aborted && !destroyed && !res);
+    return [...this.#unanswered].some(isOpen);
+  }
+
+  /** Whether a write is unanswered, and nothing else can have been the action. After another action, it cannot be told from telemetry. */
+  get awaitsAction() {
+    const isAccepted = [...this.writeStatuses].some((status) => status < 300 || status === 302 || status === 303);
+    const hasOtherSend = this.connectionCount + this.streamCount > 0 || this.hasDelegated;
+    return this.#openWrites.size > 0 && !isAccepted && !hasOtherSend;
+  }
+
+  /** @param {any} request */
+  expectResponse(request) {
+    if (isWrite(request)) this.#openWrites.add(request);
+  }
+
+  /** The function cannot have examined a response or an error that arrives after this. */
+  markReturned() {
+    this.#hasReturned = true;
+    this.#openWrites = new Set([...this.#openWrites].filter(isOpen));
   }
 
   /** Whether a request waits for a connection. One of fetch also does so after it was aborted. */
@@ -221,6 +244,7 @@ class Activity {
     this.#seen.add(request);
     this.#doubtPooledMail();
     if (isStandIn(request.socket) && this.#hasTrace(({ isTunnel }) => isTunnel)) return void this.#refusedByProxy.add(request);
+    this.expectResponse(request);
     if (request.method !== "CONNECT") this.#countRequest(request, request.socket);
     this.addSocket(request.socket);
   }
@@ -243,7 +267,7 @@ class Activity {
   #countRequest(request, socket) {
     this.#requests.add(request);
     this.#unanswered.add(request);
-    if (!readMethods.has(request.method) && !tokenPath.test(request.path)) this.#writes.add(request);
+    if (isWrite(request)) this.#writes.add(request);
     this.#cover(socket);
     this.lastStatus = undefined;
   }
@@ -254,6 +278,10 @@ class Activity {
    */
   addResponse(request, status) {
     if (status < 200) return;
+    if (!this.#hasReturned) {
+      this.#openWrites.delete(request);
+      if (this.#writes.has(request)) this.writeStatuses.add(status);
+    }
     this.#unanswered.delete(request);
     if (this.#writes.has(request) || !this.#hasAnsweredWrite) this.decidingStatus = status;
     this.#hasAnsweredWrite ||= this.#writes.has(request);
@@ -278,6 +306,7 @@ class Activity {
    * @param {any} error
    */
   fail(request, error) {
+    if (!this.#hasReturned) this.#openWrites.delete(request);
     if (!isConnectFailure(error) && !connectErrors.has(error)) {
       if (this.hasSent) this.loseResponse();
     } else if (this.#tries.delete(request)) {
@@ -289,6 +318,16 @@ class Activity {
     this.#requests.delete(request);
     this.#writes.delete(request);
   }
+}
+
+/** @param {any} request */
+function isWrite({ method, path }) {
+  return !readMethods.has(method) && !tokenPath.test(path);
+}
+
+/** Reports whether a request is neither answered nor aborted. @param {any} request */
+function isOpen({ aborted, destroyed, res }) {
+  return !aborted && !destroyed && !res;
 }
 
 /** A service may act and then redirect. 304 only confirms a cached copy. @param {number} status */

@@ -20,8 +20,9 @@
 //  O9  A listed failure to connect frees no key after an observed send. `NotConnected` also requires
 //      that the failed try was observed. With that listing, no other listed error frees a key after
 //      a second request that the service may have accepted.
-//  O10 Evidence overrules the function: a returned response that is not 2xx is no success, and no
-//      error frees a key while an observed request may have acted.
+//  O10 Evidence overrules the function: a returned response that is not 2xx is no success, nor is a
+//      return before the action's response, and no error frees a key while an observed request may
+//      have acted.
 
 const { AlreadyDone, asTryLater, InProgress, NotConnected, OutcomeUnknown, Refusal } = require("../errors.cjs");
 const { errorText, reportedText } = require("../errortext.cjs");
@@ -143,9 +144,9 @@ async function perform(call, effect, elapsed) {
  * @param {Effect} effect
  * @param {import("./returned.cjs").Failure} failure
  */
-async function reportFailure(call, effect, { description, response, status }) {
+async function reportFailure(call, effect, { description, response, status, isRunning }) {
   const reported = Object.assign(new OutcomeUnknown(`the function ${description}`), { status });
-  call.scope.isAbandoned = wasInterrupted(call, undefined);
+  call.scope.isAbandoned = isRunning || wasInterrupted(call, undefined);
   await reportError(call, effect, { outcome: "unknown" }, reported);
   const remedy = `An operator can check the service's records, and then run: ${settleCommand(effect, "OUTCOME")}`;
   const error = new OutcomeUnknown(`${call.label} may have been performed: ${reported.message}; do not use another key. ${remedy}`, effect);

@@ -10,7 +10,11 @@ const { isPlain } = require("./values.cjs");
  * @property {string} description completes "the function ..."
  * @property {unknown} [response]
  * @property {number} [status] of HTTP
+ * @property {boolean} [isRunning] whether a request can still reach the service
  */
+
+/** @type {Failure} */
+const unanswered = { description: "returned without waiting for the response to its request", isRunning: true };
 
 /**
  * Returns nothing if the value counts as a success. It never throws.
@@ -20,7 +24,8 @@ const { isPlain } = require("./values.cjs");
  * @returns {Failure | undefined}
  */
 function findFailure(value, watch) {
-  const responses = findResponses(value);
+  const parts = findParts(value, new Set([...(watch?.writeStatuses ?? [])].filter((status) => status >= 300)));
+  const responses = parts.filter(isResponse);
   for (const response of responses) {
     const status = response.statusCode ?? response.status;
     if (isMail(response)) {
@@ -34,34 +39,69 @@ function findFailure(value, watch) {
   if (status === 301 || (status && responses.length > 0)) {
     return { description: `had its request redirected with status ${status}, and did not send it to the new address`, response: responses[0], status };
   }
+  if (watch?.awaitsAction || parts.some(isUnansweredRequest)) return unanswered;
 }
 
 /**
- * Searches collections and plain objects at any depth. An instance may lead to a client's earlier responses, so only
- * its own fields count.
+ * Returns the responses and the unanswered requests in a value. An instance inside an instance may be a client that keeps
+ * its earlier responses. So there, only a status counts with which one of the function's own writes has failed.
  *
  * @param {unknown} value
+ * @param {Set<number>} failed
  * @returns {any[]}
  */
-function findResponses(value) {
-  const responses = [];
-  const parts = new Set([value]);
-  for (const part of parts) {
-    if (!part || typeof part !== "object" || ArrayBuffer.isView(part)) continue;
-    if (isResponse(part)) responses.push(part);
-    else for (const member of membersOf(part)) parts.add(member);
+function findParts(value, failed) {
+  const found = [];
+  const seen = new Set();
+  /** @type {any[]} */
+  let parts = [value];
+  for (let depth = 0; parts.length > 0; depth++) {
+    /** @type {unknown[]} */
+    const fields = [];
+    for (const part of parts) {
+      if (!part || typeof part !== "object" || ArrayBuffer.isView(part) || seen.has(part)) continue;
+      seen.add(part);
+      if (isResponse(part)) {
+        if (depth < 2 || failed.has(part.statusCode ?? part.status)) found.push(part);
+      } else if (depth === 0 && isUnansweredRequest(part)) {
+        found.push(part);
+      } else if (isCollection(part)) {
+        for (const member of membersOf(part)) parts.push(member);
+      } else if (depth === 0 || failed.size > 0) {
+        for (const member of membersOf(part)) fields.push(member);
+      }
+    }
+    parts = fields;
   }
-  return responses;
+  return found;
+}
+
+/** @param {object} part */
+function isCollection(part) {
+  try {
+    return part instanceof Map || part instanceof Set || isPlain(part);
+  } catch {
+    return false; // a proxy has thrown
+  }
 }
 
 /** @param {object} part */
 function membersOf(part) {
   try {
-    if (part instanceof Map || part instanceof Set) return [...part.values()];
-    const fields = Object.values(Object.getOwnPropertyDescriptors(part)).map(({ value }) => value);
-    return isPlain(part) ? fields : fields.filter(isResponse);
+    if (part instanceof Map) return [...part.keys(), ...part.values()];
+    if (part instanceof Set) return [...part];
+    return Object.values(Object.getOwnPropertyDescriptors(part)).map(({ value }) => value);
   } catch {
     return []; // a proxy has thrown
+  }
+}
+
+/** Recognizes a request of node:http. @param {any} part */
+function isUnansweredRequest(part) {
+  try {
+    return typeof part.flushHeaders === "function" && part.res === null;
+  } catch {
+    return false; // a getter has thrown
   }
 }
 

@@ -13,6 +13,7 @@
 const { AsyncLocalStorage, createHook } = require("node:async_hooks");
 const { channel } = require("node:diagnostics_channel");
 const { errorMonitor } = require("node:events");
+const { nextTurn } = require("../clock.cjs");
 const { Activity, connectErrors } = require("./activity.cjs");
 const { follow, traceOf } = require("./socket.cjs");
 
@@ -35,7 +36,10 @@ class Watch extends Activity {
     if (running.size === 0) installHooks();
     running.add(this);
     try {
-      return await current.run([this, ...currentWatches()], fn);
+      const value = await current.run([this, ...currentWatches()], fn);
+      this.markReturned();
+      await nextTurn(); // a request that was not awaited reaches the hooks only now
+      return value;
     } finally {
       running.delete(this);
       if (running.size === 0) removeHooks();
@@ -140,6 +144,7 @@ function onFetch({ request }) {
   const watches = wasQueued ? [...running] : currentWatches();
   requestWatches.set(request, watches);
   for (const watch of watches) watch.start(request);
+  if (!wasQueued) for (const watch of watches) watch.expectResponse(request);
 }
 
 /** @param {any} message */

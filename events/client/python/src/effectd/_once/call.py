@@ -42,7 +42,7 @@ from .claim import (
     is_transient,
 )
 from .command import tell_enclosing_commands
-from .connections import count_remaining
+from .connections import count_established, count_remaining
 from .ending import has_running_work, was_interrupted
 from .evidence import Evidence
 from .function import Function
@@ -181,7 +181,8 @@ class Call:
                 f"{self._label}: the function returned a {type(pending[0]).__name__}, which may "
                 "have yet to run, so the outcome is unknown; await or consume it in the function",
             )
-        if failure := find_failure(value, self.scope.replacing_redirect):
+        count_established(self.scope)
+        if failure := find_failure(value, self.scope):
             raise self._record_failure(failure)
         self._outcome = {"outcome": "succeeded"}
         self.scope.forget_sends()
@@ -198,7 +199,8 @@ class Call:
         )
         error.response = failure.response
         evidence, module = Evidence(error, None), self._function.run.__module__
-        if not (has_running_work(evidence, self.scope, module) or self.scope.has_unfinished_future):
+        is_running = failure.is_running or self.scope.has_unfinished_future
+        if not (is_running or has_running_work(evidence, self.scope, module)):
             self._outcome["ending"] = "complete"
         return error
 

@@ -125,17 +125,22 @@ def _audit(event: str, args: tuple[Any, ...]) -> None:
         # SDKs run programs such as uname before a request. A later one may be a fallback.
         for scope in find_callers():
             scope.may_have_sent |= scope.has_tried
+            scope.has_started_process = True
 
 
 def _mark_sent(sender: FrameType, begins_request: bool = True) -> None:
     callers = find_callers()
     if callers and not connections.is_tunneling(sender):
+        is_mail = package_of(sender) == "smtplib"
         for scope in callers:
             connections.count_established(scope)
             scope.mark_sent(is_delegated=not current_scope())
             if begins_request:
                 scope.count_request(sender.f_locals.get("self"))
-                scope.mails += package_of(sender) == "smtplib"
+                scope.mails += is_mail
+                scope.http_requests += not is_mail
+        if begins_request and not is_mail:
+            responses.on_request(sender)
 
 
 def _watch_httpcore(frame: FrameType) -> None:

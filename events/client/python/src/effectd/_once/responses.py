@@ -90,6 +90,28 @@ def _has_reused_connection(error: Any) -> bool:
     return False
 
 
+def on_request(sender: FrameType) -> None:
+    """A call that only waits for some thread may miss the response, so it gets no request."""
+    if _has_write_method(sender):
+        for scope in find_callers(includes_waiting=False):
+            scope.unanswered_writes += 1
+
+
+def _end_request(reader: FrameType) -> None:
+    if _has_write_method(reader):
+        for scope in find_callers(includes_waiting=False):
+            scope.unanswered_writes = max(0, scope.unanswered_writes - 1)  # a send can be invisible
+
+
+def _has_write_method(frame: FrameType) -> bool:
+    """Unlike the path, the method is known both to the sender and to the reader."""
+    owner = frame.f_locals.get("self")
+    with suppress(Exception):
+        method = getattr(owner, "_method", None) or getattr(owner, "method", None)
+        return (method or _find_request(frame)[0]).upper() not in _READ_METHODS
+    return True
+
+
 def on_return(_code: CodeType, _offset: int, value: object) -> None:
     on_response(sys._getframe(1), value)
 
@@ -107,6 +129,7 @@ def on_response(reader: FrameType, response: object) -> None:
         scope.last_status = status
         if is_write:
             scope.last_write_status = status
+            scope.write_statuses.add(status)
         if is_open and not scope.open_status:
             scope.open_status = status
         if is_refusal(status):
@@ -117,6 +140,7 @@ def on_response(reader: FrameType, response: object) -> None:
             scope.replacing_redirect = 0
         elif is_write and status in (301, 302) and current_scope():
             scope.replacing_redirect = status
+    _end_request(reader)
     if is_open:
         _mark_open_request()
 
@@ -150,11 +174,19 @@ def _find_request(reader: FrameType) -> tuple[str, str]:
 def on_failure(reader: FrameType, error: BaseException) -> None:
     if active and type(error).__name__ not in _HARMLESS and _reads_response(reader):
         _mark_open_request()
+    # Only a wrapper's frame lacks the name of its reader.
+    is_status_reader = not connections.is_monitored or _name_of(reader) in STATUS_READERS
+    if active and is_status_reader and _reads_response(reader):
+        _end_request(reader)
+
+
+def _name_of(reader: FrameType) -> str:
+    return getattr(reader.f_code, "co_qualname", "")
 
 
 def _reads_response(reader: FrameType) -> bool:
     """A reader in an unknown package counts, because it may be a fork or a vendored copy."""
-    if getattr(reader.f_code, "co_qualname", "") == "StreamReader.read":
+    if _name_of(reader) == "StreamReader.read":
         return hasattr(type(reader.f_locals.get("self")), "readany")  # only aiohttp's has it
     return not connections.is_tunneling(reader)
 

@@ -57,6 +57,10 @@ class Scope:
         self.refusals = 0  # the requests that were seen to be refused
         self.writes = 0  # the HTTP requests, other than reads, that got a 2xx
         self.mails = 0
+        self.http_requests = 0
+        self.unanswered_writes = 0
+        self.write_statuses: set[int] = set()
+        self.has_started_process = False
         self.has_other_refusal = False  # of a write, or of a read after a write or a mail
         # The 301 or 302 that a write got, unless a later one was accepted. Clients follow these
         # with a GET.
@@ -101,6 +105,16 @@ class Scope:
     def has_unfinished_future(self) -> bool:
         return not all(future.done() for future in list(self.futures.values()))
 
+    @property
+    def awaits_action(self) -> bool:
+        """Whether a write is unanswered, and nothing else can have been the action.
+
+        After another action, the write cannot be told from telemetry.
+        """
+        is_accepted = any(status < 300 or status in (302, 303) for status in self.write_statuses)
+        has_other_send = self.requests > self.http_requests or self.has_started_process
+        return self.unanswered_writes > 0 and not (is_accepted or has_other_send or self._performed)
+
     def mark_begun(self) -> None:
         for outer in _running(self._parent):
             outer._unfinished.add(self)
@@ -133,7 +147,9 @@ class Scope:
         self.has_sent = self.has_tried = self.may_have_sent = self.has_open_request = False
         self.requests = self.refusals = self.writes = self.mails = self.replacing_redirect = 0
         self.open_status = self.last_status = self.last_write_status = 0
-        self.has_other_refusal = False
+        self.http_requests = self.unanswered_writes = 0
+        self.has_other_refusal = self.has_started_process = False
+        self.write_statuses.clear()
         self.unused.clear()
         self.attempts.clear()
 
@@ -146,7 +162,7 @@ def current_scope() -> Scope | None:
     return next(_running(_current.get()), None)
 
 
-def find_callers() -> list[Scope]:
+def find_callers(includes_waiting: bool = True) -> list[Scope]:
     """Return the running calls of the context, or else those that this thread may be serving."""
     if not active or _is_own_request.get():
         return []
@@ -157,7 +173,8 @@ def find_callers() -> list[Scope]:
         if frame.f_code.co_name == "run" and package_of(frame) == "concurrent":
             holders.append(getattr(frame.f_locals.get("self"), "future", None))
     starters = [scope for holder in holders for scope in getattr(holder, _STARTED_BY, ())]
-    return list({s for scope in (*starters, *_find_waiting()) for s in _running(scope)})
+    waiting = _find_waiting() if includes_waiting else []
+    return list({s for scope in (*starters, *waiting) for s in _running(scope)})
 
 
 def _find_waiting() -> list[Scope]:
