@@ -29,10 +29,10 @@ type GuardCmd struct {
 	Target     []string       `arg:"" optional:"" name:"file-or-command" help:"An MCP client's configuration, such as .mcp.json. With --name, the server's command line, after --."`
 	Name       string         `placeholder:"NAME" help:"Name of the server. All sessions with this name share their steps."`
 	TrustHints bool           `help:"Treat every tool that its server describes as read-only as a read."`
-	ReadOnly   nameList       `placeholder:"TOOL" help:"Tools that change nothing. Their calls pass, and are not logged. A name may contain *."`
-	Allow      nameList       `placeholder:"TOOL" help:"Writes that need no approval. They are still logged, and performed at most once."`
-	Ask        nameList       `placeholder:"TOOL" help:"Tools that need approval even if --allow matches them. While no guarded server has a tool of this name, every write needs approval."`
-	ErrorsFail nameList       `placeholder:"TOOL" help:"Tools whose errors prove that the call failed."`
+	ReadOnly   nameList       `placeholder:"TOOL,..." help:"Tools that change nothing. Their calls pass, and are not logged. A name may contain *."`
+	Allow      nameList       `placeholder:"TOOL,..." help:"Writes that need no approval. They are still logged, and performed at most once."`
+	Ask        nameList       `placeholder:"TOOL,..." help:"Tools that need approval even if --allow matches them. While no guarded server has a tool of this name, every write needs approval."`
+	ErrorsFail nameList       `placeholder:"TOOL,..." help:"Tools whose errors prove that the call failed."`
 	Hold       *time.Duration `placeholder:"50s" help:"How long a write's call stays open for the approval and the result. The default is 50s, but returns the link at once if the approval page cannot be shown."`
 	Data       string         `group:"where" env:"EFFECTD_DATA" placeholder:"DIR" help:"Data directory (default: effectd in $$XDG_STATE_HOME or ~/.local/state)."`
 	guardRemoteFlags

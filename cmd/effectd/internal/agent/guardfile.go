@@ -24,8 +24,8 @@ import (
 // guardFileFlags apply to a client's configuration file.
 type guardFileFlags struct {
 	All          bool     `help:"Instead of one file, take your own and this project's files of every supported MCP client."`
-	Only         nameList `placeholder:"SERVER" help:"With a file: change only these servers. Naming a remote server lets guard connect to it."`
-	Forget       nameList `placeholder:"TOOL" help:"With a file: remove these tools from the earlier --read-only, --allow, --ask and --errors-fail."`
+	Only         nameList `placeholder:"SERVER,..." help:"With a file: change only these servers. Naming a remote server lets guard connect to it."`
+	Forget       nameList `placeholder:"TOOL,..." help:"With a file: remove these tools from the earlier --read-only, --allow, --ask and --errors-fail."`
 	NoTrustHints bool     `help:"With a file: remove an earlier --trust-hints."`
 	Write        bool     `help:"Replace the file and set up the ledger, instead of printing the new configuration."`
 	Undo         bool     `help:"Restore the file's original entries. This needs no --write."`

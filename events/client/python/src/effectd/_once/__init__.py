@@ -19,5 +19,6 @@ O10 A connection error proves nothing after an observed send, or another connect
     seen to fail. NotConnected also needs the failed connection to have been watched within the
     call, because seeing nothing proves nothing.
 O11 Evidence overrules the function, and comes before O3: a returned HTTP response that is not 2xx
-    is no success, and no exception frees a key while an observed request may have acted.
+    is no success, nor is a return before the action's response, and no exception frees a key while
+    an observed request may have acted.
 """

@@ -14,7 +14,7 @@ from .scope import Scope
 
 _LAZY = (Generator, AsyncGenerator, Future, map, filter)
 _VIEWS: tuple[type[Any], ...] = (type({}.keys()), type({}.values()), type({}.items()))
-_COLLECTIONS = (list, tuple, set, frozenset, deque, *_VIEWS)
+_COLLECTIONS: tuple[type[Any], ...] = (list, tuple, set, frozenset, deque, *_VIEWS)
 _OPAQUE = (type, ModuleType, FunctionType, Scope)  # their attributes lead to the whole program
 _STATUS_NAMES = ("status_code", "status", "code")
 
