@@ -141,7 +141,8 @@ func withoutRepeatedFaults(running, operations []Diagnosis) (kept []Diagnosis) {
 		isRepeat := func(o Diagnosis) bool {
 			return o.Verdict == Fault && d.Check == "ledger" && strings.HasSuffix(says, o.Says)
 		}
-		if d.Says = says; !slices.ContainsFunc(operations, isRepeat) {
+		d.Says = says
+		if !slices.ContainsFunc(operations, isRepeat) {
 			kept = append(kept, d)
 		}
 	}

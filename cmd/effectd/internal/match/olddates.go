@@ -107,7 +107,8 @@ func (s *Statement) joinDateParts(row *Row) (year int, _ string) {
 		if i < 0 || row.cells[i] == "" {
 			break
 		}
-		if parts = append(parts, row.cells[i]); len(parts) == 1 {
+		parts = append(parts, row.cells[i])
+		if len(parts) == 1 {
 			year = i
 		}
 	}

@@ -39,7 +39,7 @@ func (r *Result) checkOwner(e *Entry, row *Row, others []*Entry) (Class, string)
 		return Ambiguous, "the row also fits an effect of the operation " + string(e.rival)
 	case slices.ContainsFunc(others, e.isAttemptWithOtherKey):
 		return Ambiguous, "the step was sent with several idempotency keys, so the row may be an earlier attempt; use --by key, " +
-			"or ask the service and run effectd settle " + string(e.ID)
+			"or ask the service, and settle the effect " + string(e.ID) + " with its answer"
 	case wasSentInGap(others):
 		return Ambiguous, "the row may be the payment that was recorded with --already-sent"
 	case e.restoredAt != 0 && row.date.earliest <= e.restoredAt:

@@ -502,8 +502,8 @@ guard relays a batch with a call:
 guard allows a tool in --ask:
   guarantee: A tool that guard must ask about is never allowed
   file: cmd/effectd/internal/guard/choices.go
-  old: " && !g.isListed(g.Ask, tool)"
-  new: ""
+  old: "return asksFor(pattern, g.Name, tool)"
+  new: "return false"
   test: cmd/effectd/internal/guard.TestAskOverridesOtherChoices
 
 guard takes any 403 as proof:
