@@ -89,7 +89,7 @@ func TestAttemptsThatWereAllDeclinedAgree(t *testing.T) {
 
 func TestUnknownRepaymentNamesARemedyWithoutKeys(t *testing.T) {
 	got := describeLast(attempts("declined unknown"), datedRows("Declined@03-17 Booked@03-17"), Options{}, Layout{})
-	if want := "effectd settle unknown:INV-1b"; !strings.Contains(got, want) {
+	if want := "settle the effect unknown:INV-1b"; !strings.Contains(got, want) {
 		t.Errorf("finding = %q, want %q in it", got, want)
 	}
 }
