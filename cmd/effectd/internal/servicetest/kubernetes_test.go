@@ -60,7 +60,7 @@ func TestPodDeletionAgainstKubernetes(t *testing.T) {
 	n := startNode(t,
 		map[string]string{"KUBE_TOKEN": kubeToken, "KUBE_CA": certificates.ca.certPEM,
 			"KUBE_CERT": certificates.client.certPEM, "KUBE_KEY": certificates.client.keyPEM},
-		editContract(t, disableAutoReconcile(contract), server, relay.url, "settling_window: 5m", "settling_window: 0s"),
+		editContract(t, disableAutoReconcile(contract), server, relay.url, "settling_window: 5m", "settling_window: 1ms"),
 		editContract(t, contract, server, cluster.base, "name: kubernetes-delete", "name: by-certificate", "    "+header, "", "  "+header, "",
 			"  tls: {ca: KUBE_CA}", "  tls: {ca: KUBE_CA, cert: KUBE_CERT, key: KUBE_KEY}", "[KUBE_TOKEN,", "[KUBE_CERT, KUBE_KEY,"))
 
@@ -164,7 +164,7 @@ func TestPodDeletionErrorsAgainstKubernetes(t *testing.T) {
 	}
 
 	contract := editContract(t, disableAutoReconcile(readSingleAttemptContract(t, "kubernetes-delete")),
-		"https://kubernetes.default.svc", cluster.base, "settling_window: 5m", "settling_window: 0s")
+		"https://kubernetes.default.svc", cluster.base, "settling_window: 5m", "settling_window: 1ms")
 	withToken := func(name, secret string) string {
 		return editContract(t, contract, "name: kubernetes-delete", "name: "+name, "KUBE_TOKEN", secret)
 	}
