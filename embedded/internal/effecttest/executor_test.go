@@ -279,10 +279,10 @@ func TestOldServerConfigDeniesOnlyAuthorityRequests(t *testing.T) {
 	r := newExecutorFixture(t)
 	r.Stop()
 	subject := `"effects\.exec\.[a-z*]+\.\*\.authority"`
-	service, listed := regexp.MustCompile(`(?m)^.*service: .*`+subject+`.*$`), regexp.MustCompile(`, `+subject+`|`+subject+`, `)
+	listed := regexp.MustCompile(`, ` + subject + `|` + subject + `, `)
 	r.SwitchToExternalServer(func(config string) string {
-		before := listed.ReplaceAllString(service.ReplaceAllString(config, ""), "")
-		if len(service.FindAllString(config, -1)) != 2 || strings.Contains(before, "authority") {
+		before := listed.ReplaceAllString(config, "")
+		if before == config || strings.Contains(before, "authority") {
 			t.Fatalf("the edit did not produce the old configuration:\n%s", before)
 		}
 		return before

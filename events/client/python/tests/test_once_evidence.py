@@ -155,7 +155,11 @@ def test_response_in_nested_instances(plain: Any, url: str, send: Send) -> None:
     check_returned(plain, lambda: (send("POST", f"{url}200"), nest(earlier)), 200)
 
 
-@pytest.mark.parametrize("send", [None, with_http_client, *CLIENTS.values()])
+# Before Python 3.12, the sends of httpx are invisible.
+OBSERVED = CLIENTS.values() if sys.version_info >= (3, 12) else [with_urllib]
+
+
+@pytest.mark.parametrize("send", [None, with_http_client, *OBSERVED])
 @pytest.mark.parametrize(
     ("awaited", "background", "want"),
     [
@@ -172,8 +176,6 @@ def test_response_in_nested_instances(plain: Any, url: str, send: Send) -> None:
 def test_unanswered_write(
     plain: Any, url: str, send: Send | None, awaited: str, background: str, want: str
 ) -> None:
-    if send in (WARM.request, with_async_httpx) and sys.version_info < (3, 12):
-        pytest.skip("the sends of httpx are invisible")
     with contextlib.ExitStack() as stack:
         pool = stack.enter_context(ThreadPoolExecutor())
         silent = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
