@@ -149,6 +149,7 @@ func TestFailureCountsAtOnceOnlyIfItIdentifiesARecord(t *testing.T) {
 		"no item with the key":        {"!response.json.items.exists(c, c.key == idempotency_key)", []string{stranger}, false},
 		"no payment with the key":     {"!response.json.items.exists(c, c.key == idempotency_key && c.status == 'paid')", []string{ours}, false},
 		"a filter without a result":   {"size(response.json.items.filter(c, c.key == effect_id)) == 0", []string{stranger}, false},
+		"only other keys":             {"response.json.items.all(c, c.key != idempotency_key)", []string{stranger}, false},
 		"anybody's item":              {"response.json.items[0].status == 'failed'", []string{stranger}, false},
 		"a flag":                      {"!response.json.more", []string{ours}, false},
 	} {
