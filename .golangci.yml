@@ -35,7 +35,7 @@ linters:
         # The event types and the decision rules perform no I/O.
         pure:
           list-mode: lax
-          files: ["**/events/*.go", "**/events/wire/*.go", "**/events/schema/*.go", "**/events/duration/*.go", "**/events/hint/*.go", "**/aggregate/*.go", "**/aggregate/operation/*.go", "**/aggregate/policy/*.go", "**/aggregate/audit/*.go", "**/aggregate/replay/*.go", "**/aggregate/words/*.go", "**/aggregate/sheet/*.go", "**/aggregate/spelling/*.go", "!$test"]
+          files: ["**/events/*.go", "**/events/wire/*.go", "**/events/schema/*.go", "**/events/base/duration/*.go", "**/events/base/hint/*.go", "**/aggregate/*.go", "**/aggregate/operation/*.go", "**/aggregate/policy/*.go", "**/aggregate/audit/*.go", "**/aggregate/replay/*.go", "**/aggregate/words/*.go", "**/aggregate/sheet/*.go", "**/aggregate/spelling/*.go", "!$test"]
           deny:
             - {pkg: "context", desc: "this package must be deterministic and free of I/O"}
             - {pkg: "net$", desc: "this package must be deterministic and free of I/O"}

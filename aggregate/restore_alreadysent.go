@@ -8,8 +8,8 @@ import (
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/workers"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/effectd/effectd/events/workers"
 )
 
 // This file records and looks up the keys that were already sent, and lists the keys that the log

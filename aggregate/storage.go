@@ -11,8 +11,8 @@ import (
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/workers"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/effectd/effectd/events/workers"
 )
 
 // # Storage and capacity

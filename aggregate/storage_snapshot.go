@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/workers"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/effectd/effectd/events/workers"
 )
 
 // This file evicts records to a [Snapshot], reads them back, and restores a state from one.

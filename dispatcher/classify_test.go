@@ -20,7 +20,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/dispatcher/httpcall"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // A bodyShape is a kind of response, with a rule that finds a failed item in it.

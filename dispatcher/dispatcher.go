@@ -19,9 +19,9 @@ import (
 	"github.com/effectd/effectd/dispatcher/internal/scheduler"
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/wait"
+	"github.com/effectd/effectd/events/base/workers"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/wait"
-	"github.com/effectd/effectd/events/workers"
 )
 
 // Config configures a [Dispatcher]. Optional fields that are left zero use their defaults.

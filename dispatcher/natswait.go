@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/dispatcher/natscall"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 

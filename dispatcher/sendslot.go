@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/effectd/effectd/dispatcher/internal/scheduler"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -3,7 +3,7 @@ package dispatcher
 import (
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func TestMain(m *testing.M) {

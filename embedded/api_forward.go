@@ -11,8 +11,8 @@ import (
 
 	"github.com/effectd/effectd/embedded/internal/httpapi"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tracecontext"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/tracecontext"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/embedded/internal/httpapi"
-	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/web"
 	"github.com/effectd/effectd/embedded/internal/webhook"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/wire"
 )
 

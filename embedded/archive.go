@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/archiver"
-	"github.com/effectd/effectd/embedded/internal/offline"
+	"github.com/effectd/effectd/embedded/offline"
 )
 
 func (n *Node) newArchiver() *archiver.Archiver {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/safeguard"
-	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/site"
 )
 
 // startBackup starts to maintain the backup that the node's settings name.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/nodefile"
 )
 

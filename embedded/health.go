@@ -9,10 +9,10 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded/internal/monitor"
-	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/wait"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )

@@ -17,10 +17,10 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/embedded/internal/keyring"
 	"github.com/effectd/effectd/embedded/internal/monitor"
-	"github.com/effectd/effectd/embedded/internal/site"
-	"github.com/effectd/effectd/embedded/internal/trust"
+	"github.com/effectd/effectd/embedded/site"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 

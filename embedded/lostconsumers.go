@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/notify"
 	"github.com/effectd/effectd/embedded/internal/provision"
 	"github.com/effectd/effectd/embedded/natsserver"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded/internal/monitor"
-	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/eventlog"
 )
 

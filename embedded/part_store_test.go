@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/rehearsal"
-	"github.com/effectd/effectd/embedded/internal/trust"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/projector/anchor"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/wait"
 )
 
 // ReplicaRepairHint returns the hint that is shown when a server's replica of the log is damaged.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded/internal/monitor"
-	"github.com/effectd/effectd/embedded/internal/site"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/embedded/site"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 const (

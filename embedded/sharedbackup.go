@@ -8,9 +8,9 @@ import (
 
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/internal/monitor"
-	"github.com/effectd/effectd/embedded/internal/trust"
+	"github.com/effectd/effectd/embedded/trust"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/objectstore"
-	"github.com/effectd/effectd/events/wait"
 )
 
 // sharedBackupInterval is how often a node without a backup asks what has become of the ledger's.

@@ -7,8 +7,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/testhook"
+	"github.com/effectd/effectd/embedded/site"
 )
 
 func init() {

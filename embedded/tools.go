@@ -5,9 +5,9 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/internal/offline"
-	"github.com/effectd/effectd/embedded/internal/site"
-	"github.com/effectd/effectd/embedded/internal/trust"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/site"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/effectd/effectd/embedded/internal/offline"
 	"github.com/effectd/effectd/embedded/internal/sentkeys"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/natsconn"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/embedded/internal/offline"
+	"github.com/effectd/effectd/embedded/offline"
 )
 
 func TestRepeatedTypesHaveEveryField(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
-	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tracecontext"
+	"github.com/effectd/effectd/events/base/tracecontext"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"os"
 
-	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/web"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/embedded/site"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 // awaitDirectory blocks while a command has requested the data directory. Meanwhile it answers

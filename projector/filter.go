@@ -11,7 +11,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/timezone"
+	"github.com/effectd/effectd/events/base/timezone"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -3,7 +3,7 @@ package audit_test
 import (
 	"runtime/debug"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func init() {

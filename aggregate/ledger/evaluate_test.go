@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func TestCostlyEvaluationsAreThrottled(t *testing.T) {

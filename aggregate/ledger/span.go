@@ -9,7 +9,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tracecontext"
+	"github.com/effectd/effectd/events/base/tracecontext"
 )
 
 // Span attribute keys. No attribute contains a payload value, a resource or a secret.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/events/timezone"
+	"github.com/effectd/effectd/events/base/timezone"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/workers"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/effectd/effectd/events/workers"
 )
 
 // Run decides and appends commands until ctx is canceled. It then fails the queued commands and

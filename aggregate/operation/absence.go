@@ -7,7 +7,7 @@ import (
 	"cel.dev/cel-go/common/types"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/base/duration"
 )
 
 // This file warns about query rules that report a failure because the service has no record of an action.

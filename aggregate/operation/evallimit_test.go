@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // contractWithRules returns a contract that has the same two rules for every source. The second

@@ -3,7 +3,7 @@ package operation
 import (
 	"time"
 
-	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/base/duration"
 )
 
 // StatedWait returns how long the file says that an effect may wait to be sent. It is zero unless the

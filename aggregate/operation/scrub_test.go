@@ -14,7 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func newRuneEscaper(f func(r rune) string) func(string) string {

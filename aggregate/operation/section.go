@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/base/duration"
 )
 
 // A section is a YAML mapping in an operation file that has been checked for unknown keys.

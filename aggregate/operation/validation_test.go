@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func contractWithInputSchema(schema string) string {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/base/duration"
 )
 
 // warn records a warning about a setting that is valid but probably does not do what the author

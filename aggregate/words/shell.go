@@ -3,7 +3,7 @@ package words
 import (
 	"strings"
 
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // ShellWord is [hint.Quote].

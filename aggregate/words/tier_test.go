@@ -1,5 +1,5 @@
 package words
 
-import "github.com/effectd/effectd/events/tiertest"
+import "github.com/effectd/effectd/events/testkit/tiertest"
 
 func init() { tiertest.Rapid(100) }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/base/duration"
 )
 
 // ParseWindow reads the window of a limit, which is a calendar period or a duration. A duration such

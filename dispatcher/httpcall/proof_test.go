@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/dispatcher/prooftest"
-	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit/porttest"
 )
 
 // documentedOutcome returns the text that docs/reference/adapters.md uses for a result.

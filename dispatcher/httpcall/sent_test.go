@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit/porttest"
 )
 
 // The server receives exactly the expected bytes and nothing else (invariants H1 and H6).

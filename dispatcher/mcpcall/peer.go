@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/dispatcher/httpcall"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 const (

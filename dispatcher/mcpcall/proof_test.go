@@ -13,7 +13,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/dispatcher/prooftest"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 // newHTTPTestCase returns a test that calls a tool on an HTTP server. The `reply` callback writes

@@ -12,7 +12,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tracecontext"
+	"github.com/effectd/effectd/events/base/tracecontext"
 )
 
 // statelessVersion is the protocol version that has no `initialize` handshake.

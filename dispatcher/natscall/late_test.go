@@ -11,7 +11,7 @@ import (
 
 	"github.com/effectd/effectd/dispatcher/prooftest"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // Invariant N9. TestMain checks that the listener's connection is closed afterward.

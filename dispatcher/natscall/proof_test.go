@@ -16,7 +16,7 @@ import (
 
 	"github.com/effectd/effectd/dispatcher/prooftest"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit/porttest"
 )
 
 // documentedOutcome returns the text that docs/reference/adapters.md uses for a result.

@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 // ResetOnClose makes any close of c discard its unacknowledged bytes, and reset the connection.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/testkit"
+	"github.com/effectd/effectd/events/testkit/porttest"
 	"github.com/effectd/effectd/events/wire"
 )
 

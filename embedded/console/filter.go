@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/duration"
-	"github.com/effectd/effectd/events/timezone"
+	"github.com/effectd/effectd/events/base/duration"
+	"github.com/effectd/effectd/events/base/timezone"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/console"
 	"github.com/effectd/effectd/events/nodefile"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 const (

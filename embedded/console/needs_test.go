@@ -11,7 +11,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit/porttest"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/chromedp/chromedp"
 	"golang.org/x/net/dns/dnsmessage"
 
-	"github.com/effectd/effectd/embedded/certtest"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/certtest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // Remote clients can connect to the console over TLS, using the node's certificate, and can approve

@@ -16,8 +16,8 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/rehearsal"
-	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/testkit/certtest"
 )
 
 // publicName is the console's public host name. It resolves only within these tests.

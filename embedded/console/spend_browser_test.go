@@ -12,8 +12,8 @@ import (
 	cdpbrowser "github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/chromedp"
 
-	"github.com/effectd/effectd/events/tiertest"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // A finance user exports last month's spending for a task. If EFFECTD_SPEND_PICTURES specifies a

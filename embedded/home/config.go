@@ -11,7 +11,7 @@ import (
 	"unicode"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/base/duration"
 	"github.com/effectd/effectd/events/objectstore"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/events/checkpoint"
 )
 

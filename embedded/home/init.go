@@ -15,7 +15,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 )
 
 // InitOptions configures a new ledger.

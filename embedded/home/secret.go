@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/events/objectstore"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/objectstore"
 )

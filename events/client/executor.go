@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tracecontext"
+	"github.com/effectd/effectd/events/base/tracecontext"
 	"github.com/effectd/effectd/events/wire"
 )
 

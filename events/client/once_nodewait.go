@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/base/duration"
 )
 
 // This file implements $EFFECTD_NODE_WAIT, which applies only while no claim can have been made.

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/testkit"
+	"github.com/effectd/effectd/events/testkit/porttest"
 )
 
 // startDamagedServer writes a log, damages its files while the server is down, and restarts the

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 // An appendNotifier forwards locally appended entries to Tail calls in the same process.

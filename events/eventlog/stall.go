@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 // stallTimeout is how long a consumer may take to deliver an entry that is known to exist.

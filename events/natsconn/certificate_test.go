@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/effectd/effectd/embedded/certtest"
+	"github.com/effectd/effectd/events/testkit/certtest"
 )
 
 func TestClientCertificateIsRenewedOnceItsKeyMatches(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // Effectd returns the path of the effectd binary, which it builds on first use. The package's

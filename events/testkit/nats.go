@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit/porttest"
 )
 
 // startTimeout only ends a test that hangs.

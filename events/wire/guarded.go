@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // These are the operations of `effectd guard`. Only an executor who is given one of them by name may

@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/base/duration"
 )
 
 // AnyApprover is the value of a limit's `approvers` with which an amendment removes the group.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // slowPolls is a number of idle polls at which the delay has reached maxPollInterval.

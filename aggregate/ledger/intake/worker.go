@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/ledger/internal/malformed"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // newVulnerabilityDatabase returns the setting for a local database, in which one function of the

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 var errSending = errors.New("the kernel can still deliver data from a closed socket that may be the program's")

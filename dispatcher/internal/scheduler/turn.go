@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 // A turn is the place of a query or resubmission in its operation's queue. It uses the operation's

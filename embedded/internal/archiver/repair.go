@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/effectd/effectd/embedded/internal/offline"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded/internal/monitor"
-	"github.com/effectd/effectd/embedded/internal/offline"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/objectstore"
-	"github.com/effectd/effectd/events/wait"
 )
 
 const (

@@ -12,10 +12,10 @@ import (
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/monitor"
-	"github.com/effectd/effectd/embedded/internal/s3test"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/checkpoint"
+	"github.com/effectd/effectd/events/testkit/s3test"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded/internal/leadership"
-	"github.com/effectd/effectd/embedded/internal/offline"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/aggregate/words"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/projector"
 )

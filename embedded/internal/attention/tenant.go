@@ -6,7 +6,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // SelectTenant returns a command for the ledger's owner, whose commands otherwise act on the default tenant.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 )
 
 // Names of the files in a backup directory.

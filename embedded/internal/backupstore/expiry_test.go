@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/embedded/internal/s3test"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit/s3test"
 )
 
 // An expiringModel is a source whose payloads have expired up to a time.

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded/internal/queuediff"
-	"github.com/effectd/effectd/embedded/internal/s3test"
 	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/testkit/s3test"
 )
 
 const requestBytes = 300

@@ -13,10 +13,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/effectd/effectd/embedded/internal/s3test"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/s3test"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // seal adds payloads without entries.

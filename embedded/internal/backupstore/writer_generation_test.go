@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/embedded/internal/s3test"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit/s3test"
 )
 
 // newRestoredLedger returns a backup with an object for each entry, and its log after a gap.

@@ -18,11 +18,11 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded/internal/queuediff"
-	"github.com/effectd/effectd/embedded/internal/s3test"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/s3test"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 const (

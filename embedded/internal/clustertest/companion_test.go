@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/testnode"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/embedded/site"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // Behind a load balancer, the connection that serves the API can be on another server than the

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded/internal/testnode"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func TestDeadServerIsReported(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded/internal/testnode"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // A NATS server that has lost its quorum still responds to requests, but the log cannot accept

@@ -18,10 +18,10 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/tiertest"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/internal/rulesync"
+	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/effectd/effectd/embedded/internal/queueload"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/queueload"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded/internal/testnode"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // startNtfy starts a real server, and returns the URL of a topic and a function that reads its messages.

@@ -13,11 +13,11 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/testkit/certtest"
 	"github.com/effectd/effectd/events/wire"
 )
 

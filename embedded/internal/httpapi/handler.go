@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tracecontext"
+	"github.com/effectd/effectd/events/base/tracecontext"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )

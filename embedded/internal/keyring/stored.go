@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 )
 
 func storedFile(h *home.Home) string { return filepath.Join(h.Dir(), "keyring-keys") }

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // maxBlockedTime is the longest that a leader that cannot append may keep a standby waiting.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // beginStop stops p in the background, after work that takes the given time.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/rehearsal"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 

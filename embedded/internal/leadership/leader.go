@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 // sweepInterval is how often the leader checks for expirations and records them in the log.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/events/testkit/certtest"
 )
 
 func TestEveryCertificateOfChainHasDate(t *testing.T) {

@@ -3,7 +3,7 @@ package monitor
 import (
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // The commands that several findings suggest.

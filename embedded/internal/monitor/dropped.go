@@ -3,7 +3,7 @@ package monitor
 import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // A DroppedCount holds the totals of the dropped steps, by tenant.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // The kinds of a [Store].

@@ -17,8 +17,8 @@ import (
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/atomicfile"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/atomicfile"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 // repeatInterval is the time between reminders about an ongoing condition (invariant N2).

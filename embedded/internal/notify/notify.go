@@ -18,7 +18,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/provision"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // While the archive's disk is full, no entries are purged from the log, and the ledger keeps

@@ -13,12 +13,12 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/internal/s3test"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/checkpoint"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/s3test"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // setObjects makes a bucket contain exactly the given objects.

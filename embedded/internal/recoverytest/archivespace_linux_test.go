@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/testnode"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/embedded/site"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/internal/s3test"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/events/testkit/s3test"
 )
 
 // A backup that version 0.4.0 wrote to object storage restores with the root key alone.

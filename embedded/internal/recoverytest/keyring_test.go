@@ -13,11 +13,11 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/keyring"
-	"github.com/effectd/effectd/embedded/internal/s3test"
 	"github.com/effectd/effectd/embedded/internal/testhook"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/s3test"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 var testRootKeys = home.RootKeys{Current: "a root key that has more than 32 characters"}

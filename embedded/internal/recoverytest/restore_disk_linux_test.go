@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/testnode"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/embedded/site"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func TestRestoreOntoAFullDiskCanBeRepeated(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
-	"github.com/effectd/effectd/embedded/internal/s3test"
-	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/site"
+	"github.com/effectd/effectd/events/testkit/s3test"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // sizeLimitsYAML returns a configuration that sets every size limit to the given value.

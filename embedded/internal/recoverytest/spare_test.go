@@ -17,11 +17,11 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/internal/s3test"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/testkit/s3test"
 	"github.com/effectd/effectd/projector"
 	"github.com/effectd/effectd/projector/tree"
 )

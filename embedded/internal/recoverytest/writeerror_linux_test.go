@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/effectd/effectd/embedded/internal/testnode"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // A limit on the size of files fails the store's writes, but not the node's small test write. The node

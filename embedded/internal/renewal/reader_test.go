@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // newReader returns a reader of the secrets TOKEN, which is renewed, and FIXED, which is not. Both

@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded/internal/marks"
-	"github.com/effectd/effectd/embedded/internal/site"
-	"github.com/effectd/effectd/embedded/internal/trust"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/embedded/site"
+	"github.com/effectd/effectd/embedded/trust"
+	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/projector/anchor"
 )

@@ -12,8 +12,8 @@ import (
 
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/monitor"
-	"github.com/effectd/effectd/embedded/internal/site"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/embedded/site"
+	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
 )

@@ -15,9 +15,9 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded/internal/backupstore"
-	"github.com/effectd/effectd/embedded/internal/site"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/archive"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 )
 
 // prunedFile is an empty file in a backup directory. It was last modified at the last pruning.

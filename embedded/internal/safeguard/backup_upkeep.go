@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded/internal/monitor"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 // Upkeep is the work on what a backup already has: checking, repairing, merging and pruning. It runs

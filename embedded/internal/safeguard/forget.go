@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/marks"
-	"github.com/effectd/effectd/embedded/internal/trust"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 )
 

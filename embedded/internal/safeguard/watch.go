@@ -7,10 +7,10 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/marks"
-	"github.com/effectd/effectd/embedded/internal/site"
-	"github.com/effectd/effectd/embedded/internal/trust"
+	"github.com/effectd/effectd/embedded/site"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 

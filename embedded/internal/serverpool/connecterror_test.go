@@ -11,9 +11,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/testkit"
+	"github.com/effectd/effectd/events/testkit/certtest"
 )
 
 func TestConnectErrorIsThatOfTheLastAttempt(t *testing.T) {

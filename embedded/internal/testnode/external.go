@@ -18,8 +18,8 @@ import (
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/testkit"
+	"github.com/effectd/effectd/events/testkit/porttest"
 )
 
 // An ExternalServer is a standalone NATS server that uses the configuration that effectd generates.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/internal/site"
 	"github.com/effectd/effectd/embedded/internal/testhook"
+	"github.com/effectd/effectd/embedded/site"
 )
 
 // OnStep registers f to be called after each step of archiving, migration or creation. If f returns an error,

@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/holdreason"
-	nodesite "github.com/effectd/effectd/embedded/internal/site"
+	nodesite "github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/reconciler"
 )

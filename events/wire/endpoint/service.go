@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/workers"
 	"github.com/effectd/effectd/events/internal/jsreply"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/effectd/effectd/events/workers"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/micro"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/guard"
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/local"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // describeUnmatchedAsks returns the consequence and the remedy of each value of --ask that matches no recorded tool.

@@ -7,21 +7,21 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/mcpserver"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
-	"github.com/effectd/effectd/events/client/mcp"
 )
 
 // MCPCmd runs an MCP server that exposes one task's operations to an agent as tools.
 type MCPCmd struct {
 	cli.Target
-	Task    string      `required:"" short:"t" placeholder:"ID" help:"Task to charge the agent's effects to."`
-	RunID   string      `name:"run-id" placeholder:"ID" help:"Run that the effects belong to. If several agents share a task, give each agent its own run. The default is mcp-USER-TASK, which shares its steps with the default runs of the user's other tasks."`
-	Profile mcp.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Which operations to expose. \"strict\" exposes an operation only if it is read_only, or has all of these: a finite cost, outcome rules, an idempotency key that the service enforces, and a reconcile query. \"ordinary\" exposes every operation (default: ${default})."`
-	Server  string      `placeholder:"NAME" help:"Expose only the tools of this wrapped MCP server, with their own names, arguments and results. This implies --profile ordinary, and adds -NAME to the default run."`
-	Entry   string      `placeholder:"ID" help:"With --start: refuse to start unless effectd wrap has recorded this entry in the data directory."`
-	Start   bool        `help:"Start the data directory's node in the background whenever the agent needs it and none is running. With --api-token-file, connect to that node's HTTP API."`
+	Task    string            `required:"" short:"t" placeholder:"ID" help:"Task to charge the agent's effects to."`
+	RunID   string            `name:"run-id" placeholder:"ID" help:"Run that the effects belong to. If several agents share a task, give each agent its own run. The default is mcp-USER-TASK, which shares its steps with the default runs of the user's other tasks."`
+	Profile mcpserver.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Which operations to expose. \"strict\" exposes an operation only if it is read_only, or has all of these: a finite cost, outcome rules, an idempotency key that the service enforces, and a reconcile query. \"ordinary\" exposes every operation (default: ${default})."`
+	Server  string            `placeholder:"NAME" help:"Expose only the tools of this wrapped MCP server, with their own names, arguments and results. This implies --profile ordinary, and adds -NAME to the default run."`
+	Entry   string            `placeholder:"ID" help:"With --start: refuse to start unless effectd wrap has recorded this entry in the data directory."`
+	Start   bool              `help:"Start the data directory's node in the background whenever the agent needs it and none is running. With --api-token-file, connect to that node's HTTP API."`
 	httpFlags
 	Verbose bool `short:"v" help:"Enable debug logging."`
 }
@@ -55,11 +55,11 @@ func (c *MCPCmd) Run(e *cli.Env) error {
 	}
 	run, prefix := events.RunID(c.RunID), ""
 	if run == "" && c.Server != "" {
-		run = mcp.WrappedRunOf(who.Principal, events.TaskID(c.Task), c.Server)
+		run = mcpserver.WrappedRunOf(who.Principal, events.TaskID(c.Task), c.Server)
 	} else if run == "" {
-		run, prefix = mcp.RunOf(who.Principal, events.TaskID(c.Task)), mcp.RunPrefixOf(who.Principal)
+		run, prefix = mcpserver.RunOf(who.Principal, events.TaskID(c.Task)), mcpserver.RunPrefixOf(who.Principal)
 	}
-	server, err := mcp.New(mcp.Config{Client: ledger, Task: events.TaskID(c.Task), Run: run, RunPrefix: prefix, Profile: c.Profile, Wrapped: c.Server,
+	server, err := mcpserver.New(mcpserver.Config{Client: ledger, Task: events.TaskID(c.Task), Run: run, RunPrefix: prefix, Profile: c.Profile, Wrapped: c.Server,
 		Version: embedded.Version, Logger: slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: level}))})
 	if err != nil {
 		return clierr.Usage(err.Error(), "effectd mcp --help")
@@ -73,7 +73,7 @@ func (c *MCPCmd) Run(e *cli.Env) error {
 	if c.HTTP != "" {
 		return c.serve(e, server, who)
 	}
-	return server.Serve(e.Ctx, mcp.Stdio(e.In, e.Out))
+	return server.Serve(e.Ctx, mcpserver.Stdio(e.In, e.Out))
 }
 
 // printMCPReady prints the address of the MCP server.

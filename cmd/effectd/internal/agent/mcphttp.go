@@ -19,8 +19,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/mcpserver"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/events/client/mcp"
 )
 
 // httpFlags configure the MCP server's HTTP transport.
@@ -51,7 +51,7 @@ func (f *httpFlags) check() error {
 }
 
 // serve runs the MCP server over HTTP until the command is canceled.
-func (c *MCPCmd) serve(e *cli.Env, server *mcp.Server, who connect.Identity) error {
+func (c *MCPCmd) serve(e *cli.Env, server *mcpserver.Server, who connect.Identity) error {
 	host, _, _ := net.SplitHostPort(c.HTTP)
 	hosts, scheme, name := []string{"localhost", "127.0.0.1", "::1", strings.ToLower(host)}, "http", host
 	var secure *tls.Config
@@ -91,7 +91,7 @@ func (c *MCPCmd) serve(e *cli.Env, server *mcp.Server, who connect.Identity) err
 		listener = tls.NewListener(listener, secure)
 	}
 	_, port, _ := net.SplitHostPort(listener.Addr().String())
-	printMCPReady(e, scheme+"://"+net.JoinHostPort(name, port)+mcp.Path)
+	printMCPReady(e, scheme+"://"+net.JoinHostPort(name, port)+mcpserver.Path)
 	return serveHTTP(e.Ctx, listener, server, server.HTTP(token, hosts...))
 }
 
@@ -124,7 +124,7 @@ func (c *MCPCmd) loadCertificate(who connect.Identity) (*home.Certificate, error
 
 // serveHTTP serves requests until ctx is canceled, and then gives in-flight requests a grace period
 // to finish.
-func serveHTTP(ctx context.Context, l net.Listener, server *mcp.Server, routes http.Handler) error {
+func serveHTTP(ctx context.Context, l net.Listener, server *mcpserver.Server, routes http.Handler) error {
 	web := &http.Server{Handler: routes, ReadHeaderTimeout: 10 * time.Second, ErrorLog: log.New(probeFilter{}, "", 0)}
 	all, ctx := errgroup.WithContext(ctx)
 	all.Go(func() error {
@@ -135,7 +135,7 @@ func serveHTTP(ctx context.Context, l net.Listener, server *mcp.Server, routes h
 	})
 	all.Go(func() error {
 		server.Follow(ctx)
-		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), mcp.AnswerWithin)
+		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), mcpserver.AnswerWithin)
 		defer cancel()
 		if web.Shutdown(last) != nil { // clients may keep streams open indefinitely
 			return web.Close()

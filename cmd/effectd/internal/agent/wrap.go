@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // stateDirFlag holds the --data flag of the commands whose ledger is in the user's state directory.

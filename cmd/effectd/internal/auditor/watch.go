@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/duration"
 	"github.com/effectd/effectd/events/client"
-	"github.com/effectd/effectd/events/duration"
 	"github.com/effectd/effectd/events/eventlog"
 )
 

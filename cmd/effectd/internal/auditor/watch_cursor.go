@@ -14,7 +14,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/events/eventlog"
 )
 

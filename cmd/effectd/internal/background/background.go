@@ -31,8 +31,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/nodefile"
-	"github.com/effectd/effectd/events/wait"
 )
 
 const (

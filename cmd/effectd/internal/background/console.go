@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/effectd/effectd/events/atomicfile"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/atomicfile"
+	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/nodefile"
 )
 

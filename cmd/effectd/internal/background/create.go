@@ -11,7 +11,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 )
 
 // Create creates a ledger for an agent's tools. A child process does the work, so that a long-lived

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -3,7 +3,7 @@ package cli
 import (
 	"slices"
 
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -3,7 +3,7 @@ package cli
 import (
 	"testing"
 
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 func TestValueWithADashIsJoinedToItsFlag(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // tenantCommands give a total of one tenant, or can find nothing in it. So do the commands that read rows with --from.

@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/duration"
-	"github.com/effectd/effectd/events/timezone"
+	"github.com/effectd/effectd/events/base/duration"
+	"github.com/effectd/effectd/events/base/timezone"
 )
 
 // This file parses the values of flags that accept a time or a duration.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // FormatTypedFlags returns the flags in args that select the ledger and the user, if the command accepts

@@ -21,7 +21,7 @@ import (
 
 	"github.com/tailscale/hujson"
 
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 )
 
 // A File is a client's configuration file.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 const readmeCommand = "effectd guard --all --allow '*' --trust-hints --write"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // These hints are shared by several commands.

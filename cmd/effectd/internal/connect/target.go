@@ -17,9 +17,9 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/natsconn"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/base/duration"
 )
 
 // DeadlineWarnings returns a warning for each `expires` or `timeout` that the ledger's settings cut short,

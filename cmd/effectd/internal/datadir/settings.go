@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/base/duration"
 )
 
 // retentionPattern matches a setting for how long data is kept. The parsed settings cannot be used,

@@ -14,9 +14,9 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/cmd/effectd/internal/mcpserver"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/client/mcp"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -92,8 +92,8 @@ func (c *lossyConnection) Read(ctx context.Context) (jsonrpc.Message, error) {
 }
 
 // pay makes the agent call the "charge" tool.
-func (s *demoState) pay(step, account, invoice string, cents int64) (mcp.Result, error) {
-	var out mcp.Result
+func (s *demoState) pay(step, account, invoice string, cents int64) (mcpserver.Result, error) {
+	var out mcpserver.Result
 	r, err := s.agent.CallTool(s.ctx, &sdk.CallToolParams{Name: "charge",
 		Arguments: map[string]any{"step": step, "payload": map[string]any{"account": account, "invoice": invoice, "amount": cents}}})
 	if err != nil {

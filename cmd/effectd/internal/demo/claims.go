@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // A Claim is a statement that the demo makes about effectd's behavior, together with the result of

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 )
 
 // onlyRules is a .gitignore that lists what Git may see, so that it also hides the files of later releases.

@@ -7,7 +7,7 @@ import (
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // checkAuditors warns about auditors who can read payloads from the log even though the policy

@@ -18,8 +18,8 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/hint"
 )
 
 // importsCheck fails if users cannot reach the ledger through one of its servers.

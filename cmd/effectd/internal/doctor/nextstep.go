@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // A nextStep is the text of [Diagnosis.Do] in parts. Each is a string, a [hint.Command] or an

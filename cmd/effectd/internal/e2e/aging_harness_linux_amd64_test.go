@@ -25,8 +25,8 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/miniotest"
-	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/testkit"
+	"github.com/effectd/effectd/events/testkit/porttest"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -15,7 +15,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/certtest"
+	"github.com/effectd/effectd/events/testkit/certtest"
 	"github.com/effectd/effectd/events/wire"
 )
 

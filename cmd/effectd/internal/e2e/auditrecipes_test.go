@@ -18,9 +18,9 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/pgbouncertest"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/porttest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func readAuditRecipe(t *testing.T, language string, n int) string {

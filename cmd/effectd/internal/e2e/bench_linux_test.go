@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events/nodefile"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // Every mode measures `effectd serve` in another process, with the user's memory settings and an

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )

@@ -19,11 +19,11 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/chaos"
 	"github.com/effectd/effectd/cmd/effectd/internal/node"
-	"github.com/effectd/effectd/embedded/chaos"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // contractText returns the text of a bundled contract, as written by `effectd init`.

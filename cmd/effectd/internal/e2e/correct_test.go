@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // A declined payment is paid again, and a webhook then proves the first one. Every view shows the

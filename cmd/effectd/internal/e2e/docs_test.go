@@ -23,7 +23,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/root"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/duration"
+	"github.com/effectd/effectd/events/base/duration"
 	"github.com/effectd/effectd/events/schema"
 	"github.com/effectd/effectd/events/wire"
 )

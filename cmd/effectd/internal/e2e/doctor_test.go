@@ -11,7 +11,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // `doctor` warns about files in operations/ whose names do not end in .yaml or .yml, but it still

@@ -13,9 +13,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/porttest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // stepBlockPattern matches a code block in a numbered step.

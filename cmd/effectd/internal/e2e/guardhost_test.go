@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // newDesktopProject returns a project whose guards get only HOME and PATH, and a user who also has

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func TestGuardConfirmsOnlyAHarmlessSleep(t *testing.T) {

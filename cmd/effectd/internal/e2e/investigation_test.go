@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/events/porttest"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/porttest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -15,15 +15,15 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/bench"
+	"github.com/effectd/effectd/cmd/effectd/internal/chaos"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/demo"
 	"github.com/effectd/effectd/cmd/effectd/internal/lab"
-	"github.com/effectd/effectd/embedded/bench"
-	"github.com/effectd/effectd/embedded/chaos"
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // The growth benchmark reports results after every 10% of the effects, and then measures restart

@@ -15,13 +15,13 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/effectd/effectd/embedded/certtest"
+	"github.com/effectd/effectd/cmd/effectd/internal/mcpserver"
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
-	"github.com/effectd/effectd/events/client/mcp"
 	"github.com/effectd/effectd/events/nodefile"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/certtest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -87,7 +87,7 @@ func connectAgentOverTransport(t *testing.T, transport sdk.Transport) *testAgent
 
 // A toolResult is the result of a tool call.
 type toolResult struct {
-	mcp.Result
+	mcpserver.Result
 	text    string
 	isError bool
 	// wasResent means that an earlier call got no reply, and may have created the effect.
@@ -281,7 +281,7 @@ func TestAgentReceivesEveryKindOfToolResult(t *testing.T) {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		text, _ := json.Marshal(r.StructuredContent)
-		var b mcp.Budget
+		var b mcpserver.Budget
 		if err := json.Unmarshal(text, &b); err != nil || !b.Open || b.Budgets["usd_cents"].Available != 400 {
 			t.Errorf("%s, %v", text, err)
 		}
@@ -400,7 +400,7 @@ func TestSlowToolCallReturnsInTime(t *testing.T) {
 		}
 		// A stalled machine can make the call miss this deadline, so the elapsed time is checked
 		// only in the soak tier.
-		if took := time.Since(began); tiertest.Pick(false, false, true) && took > mcp.AnswerWithin {
+		if took := time.Since(began); tiertest.Pick(false, false, true) && took > mcpserver.AnswerWithin {
 			t.Errorf("the call returned after %s", took)
 		}
 		text = r.Content[0].(*sdk.TextContent).Text

@@ -17,14 +17,14 @@ import (
 	"github.com/go-json-experiment/json"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/mcpserver"
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/client/mcp"
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/certtest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // startMCPHTTPServer runs "effectd mcp --http" on a free port.
@@ -151,7 +151,7 @@ func TestAgentIsServedOverTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	here := func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(findLoopbackAlias(t), strings.TrimSuffix(port, mcp.Path)))
+		return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(findLoopbackAlias(t), strings.TrimSuffix(port, mcpserver.Path)))
 	}
 	way := bearerTransport{strings.TrimSpace(string(token)), &http.Transport{TLSClientConfig: trust, DialContext: here}}
 	a := connectAgentOverTransport(t, &sdk.StreamableClientTransport{Endpoint: url, HTTPClient: &http.Client{Transport: way}})

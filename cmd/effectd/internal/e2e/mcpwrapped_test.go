@@ -19,9 +19,9 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/importer"
+	"github.com/effectd/effectd/cmd/effectd/internal/mcpserver"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/client/mcp"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -109,7 +109,7 @@ unless { [Operation::"notes_read_note", Operation::"notes_budget", Operation::"n
 // A wrappedResult is the result of a wrapped tool, with effectd's data from `_meta`.
 type wrappedResult struct {
 	*sdk.CallToolResult
-	effect mcp.Result
+	effect mcpserver.Result
 	text   string
 }
 

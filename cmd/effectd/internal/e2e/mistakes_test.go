@@ -17,7 +17,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // This is a sample of the simulation of operators' mistakes in package embedded, with real processes

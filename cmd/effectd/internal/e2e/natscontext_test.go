@@ -16,11 +16,11 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/root"
-	"github.com/effectd/effectd/embedded/certtest"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/nodefile"
-	"github.com/effectd/effectd/events/porttest"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/certtest"
+	"github.com/effectd/effectd/events/testkit/porttest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 var contextCommandPattern = regexp.MustCompile(`(?m)^nats context add .*$`)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // announceVersion returns the URL of a proxy through which a NATS server has another version.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events/client"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 

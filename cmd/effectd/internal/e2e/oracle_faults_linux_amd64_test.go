@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // runUntil runs a command, and kills it when ctx is done.

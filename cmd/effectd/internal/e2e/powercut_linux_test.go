@@ -12,8 +12,8 @@ import (
 
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/atomicfile"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/base/atomicfile"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 

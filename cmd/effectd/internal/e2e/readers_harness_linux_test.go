@@ -13,8 +13,8 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nkeys"
 
-	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/testkit"
+	"github.com/effectd/effectd/events/testkit/porttest"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded/payments"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 const forbidCommits = "\n@id(\"stop\") forbid (principal, action == Action::\"commit\", resource);\n"

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/effects"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 

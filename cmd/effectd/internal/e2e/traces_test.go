@@ -25,10 +25,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/tracecontext"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
-	"github.com/effectd/effectd/events/tracecontext"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 

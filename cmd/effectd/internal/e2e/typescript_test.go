@@ -19,11 +19,11 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/porttest"
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/certtest"
+	"github.com/effectd/effectd/events/testkit/porttest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 

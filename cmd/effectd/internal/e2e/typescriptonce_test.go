@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // typeScriptTestEnv returns the environment for tests that start a binary from the PATH.

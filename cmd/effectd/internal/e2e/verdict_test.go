@@ -13,7 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events/nodefile"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 const noOverwriteSetting = "payload_overwrite: false\n" // since 0.9.0

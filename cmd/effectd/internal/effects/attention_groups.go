@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/client"
-	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 

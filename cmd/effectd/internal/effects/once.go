@@ -19,9 +19,9 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/once"
 	"github.com/effectd/effectd/cmd/effectd/internal/once/dial"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/duration"
+	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/client"
-	"github.com/effectd/effectd/events/duration"
-	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/wire"
 )
 

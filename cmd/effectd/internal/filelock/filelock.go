@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 const pollInterval = 10 * time.Millisecond

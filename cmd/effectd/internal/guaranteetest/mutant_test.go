@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // mutatedSections lists the sections in which every guarantee needs a mutant.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/upstream"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 // exitGrace limits each wait at the end of a session: for the server's responses, and for the ledger.

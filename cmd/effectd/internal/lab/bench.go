@@ -13,10 +13,10 @@ import (
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/bench"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
-	"github.com/effectd/effectd/embedded/bench"
 )
 
 // BenchCmd runs benchmarks in temporary directories.

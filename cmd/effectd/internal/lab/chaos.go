@@ -11,11 +11,11 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/chaos"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/chaos"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/workers"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/workers"
 )
 
 // ReadAll calls `use` for each entry in order, starting at the given sequence number, and reports

@@ -12,8 +12,8 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/events/atomicfile"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/atomicfile"
+	"github.com/effectd/effectd/events/base/hint"
 )
 
 // add writes the example's operation file to a data directory, and returns its path. It never

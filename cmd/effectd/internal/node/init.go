@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/hint"
 	"github.com/effectd/effectd/events/natsconn"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/events/hint"
+	"github.com/effectd/effectd/events/base/hint"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/objectstore"
-	"github.com/effectd/effectd/events/wait"
 )
 
 // ledgerForgetMarkCmd lets a node start without a backup or an archive that is lost or unreachable.

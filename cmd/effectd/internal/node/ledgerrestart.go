@@ -13,8 +13,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/nodefile"
-	"github.com/effectd/effectd/events/wait"
 )
 
 // ledgerRestartCmd restarts a node that is not writing, for an operator who cannot stop its process.

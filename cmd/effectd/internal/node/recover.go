@@ -18,8 +18,8 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/hint"
 )
 
 // RecoverCmd restores the damaged store of a node that is stopped or not writing.

@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/importer"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 )
 
 // operationImportCmd writes operation files for the tools of an MCP server, or for the endpoints of

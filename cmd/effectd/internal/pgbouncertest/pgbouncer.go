@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit/porttest"
 )
 
 const program = "/usr/sbin/pgbouncer"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 // A Verdict is the result of testing one guarantee.

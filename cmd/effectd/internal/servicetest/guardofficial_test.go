@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func (l guardLedger) startOfficialPair(reads, server string) clientPair {

@@ -21,9 +21,9 @@ import (
 
 	"github.com/effectd/effectd/dispatcher/socket/sockettest"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/client"
-	"github.com/effectd/effectd/events/tiertest"
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 

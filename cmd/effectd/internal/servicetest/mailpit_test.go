@@ -5,7 +5,7 @@ package servicetest
 import (
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func TestProbeFindsThatMailpitIgnoresKeys(t *testing.T) {

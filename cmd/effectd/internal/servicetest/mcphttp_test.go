@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func TestOfficialMCPServerOverHTTP(t *testing.T) {

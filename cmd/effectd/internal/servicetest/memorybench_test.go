@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // The memory figures of docs/operations/capacity.md, in MiB.

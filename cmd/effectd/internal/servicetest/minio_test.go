@@ -19,7 +19,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/miniotest"
 	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 const s3BucketURL = "https://your-bucket.s3.us-east-1.amazonaws.com"

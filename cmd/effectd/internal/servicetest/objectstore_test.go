@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func TestBackupAndArchiveInMinIO(t *testing.T) {

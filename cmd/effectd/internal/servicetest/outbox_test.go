@@ -14,7 +14,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/pgbouncertest"
 	"github.com/effectd/effectd/cmd/effectd/internal/queuetest"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // holdTransaction runs SQL that starts a transaction, and returns a function that commits it.

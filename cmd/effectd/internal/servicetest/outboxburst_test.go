@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // A new ledger's queue takes a burst during a pause. Neither the relay nor the backup works on the requests

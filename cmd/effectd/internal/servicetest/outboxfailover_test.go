@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // A failover has a primary and its synchronous standby. The relay reaches the primary through a proxy.

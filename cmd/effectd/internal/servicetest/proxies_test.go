@@ -18,7 +18,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/importer"
 	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // A reverseProxy is a proxy with its default settings for retries and connections.

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // A tokenAgent renews the secret PAYMENTS_KEY, as Vault's agent or the kubelet would.

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // The URL of a backup, its credentials and the root key are enough to restore an archived ledger.

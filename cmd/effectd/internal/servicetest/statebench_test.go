@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // BenchmarkQuestionsToExport measures the commands that answer from an export's state. It takes the

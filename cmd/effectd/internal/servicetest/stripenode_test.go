@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // stripe-node sends a POST again after a closed connection, even with `maxNetworkRetries: 0`. Both

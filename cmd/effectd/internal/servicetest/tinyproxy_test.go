@@ -8,7 +8,7 @@ import (
 	"net/url"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func TestEffectsAreSentThroughTinyproxy(t *testing.T) {

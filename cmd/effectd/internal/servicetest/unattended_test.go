@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events/client"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 

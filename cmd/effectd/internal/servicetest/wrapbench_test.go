@@ -13,7 +13,7 @@ import (
 	"github.com/go-json-experiment/json"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"github.com/effectd/effectd/embedded/bench"
+	"github.com/effectd/effectd/cmd/effectd/internal/bench"
 	"github.com/effectd/effectd/events/testkit"
 )
 

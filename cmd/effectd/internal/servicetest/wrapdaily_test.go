@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func wantTexts(t *testing.T, what string, value any, wants ...string) {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // The caches are full after about 50,000 effects, which must fit in the first half of a run.

@@ -17,9 +17,9 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/base/workers"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/workers"
 	"github.com/effectd/effectd/projector"
 )
 

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 )
 
 const (

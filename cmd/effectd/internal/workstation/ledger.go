@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 )
 
 // pointerSuffix names the file beside the home's ledger directory that has the path of the ledger

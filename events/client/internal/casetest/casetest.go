@@ -99,7 +99,7 @@ type Case struct {
 	//   - `error_has`: text that the error's message must contain
 	Result map[string]any
 	// MCPHas is text that an MCP tool's result must contain. Only the MCP server's runner, in
-	// events/client/mcp/replace_test.go, reads it.
+	// cmd/effectd/internal/mcpserver/replace_test.go, reads it.
 	MCPHas string `json:"mcp_has"`
 }
 

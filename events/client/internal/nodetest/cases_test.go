@@ -11,7 +11,7 @@ import (
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/client/internal/casetest"
 	"github.com/effectd/effectd/events/testkit"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // TestConformanceCasesOnNATS runs the shared client conformance cases against a real NATS server.

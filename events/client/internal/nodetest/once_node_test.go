@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events/client"
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // newRefunder returns a function that calls Once on the shared node, with keys of its own.

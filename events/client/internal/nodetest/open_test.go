@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/certtest"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
-	"github.com/effectd/effectd/events/porttest"
+	"github.com/effectd/effectd/events/testkit/certtest"
+	"github.com/effectd/effectd/events/testkit/porttest"
 	"github.com/effectd/effectd/events/wire"
 )
 

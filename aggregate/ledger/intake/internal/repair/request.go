@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/events/base/tracecontext"
 	"github.com/effectd/effectd/events/eventlog/beside"
-	"github.com/effectd/effectd/events/tracecontext"
 	"github.com/effectd/effectd/events/wire"
 )
 

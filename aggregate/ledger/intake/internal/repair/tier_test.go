@@ -5,7 +5,7 @@ package repair
 import (
 	"testing"
 
-	"github.com/effectd/effectd/events/tiertest"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 func TestMain(m *testing.M) {

@@ -605,7 +605,7 @@
         - cmd/effectd/internal/e2e.TestSubmitRetry
 
     - guarantee: A hint names the same run, step and task as the request, whatever characters they contain
-      code: [cmd/effectd/internal/cli/hints_effect.go, events/hint/quote.go]
+      code: [cmd/effectd/internal/cli/hints_effect.go, events/base/hint/quote.go]
       tests:
         - cmd/effectd/internal/e2e.TestRetryHintNamesSameStep
         - cmd/effectd/internal/e2e.TestHintsKeepUsersValues
@@ -1372,11 +1372,11 @@
         - projector.TestReportCountsOnlyVisibleEffects
 
     - guarantee: An unfinished policy check survives a restart or a failover, and does not prevent a start
-      code: [embedded/node.go, aggregate/ledger/policycheck.go, embedded/internal/rulesync/syncer.go]
+      code: [embedded/node.go, aggregate/ledger/policycheck.go, embedded/rulesync/syncer.go]
       tests:
         - embedded.TestStartWithTheEarlierPolicyFinishesTheCheck
         - aggregate/ledger.TestStartingWriterFinishesThePolicyCheck
-        - embedded/internal/rulesync.TestStandbyLoadsItsPolicyAfterTheLeadersCheck
+        - embedded/rulesync.TestStandbyLoadsItsPolicyAfterTheLeadersCheck
 
     - guarantee: An amendment, a new policy and a denial state their consequences, with remedies that work
       code:
@@ -1470,7 +1470,7 @@
       tests: [embedded/natsserver.TestOnlyDispatcherReachesExecutors]
 
     - guarantee: A user who receives a former user's name inherits nothing. A user whose key is rotated loses nothing
-      code: [aggregate/user.go, embedded/internal/rulesync/identity.go]
+      code: [aggregate/user.go, embedded/rulesync/identity.go]
       tests:
         - aggregate.TestReassignedNameInheritsNothing
         - embedded/internal/effecttest.TestReassignedNameInheritsNothingAtStartup (system)
@@ -1684,53 +1684,53 @@
     - guarantee: >-
         The ledger detects a log that was damaged, truncated, replaced or written to by another program, and then stops
         writing and sending
-      code: [projector/anchor/, embedded/store.go, events/eventlog/check.go, embedded/internal/trust/]
+      code: [projector/anchor/, embedded/store.go, events/eventlog/check.go, embedded/trust/]
       tests:
         - embedded/internal/recoverytest.TestNodeDetectsStorageDamage (system)
         - embedded/internal/recoverytest.TestDamagedLogMakesRunningNodeUntrusted (system)
         - aggregate/audit.TestAuditDetectsTampering
-        - embedded/internal/trust.TestEveryCombinationOfEvidence
+        - embedded/trust.TestEveryCombinationOfEvidence
         - embedded.TestLogMustMatchAnchor
         - cmd/effectd/internal/e2e.TestTruncatedLogIsDetected
 
     - guarantee: A log that is behind its backup, its archive or another node is not trusted
-      code: [embedded/internal/marks/, embedded/internal/trust/]
+      code: [embedded/internal/marks/, embedded/trust/]
       tests:
         - embedded/internal/recoverytest.TestBackupAheadOfLogIsDistrusted
         - embedded/internal/recoverytest.TestRolledBackStreamStopsEveryNode (system)
-        - embedded/internal/trust.TestEveryCombinationOfEvidence
+        - embedded/trust.TestEveryCombinationOfEvidence
 
     - guarantee: >-
         An intact log is never replaced by the history of a copy that has taken its backup. Keeping it repeats no send
         that either history has
-      code: [embedded/internal/fork/, embedded/internal/offline/recover_fork.go]
+      code: [embedded/internal/fork/, embedded/offline/recover_fork.go]
       tests:
         - embedded/internal/recoverytest.TestKeptForkRepeatsNeitherSidesSends
         - embedded/internal/recoverytest.TestNoNodeOfARestoredLedgerTakesTheBackupUnasked (system)
 
     - guarantee: A finished spare is the same ledger as a plain restore
-      code: [embedded/internal/offline/spare.go]
+      code: [embedded/offline/spare.go]
       tests: [cmd/effectd/internal/e2e.TestEveryRestoreGivesTheSameLedger (system)]
 
     - guarantee: >-
         A damaged store is replaced only by a log that contains all known entries unchanged. Recovery can be interrupted
         at any point, and deletes no evidence
       code:
-        - embedded/internal/offline/recover.go
-        - embedded/internal/offline/storedirs.go
-        - embedded/internal/offline/adopt.go
+        - embedded/offline/recover.go
+        - embedded/offline/storedirs.go
+        - embedded/offline/adopt.go
       tests:
         - cmd/effectd/internal/e2e.TestRecover
         - cmd/effectd/internal/e2e.TestRecoverFromIncompleteCopy (system)
         - cmd/effectd/internal/e2e.TestRecoverRestartsAfterKill (system)
         - cmd/effectd/internal/e2e.TestRecoverRestoredStream (system)
         - embedded/internal/recoverytest.TestAdoptRefusesLogBehindFeed
-        - embedded/internal/offline.TestRecoveryResumesAfterCrashAtAnyStep
+        - embedded/offline.TestRecoveryResumesAfterCrashAtAnyStep
 
     - guarantee: >-
         A copy of a ledger writes and sends nothing until its owner confirms it. It never sends the effects that were
         open, and a repeated request gets the same key
-      code: [embedded/internal/trust/, aggregate/restore.go, aggregate/request_binding.go]
+      code: [embedded/trust/, aggregate/restore.go, aggregate/request_binding.go]
       tests:
         - cmd/effectd/internal/e2e.TestCopiedLedgerRequiresConfirmation
         - cmd/effectd/internal/e2e.TestBackupRestoredInPlaceRequiresConfirmation (system)
@@ -1741,12 +1741,12 @@
         - aggregate.TestGapMakesOpenEffectsUnknown
         - aggregate.TestGapBlocksEffectsAfterKeyRetention
         - aggregate.TestIdempotencyKeyIsStableAcrossRestores
-        - embedded/internal/trust.TestEveryCombinationOfEvidence
+        - embedded/trust.TestEveryCombinationOfEvidence
         - cmd/effectd/internal/e2e.TestEveryStateHasOneVerdictAndAWayOut
 
     - guarantee: >-
         No remedy makes a copy in another location write to its original's backup or archive, except `--take-backup`
-      code: [embedded/internal/trust/copy.go]
+      code: [embedded/trust/copy.go]
       tests:
         - cmd/effectd/internal/e2e.TestRemediesOfCopyLeaveTheOriginalAlone
         - cmd/effectd/internal/e2e.TestCopyReplacesItsOriginal (system)
@@ -1777,7 +1777,7 @@
       tests: [cmd/effectd/internal/e2e.TestDevStartsInAClone]
 
     - guarantee: A backup and the root key restore a whole ledger. `--bootstrap` never replaces one
-      code: [embedded/internal/offline/restore.go, embedded/internal/offline/bootstrap.go]
+      code: [embedded/offline/restore.go, embedded/offline/bootstrap.go]
       tests:
         - cmd/effectd/internal/e2e.TestRestoreFromBackupAlone (system)
         - embedded/internal/recoverytest.TestBootstrapNeverReplacesALedger
@@ -1807,7 +1807,7 @@
         - embedded/internal/safeguard.TestBackupWithoutNewPayloadsHasTheLogAndFails
 
     - guarantee: A restored queue does not revive a denied request
-      code: [embedded/internal/offline/recover_queue.go, embedded/internal/backupstore/keptqueue.go]
+      code: [embedded/offline/recover_queue.go, embedded/internal/backupstore/keptqueue.go]
       tests:
         - embedded/internal/recoverytest.TestDeniedRequestStaysDeniedAfterRollback
         - embedded/internal/backupstore.TestLogIsWrittenWhileQueueIsUnreadable
@@ -1825,8 +1825,8 @@
         interrupted at any point
       code:
         - embedded/internal/archiver/archiver.go
-        - embedded/internal/offline/migrate.go
-        - embedded/internal/offline/migrate_external.go
+        - embedded/offline/migrate.go
+        - embedded/offline/migrate_external.go
         - events/eventlog/archived.go
       tests:
         - embedded/internal/recoverytest.TestArchivingResumesAtEveryStep
@@ -1862,7 +1862,7 @@
     - guarantee: >-
         The log records how it is stored: the kind of server, the number of replicas, and whether an acknowledged entry
         is on disk
-      code: [embedded/internal/site/connections.go]
+      code: [embedded/site/connections.go]
       tests: [embedded/internal/recoverytest.TestLogRecordsStoreKind]
 
     - guarantee: A full disk or log stops new effects. Admitted effects can still be settled
@@ -1918,7 +1918,7 @@
         - cmd/effectd/internal/e2e.TestNodeToleratesWallClockJumps (system)
 
     - guarantee: An idle node records an expiry when it is due, and within a second after its machine resumes from sleep
-      code: [aggregate/ledger/sweep.go, events/wait/idle.go]
+      code: [aggregate/ledger/sweep.go, events/base/wait/idle.go]
       tests:
         - aggregate/ledger.TestSleepingSweepMeetsDeadline
         - aggregate/ledger.TestSleepingSweepNoticesSuspension
@@ -1982,7 +1982,7 @@
 
     - guarantee: >-
         An old ledger announces each expiry in time, raises no other warning, and is restored with every live result
-      code: [embedded/internal/monitor/, embedded/internal/offline/recover_payloads.go]
+      code: [embedded/internal/monitor/, embedded/offline/recover_payloads.go]
       tests:
         - cmd/effectd/internal/e2e.TestAgedLedgerIsSound (system)
         - cmd/effectd/internal/e2e.TestAgingFindsTheFaultsOfRelease8 (soak)

@@ -2140,7 +2140,7 @@ lost reply counts as unreachable:
 
 fork replaces an intact log:
   guarantee: An intact log is never replaced
-  file: embedded/internal/offline/recover_fork.go
+  file: embedded/offline/recover_fork.go
   old: if diverges && rec.isIntactToAnchor(ctx, old) {
   new: if diverges && false {
   test: embedded/internal/recoverytest.TestKeptForkRepeatsNeitherSidesSends
@@ -2156,38 +2156,38 @@ restored ledger derives another key:
 
 backup is no mark:
   guarantee: A log that is behind its backup
-  file: embedded/internal/trust/gather.go
+  file: embedded/trust/gather.go
   old: "g.Known, []marks.Mark{e.Backup})"
   new: "g.Known)"
   test: embedded/internal/recoverytest.TestBackupAheadOfLogIsDistrusted
 
 conflict is not remembered:
   guarantee: A log that is behind its backup
-  file: embedded/internal/trust/gather.go
+  file: embedded/trust/gather.go
   old: "g.add(g.Memory.Disputed...)"
   new: "g.add()"
   test: embedded/internal/recoverytest.TestBackupAheadOfLogIsDistrusted
 
 unreadable mark is not awaited:
   guarantee: A log that is behind its backup
-  file: embedded/internal/trust/judge.go
+  file: embedded/trust/judge.go
   old: "len(e.Unread) > 0 &&"
   new: "len(e.Unread) > 1 &&"
-  test: embedded/internal/trust.TestEveryCombinationOfEvidence
+  test: embedded/trust.TestEveryCombinationOfEvidence
 
 unchecked restore is trusted:
   guarantee: A log that is behind its backup
-  file: embedded/internal/trust/judge.go
+  file: embedded/trust/judge.go
   old: "case e.IsRestoring:"
   new: "case e.IsRestoring && e.IsJoining:"
-  test: embedded/internal/trust.TestEveryCombinationOfEvidence
+  test: embedded/trust.TestEveryCombinationOfEvidence
 
 lost anchor is ignored:
   guarantee: The ledger detects a log that was damaged
-  file: embedded/internal/trust/judge.go
+  file: embedded/trust/judge.go
   old: "case e.AnchorErr != nil:"
   new: "case e.AnchorErr != nil && e.IsShared:"
-  test: embedded/internal/trust.TestEveryCombinationOfEvidence
+  test: embedded/trust.TestEveryCombinationOfEvidence
 
 wait follows a replacement:
   guarantee: A wait follows the node's own attempts
@@ -2198,7 +2198,7 @@ wait follows a replacement:
 
 anchor of another store is accepted:
   guarantee: The ledger detects a log that was damaged
-  file: embedded/internal/trust/anchor.go
+  file: embedded/trust/anchor.go
   old: "err = ErrStreamRecreated"
   new: "err = nil"
   test: embedded.TestLogMustMatchAnchor
@@ -2317,21 +2317,21 @@ dev overlooks an invalid file:
 
 copy needs no confirmation:
   guarantee: A copy of a ledger writes and sends nothing
-  file: embedded/internal/trust/judge.go
+  file: embedded/trust/judge.go
   old: "case e.Place.Mismatch != \"\":"
   new: "case e.Place.NameIn != \"\":"
-  test: embedded/internal/trust.TestEveryCombinationOfEvidence
+  test: embedded/trust.TestEveryCombinationOfEvidence
 
 copy takes the backup:
   guarantee: No remedy makes a copy in another location write
-  file: embedded/internal/trust/copy.go
+  file: embedded/trust/copy.go
   old: "return !hasSameFiles || site.PathExists(recorded.Path)"
   new: "return hasSameFiles"
   test: cmd/effectd/internal/e2e.TestRemediesOfCopyLeaveTheOriginalAlone
 
 rollback in place is missed:
   guarantee: A copy of a ledger writes and sends nothing
-  file: embedded/internal/trust/place.go
+  file: embedded/trust/place.go
   old: "!isShared && reached > head.Seq"
   new: "isShared && reached > head.Seq"
   test: cmd/effectd/internal/e2e.TestEveryStateHasOneVerdictAndAWayOut
@@ -2361,10 +2361,10 @@ small backlog loses its policy check:
 
 standby gives up its policy:
   guarantee: An unfinished policy check survives a restart or a failover
-  file: embedded/internal/rulesync/syncer.go
+  file: embedded/rulesync/syncer.go
   old: "!isUndecided(err) && !isCheckingPolicy(err)"
   new: "!isUndecided(err)"
-  test: embedded/internal/rulesync.TestStandbyLoadsItsPolicyAfterTheLeadersCheck
+  test: embedded/rulesync.TestStandbyLoadsItsPolicyAfterTheLeadersCheck
 
 lower limit is silent:
   guarantee: An amendment, a new policy and a denial state their consequences

@@ -22,7 +22,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
-	"github.com/effectd/effectd/events/atomicfile"
+	"github.com/effectd/effectd/events/base/atomicfile"
 )
 
 const requestTimeout = 30 * time.Second

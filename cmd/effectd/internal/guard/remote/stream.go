@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/effectd/effectd/events/wait"
+	"github.com/effectd/effectd/events/base/wait"
 )
 
 // A stream is a sequence of server-sent events, which may span several connections.

@@ -1,0 +1,35 @@
+package mcpserver
+
+import (
+	"encoding/base64"
+	"testing"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/effectd/effectd/events/wire"
+)
+
+// A wrapped server's answer is passed on only if it is complete JSON, and is left alone otherwise.
+func FuzzUpstreamResult(f *testing.F) {
+	f.Add([]byte(`{"content":[{"type":"text","text":"a"}],"structuredContent":{"n":1e400},"isError":true,"_meta":{"k":null}}`))
+	f.Add([]byte(`{"content":[{"type":"image","data":"AA[secret:k]"},{"type":"resource","resource":{"blob":"[secret"}},null]}`))
+	f.Add([]byte(`{"jsonrpc":"2.0","id":1,"error":{"code":-32602,"message":"no","data":[1]}}`))
+	f.Add([]byte(`{"content":[{"type":"text","text":"cut`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		encoded := base64.StdEncoding.EncodeToString(body)
+		kept := &wire.Response{Body: encoded, Encoding: "base64"}
+		result := decodeUpstreamResult(kept)
+		if result == nil {
+			if kept.Body != encoded || kept.Encoding != "base64" {
+				t.Errorf("the unusable response %q became %+v", body, kept)
+			}
+			return
+		}
+		if kept.Encoding != "" || !jsontext.Value(kept.Body).IsValid(jsontext.AllowInvalidUTF8(true)) {
+			t.Errorf("the answer %q became %+v, want plain JSON", body, kept)
+		}
+		if got := result.toToolResult(); len(got.Content) != len(result.Content) || got.IsError != result.IsError {
+			t.Errorf("the result for %q is %+v, want the server's blocks and verdict", body, got)
+		}
+	})
+}

@@ -1,0 +1,154 @@
+package offline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/embedded/internal/keyring"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/base/wait"
+)
+
+// OpenBackup implements embedded.OpenBackup.
+func OpenBackup(ctx context.Context, location string) (*archive.Reader, error) {
+	store, err := backupstore.Open(location)
+	if err != nil {
+		return nil, err
+	}
+	ignore := func(archive.Message) error { return nil }
+	if err := store.Payloads(ctx, ignore); err != nil {
+		return nil, err
+	}
+	if err := store.Requests(ctx, ignore); err != nil {
+		return nil, err
+	}
+	if err := store.CheckComplete(ctx); err != nil {
+		return nil, err
+	}
+	return store.Log(ctx)
+}
+
+// OpenBackupLog implements embedded.OpenBackupLog.
+func OpenBackupLog(ctx context.Context, location string, first uint64) (*archive.Reader, error) {
+	store, end, err := openExistingBackup(ctx, location)
+	if err != nil {
+		return nil, err
+	}
+	if err := backupstore.CheckListing(ctx, store); err != nil {
+		return nil, err
+	}
+	return store.LogAfter(ctx, min(max(first, 1), end.Seq)-1)
+}
+
+// BackupReport is documented as embedded.BackupReport.
+type BackupReport struct {
+	Seq      uint64         `json:"seq"`
+	Time     events.Instant `json:"time"`
+	Keyring  string         `json:"keyring"`
+	Archived uint64         `json:"archived,omitzero"`
+}
+
+// CheckBackup implements embedded.CheckBackup.
+func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *aggregate.State) (r BackupReport, err error) {
+	store, err := backupstore.Open(location)
+	if err != nil {
+		return r, err
+	}
+	head := end.Head()
+	r.Seq, r.Time = head.Seq, head.Clock.WallTime(head.Time)
+	if r.Keyring, err = checkKeyring(ctx, store, root, end); err != nil {
+		return r, fmt.Errorf("check the keyring in %s: %w", location, err)
+	}
+	if err := checkUnfinishedPayloads(ctx, store, end); err != nil {
+		return r, fmt.Errorf("check the payloads in %s: %w", location, err)
+	}
+	if _, err := store.ExpiredUpTo(ctx, head.LedgerID); err != nil {
+		return r, fmt.Errorf("check the record of expired payloads in %s: %w", location, err)
+	}
+	if dir := head.Archived.Dir; dir != "" {
+		// The archive need not be reachable from here. A running node may have extended both.
+		if m, _ := archive.Newest(dir); m != nil && m.LedgerID == head.LedgerID {
+			if now, err := store.End(ctx); err == nil && m.Last > now.Seq && m.Generation() >= now.Generation {
+				r.Archived = m.Last
+			}
+		}
+	}
+	return r, nil
+}
+
+func checkKeyring(ctx context.Context, store backupstore.Store, root home.RootKeys, end *aggregate.State) (result string, err error) {
+	text, err := store.Keyring(ctx)
+	switch {
+	case errors.Is(err, backupstore.ErrAbsent):
+		return "absent", nil
+	case err != nil:
+		return "", err
+	}
+	copies, err := store.KeyringCopies(ctx)
+	if err != nil {
+		return "", err
+	}
+	for location, stored := range copies {
+		if err := keyring.Check(stored); err != nil {
+			return "", fmt.Errorf("%w; delete the copy %s", err, location)
+		}
+	}
+	if root.Current == "" {
+		return "encrypted", keyring.Check(text)
+	}
+	ring, _, err := keyring.Open(text, root.Current, root.Previous)
+	switch head := end.Head(); {
+	case errors.Is(err, keyring.ErrWrongKey):
+		return "", fmt.Errorf("%w; check %s", err, root.Source())
+	case err != nil:
+		return "", err
+	case ring.LedgerID != head.LedgerID:
+		return "", fmt.Errorf("it belongs to ledger %s, but the log belongs to ledger %s", ring.LedgerID, head.LedgerID)
+	}
+	ring.AddCopies(copies, root.Current, root.Previous)
+	const remedy = "copy keys/payload.xk to the node that writes this backup, and start that node with the root key"
+	for _, c := range end.Head().Keys {
+		if c.Key == events.KeyOfPayloads && !ring.Has(c.PublicKey) {
+			return "", fmt.Errorf("it lacks the payload key %s; %s", c.PublicKey, remedy)
+		}
+	}
+	if end.Protects("") && len(ring.NewestFirst(events.KeyOfPayloads)) == 0 {
+		return "", errors.New("it has no payload key; " + remedy)
+	}
+	return "verified", nil
+}
+
+// checkUnfinishedPayloads looks for the only payloads that cannot have been shredded or collected.
+func checkUnfinishedPayloads(ctx context.Context, store backupstore.Store, end *aggregate.State) error {
+	missing, state := map[string]events.EffectID{}, end.Reading()
+	if state.Protects("") {
+		state.EachEffect(func(e *aggregate.Effect) bool {
+			if e.Prepared != nil && e.Prepared.PayloadRef != "" && !e.State.Terminal() {
+				missing[e.Prepared.PayloadRef] = e.ID
+			}
+			return true
+		})
+	}
+	// A node before version 0.9.0 appends to a directory's payloads just after it has appended to the log.
+	for attempt := 0; attempt < 2 && len(missing) > 0 && wait.For(ctx, time.Duration(attempt)*time.Second); attempt++ {
+		if err := store.Payloads(ctx, func(m archive.Message) error { delete(missing, m.Subject); return nil }); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(state.Unread(), ctx.Err()); err != nil || len(missing) == 0 {
+		return err
+	}
+	// If the backup has moved on, the effects may have finished since.
+	if now, err := store.End(ctx); err != nil || now.Seq > end.Seq() {
+		return err
+	}
+	return fmt.Errorf("%w: the payload of the unfinished effect %s is missing", backupstore.ErrDamaged, slices.Min(slices.Collect(maps.Values(missing))))
+}
