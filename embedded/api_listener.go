@@ -36,7 +36,7 @@ func checkAPIAddress(d *site.Directory) error {
 	if _, _, err := net.SplitHostPort(d.Options.API); err != nil {
 		return fmt.Errorf("invalid address for the HTTP API: %w", err)
 	}
-	if Exposed("http://"+d.Options.API) && d.Config.TLS.Cert == "" && !d.Config.DeclaresProxy() {
+	if site.Exposed("http://"+d.Options.API) && d.Config.TLS.Cert == "" && !d.Config.DeclaresProxy() {
 		return fmt.Errorf("cannot serve the HTTP API on %s: %s", d.Options.API, apiNeedsTLSMessage)
 	}
 	return nil
@@ -55,7 +55,7 @@ func (n *Node) serveAPI() error {
 		return nil
 	}
 	c := web.Config{Purpose: "the HTTP API", Listen: d.Options.API, TokenFile: d.Home.MetricsTokenFile(), Logger: n.logger}
-	exposed := Exposed("http://" + d.Options.API)
+	exposed := site.Exposed("http://" + d.Options.API)
 	if exposed {
 		if err := n.loadAPICert(); err != nil {
 			return err

@@ -184,7 +184,7 @@ func (n *Node) connect(ctx context.Context) (err error) {
 }
 
 func (n *Node) identity() leadership.Identity {
-	return leadership.Identity{LedgerID: n.dir.Home.LedgerID(), Node: n.self.Node, Incarnation: n.self.Incarnation, Program: Program}
+	return leadership.Identity{LedgerID: n.dir.Home.LedgerID(), Node: n.self.Node, Incarnation: n.self.Incarnation, Program: site.Program}
 }
 
 func (n *Node) timers() leadership.Timers {

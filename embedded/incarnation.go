@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/safeguard"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
@@ -60,7 +61,7 @@ func (inc *incarnation) open(ctx context.Context, l *ledger.Ledger, c aggregate.
 		return err
 	}
 	id := inc.home.LedgerID()
-	open := aggregate.OpenLedger{LedgerID: id, Writer: inc.self.Incarnation, Node: inc.self.Node, Program: Program,
+	open := aggregate.OpenLedger{LedgerID: id, Writer: inc.self.Incarnation, Node: inc.self.Node, Program: site.Program,
 		Limits: c.Limits, Fingerprint: status.Fingerprint(id), Store: inc.describe(status), Upgrade: c.Upgrade, HandedOverBy: c.HandedOverBy}
 	if err := leadership.AsError(l.Do(ctx, events.SystemActor, open)); err != nil {
 		return err

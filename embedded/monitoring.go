@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/web"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 )
@@ -93,7 +94,7 @@ func (n *Node) serveWeb() error {
 		}
 		c := web.Config{Listen: address, AnyPort: d.Options.ConsoleAnyPort && address == d.Options.Console,
 			TokenFile: d.Home.MetricsTokenFile(), Logger: d.Options.Logger}
-		exposed := Exposed("http://" + address)
+		exposed := site.Exposed("http://" + address)
 		listener := n.connections.Cert
 		if exposed && address == d.Options.Console {
 			// The files may be only on the external NATS servers, whose configuration "tls" also describes.

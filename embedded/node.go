@@ -108,7 +108,7 @@ type Node struct {
 // An untrusted log does not cause Start to fail, unless the log is completely unreadable. Instead,
 // the node serves only reads, and [Node.Ready] reports why the log is not trusted.
 func Start(ctx context.Context, opts Options) (*Node, error) {
-	o := site.WithDefaults(opts.toSite())
+	o := site.WithDefaults(opts)
 	if err := awaitDirectory(ctx, o); err != nil {
 		return nil, err
 	}

@@ -60,7 +60,7 @@ func TestDamagedReplicaIsReportedUntilVerified(t *testing.T) {
 func TestOldNATSServerVersionsAreRejected(t *testing.T) {
 	t.Parallel()
 	for version, old := range map[string]bool{"1.14.1": true, "2.9.25": true, "2.10.29": true, "2.11.0": false, "2.12.0-RC.1": false, "3.0.0": false, "": false} {
-		if err := site.CheckServerVersion(version); errors.Is(err, ErrServerVersion) != old {
+		if err := site.CheckServerVersion(version); errors.Is(err, site.ErrServerVersion) != old {
 			t.Errorf("%q: %v", version, err)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/nodefile"
 )
@@ -108,7 +109,7 @@ func TestReloadIsAtomicAndRejectsOutdatedFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	policy(func(text string) string { return text + "\n// by this one" })
-	if err := s.rules.Reload(t.Context()); !errors.Is(err, ErrOutdated) {
+	if err := s.rules.Reload(t.Context()); !errors.Is(err, rulesync.ErrOutdated) {
 		t.Errorf("reload of an outdated file returned %v", err)
 	}
 	if now, _, _ := s.ledger.State().Policy(); !strings.HasSuffix(now, "by another node") {

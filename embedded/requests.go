@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/walltime"
 	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -277,7 +278,7 @@ func (rs *requestServer) awaitTakeOver(ctx context.Context) *wire.Error {
 func (rs *requestServer) serve(ctx context.Context, conn *nats.Conn, a handlers, shared endpoint.Shared) error {
 	ctx, rs.cancelWaits = context.WithCancel(context.WithoutCancel(ctx))
 	var err error
-	if rs.service, err = endpoint.New(ctx, conn, Version, rs.log); err != nil {
+	if rs.service, err = endpoint.New(ctx, conn, site.Version, rs.log); err != nil {
 		return fmt.Errorf("serve: %w", err)
 	}
 	if shared != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/walltime"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
@@ -98,7 +99,7 @@ func (n sharedStanding) Standing() projector.Standing {
 		v.FeedLate = 0
 	}
 	s := projector.Standing{Trusted: v.Distrusted == "", Reason: v.Distrusted, ClockTrusted: !v.IsBlockedByClock(), Standby: v.IsStandby, Dispatching: v.Dispatching,
-		Node: n.self.Node, Program: Program, LogBytes: n.capacity.logBytes(ctx), Intake: n.queue.status(ctx), Heads: n.checkpoints.Status(ctx, n.ledger.HasWriter()), Feed: v.Feed}
+		Node: n.self.Node, Program: site.Program, LogBytes: n.capacity.logBytes(ctx), Intake: n.queue.status(ctx), Heads: n.checkpoints.Status(ctx, n.ledger.HasWriter()), Feed: v.Feed}
 	s.Feed.Reason = v.FeedReason()
 	if !s.Intake.Serving && !s.Standby || n.queue.outage.Load() != nil {
 		n.checkQueue(ctx)
@@ -170,7 +171,7 @@ func (n *Node) buildReport() nodeReport {
 }
 
 func (n *Node) buildReportFromView(v *monitor.View) nodeReport {
-	r := nodeReport{Node: n.self.Node, Incarnation: n.self.Incarnation, Program: Program,
+	r := nodeReport{Node: n.self.Node, Incarnation: n.self.Incarnation, Program: site.Program,
 		Leader: v.Leads && v.Distrusted == "", Ready: v.Ready(), ClockStepped: v.IsBlockedByClock(), Marks: n.marks.OwnMarks()}
 	r.LogFormat, r.Replaced = events.NewestLogFormat, n.marks.Memory().Replaced
 	r.LacksKeys, r.TaskRefusals = n.keys.lacksAny.Load(), n.monitor.Tasks.Recent(v.Now)

@@ -12,10 +12,9 @@ import (
 )
 
 func init() {
-	testhook.Private = func(options any) *site.Private { return &options.(*Options).private }
 	testhook.Of = func(node any) testhook.Node { return hookedNode{node.(*Node)} }
-	testhook.Assemble = func(ctx context.Context, options any, inspect func()) error {
-		d, err := site.OpenDirectory(site.WithDefaults(options.(Options).toSite()))
+	testhook.Assemble = func(ctx context.Context, options Options, inspect func()) error {
+		d, err := site.OpenDirectory(site.WithDefaults(options))
 		if err != nil {
 			return err
 		}

@@ -124,5 +124,5 @@ func tracer(o site.Options) trace.Tracer {
 	if o.Traces == nil {
 		return noop.Tracer{}
 	}
-	return o.Traces.Tracer("github.com/effectd/effectd", trace.WithInstrumentationVersion(Version))
+	return o.Traces.Tracer("github.com/effectd/effectd", trace.WithInstrumentationVersion(site.Version))
 }

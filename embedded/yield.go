@@ -46,7 +46,7 @@ func startHealthServer(o site.Options, address string) (*web.Server, error) {
 	}
 	c := web.Config{Listen: address, TokenFile: d.Home.MetricsTokenFile(), Logger: o.Logger}
 	isAlwaysPlain := o.NATSURL != "" && address == o.Metrics
-	if Exposed("http://"+address) && !isAlwaysPlain {
+	if site.Exposed("http://"+address) && !isAlwaysPlain {
 		if cert, err := site.LoadServerCert(d.Config.TLS); err == nil {
 			c.TLS = cert.Config()
 		} else if !errors.Is(err, os.ErrNotExist) {

@@ -17,12 +17,21 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// Adopt implements embedded.Adopt.
+// Adopt makes a stopped node trust a log that has been restored on an external server. This is
+// necessary because a restored log has a new store fingerprint.
+//
+// The log must contain an unchanged copy of every entry that a mark or the node's projection
+// records. If it does not, Adopt fails without changing the log. See also [ErrConflictRecorded].
+//
+// Each of the ledger's nodes must adopt the log. The first node to do so recreates any streams that
+// were not restored, and the last one records the recovery. No node writes before then.
 func Adopt(ctx context.Context, opts site.Options) (r Recovered, err error) {
 	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream"}, backupSource{})
 }
 
-// AdoptWithLoss implements embedded.AdoptWithLoss.
+// AdoptWithLoss is like [Adopt], but accepts a log that is missing entries that the ledger has
+// seen. Nothing is written until the owner confirms the loss, and all open effects then become
+// unknown.
 func AdoptWithLoss(ctx context.Context, opts site.Options) (r Recovered, err error) {
 	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream", AcceptLoss: true}, backupSource{})
 }

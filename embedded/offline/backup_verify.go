@@ -17,7 +17,9 @@ import (
 	"github.com/effectd/effectd/events/base/wait"
 )
 
-// OpenBackup implements embedded.OpenBackup.
+// OpenBackup opens the log of the backup in a directory or at an s3:// URL. It first checks the
+// backup's payloads and queued requests, and returns an error if they are damaged or if an object
+// is known to be missing. The caller must close the reader.
 func OpenBackup(ctx context.Context, location string) (*archive.Reader, error) {
 	store, err := backupstore.Open(location)
 	if err != nil {
@@ -36,7 +38,8 @@ func OpenBackup(ctx context.Context, location string) (*archive.Reader, error) {
 	return store.Log(ctx)
 }
 
-// OpenBackupLog implements embedded.OpenBackupLog.
+// OpenBackupLog opens a backup's log at the given entry, or at its last entry if that is earlier. Of
+// the earlier entries, it checks only that their objects are listed. The caller must close the reader.
 func OpenBackupLog(ctx context.Context, location string, first uint64) (*archive.Reader, error) {
 	store, end, err := openExistingBackup(ctx, location)
 	if err != nil {
@@ -48,15 +51,20 @@ func OpenBackupLog(ctx context.Context, location string, first uint64) (*archive
 	return store.LogAfter(ctx, min(max(first, 1), end.Seq)-1)
 }
 
-// BackupReport is documented as embedded.BackupReport.
+// A BackupReport describes a backup that [CheckBackup] has accepted.
 type BackupReport struct {
-	Seq      uint64         `json:"seq"`
-	Time     events.Instant `json:"time"`
-	Keyring  string         `json:"keyring"`
-	Archived uint64         `json:"archived,omitzero"`
+	// Seq and Time are those of the backup's last entry.
+	Seq  uint64         `json:"seq"`
+	Time events.Instant `json:"time"`
+	// Keyring is "verified", "absent", or "encrypted" if there is no root key to decrypt it.
+	Keyring string `json:"keyring"`
+	// Archived is the last entry of the ledger's archive, if that is ahead of the backup.
+	Archived uint64 `json:"archived,omitzero"`
 }
 
-// CheckBackup implements embedded.CheckBackup.
+// CheckBackup compares the other parts of a backup with the state at the end of its log. It returns
+// an error if the keyring is damaged or lacks a key, if the root key does not decrypt it, or if the
+// payload of an unfinished effect is missing.
 func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *aggregate.State) (r BackupReport, err error) {
 	store, err := backupstore.Open(location)
 	if err != nil {

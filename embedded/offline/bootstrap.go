@@ -35,7 +35,13 @@ type BootstrapOptions struct {
 	Waiting func(reason error)
 }
 
-// Bootstrap implements embedded.Bootstrap.
+// Bootstrap prepares an empty data directory for embedded.Start, and does nothing to a prepared one. It
+// joins the ledger on the external server, or else restores the ledger in the backup, or else creates
+// a ledger if o.Create is set (invariant M15).
+//
+// It retries until one of these succeeds or ctx is canceled, except after an error that only the
+// node's own settings can cause, such as a wrong root key. It can be interrupted at any point, and
+// can run on several nodes at once.
 func Bootstrap(ctx context.Context, o BootstrapOptions) error {
 	o.Options = site.WithDefaults(o.Options)
 	for pause := 500 * time.Millisecond; ; pause = min(pause+pause/4, 5*time.Second) {

@@ -162,7 +162,7 @@ func (b *bootstrapAttempt) checkNoEarlierLedger(ctx context.Context) error {
 // readFirstPolicy validates the configuration files, and returns the policy with which the ledger
 // begins. The default policy is never in force if the owner has supplied one.
 func readFirstPolicy(h *home.Home) (string, error) {
-	contracts, err := rulesync.LoadContracts(h, func(events.OperationName, int64) events.Digest { return "" })
+	contracts, err := rulesync.LoadContracts(h, rulesync.NothingRegistered)
 	if err == nil {
 		_, err = h.Users()
 	}

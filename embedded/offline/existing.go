@@ -21,7 +21,9 @@ type Existing struct {
 	Anchored events.Position
 }
 
-// FindExisting implements embedded.FindExisting.
+// FindExisting returns the ledger in o.Data, or nil if there is none. It returns an error if that
+// ledger's log is not on the server that o specifies. It changes nothing, and works while a node is
+// running.
 func FindExisting(ctx context.Context, o InitOptions) (*Existing, error) {
 	if _, err := home.Inspect(o.Data, ""); !errors.Is(err, home.ErrExists) {
 		return nil, err

@@ -30,25 +30,34 @@ import (
 // replicas.
 var ErrReplicas = errors.New("the NATS server cannot provide the configured number of log replicas")
 
-// InitOptions is documented as embedded.InitOptions.
+// InitOptions configures [Init]. Data is the new data directory.
 type InitOptions struct {
-	Data     string
-	NATSURL  string
+	Data    string
+	NATSURL string // if set, the log is stored on the external NATS server at this URL
+	// NKeyFile is the seed file of the ledger's NATS user. By default, it is created in Data.
 	NKeyFile string
-	NATS     natsconn.Settings
-	Profile  string
-	Logger   *slog.Logger
+	NATS     natsconn.Settings // additional settings for the external server
+	// Profile selects a preset of limits: [home.ProfileService], or "local" (the default).
+	Profile string
+	Logger  *slog.Logger
 }
 
-// InitResult is documented as embedded.InitResult.
+// InitResult describes the ledger that [Init] created.
 type InitResult struct {
-	LedgerID string   `json:"ledger_id"`
-	Data     string   `json:"data"`
-	Keys     []string `json:"keys"`
-	NKeyFile string   `json:"nkey,omitzero"`
+	LedgerID string `json:"ledger_id"`
+	Data     string `json:"data"`
+	// Keys lists the key files. There is one for each role, and one for the ledger itself.
+	Keys []string `json:"keys"`
+	// NKeyFile is the key file that the ledger uses to connect to an external server.
+	NKeyFile string `json:"nkey,omitzero"`
 }
 
-// Init implements embedded.Init.
+// Init creates a new ledger, including its data directory, keys, streams, first entries and anchor.
+// A running node never creates the log (invariant M2). Init fails if the directory already
+// contains a ledger, or if the server has a stream that belongs to another ledger.
+//
+// If Init is interrupted, calling it again resumes the work. This lets you configure an external
+// server between two calls: Init returns [site.ErrServer] until the server has been configured.
 func Init(ctx context.Context, o InitOptions) (InitResult, error) {
 	opts := site.WithDefaults(site.Options{Data: o.Data, Listen: "127.0.0.1:0", NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, NATS: o.NATS, Logger: o.Logger})
 	firstPolicy, err := choosePolicy(o.Data)
@@ -110,7 +119,8 @@ func findExistingDir(dir string) string {
 	return dir
 }
 
-// PrepareKeys implements embedded.PrepareKeys.
+// PrepareKeys creates the keys and files of a ledger that does not exist yet, from which an external
+// server can be configured. [Init] later creates the ledger with them.
 func PrepareKeys(data, config string) (*home.Home, error) {
 	return home.Prepare(data, home.SetupOptions{InitOptions: newLedgerFiles(data, home.ProfileService, true), Config: config, Unattended: true})
 }

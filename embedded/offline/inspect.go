@@ -20,7 +20,11 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// Inspect implements embedded.Inspect.
+// Inspect returns the verdict of the node that is running in a data directory, or else the verdict
+// that a node would reach there. It changes nothing, and fails if a node could not start at all.
+//
+// Inspect does not read every entry. A caller that has the log open passes it, together with any
+// damage that it has found. Both may be nil.
 func Inspect(ctx context.Context, opts site.Options, log eventlog.Log, damage error) (_ trust.Verdict, err error) {
 	d, err := site.ReadDirectory(opts)
 	if err != nil {
@@ -76,7 +80,9 @@ func gatherBeside(ctx context.Context, d *site.Directory, log eventlog.Log, dama
 	return trust.Gather(ctx, s)
 }
 
-// CheckMarks implements embedded.CheckMarks.
+// CheckMarks compares a log with the backup and the archive of a data directory, and with the marks
+// that have conflicted with it before. It returns a conflict as a *eventlog.Distrust that includes
+// the next step. It skips marks that it cannot read, and works whether or not a node is running.
 func CheckMarks(ctx context.Context, opts site.Options, log eventlog.Log) error {
 	d, err := site.ReadDirectory(opts)
 	if d == nil { // a node reports invalid settings

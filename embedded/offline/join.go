@@ -25,26 +25,35 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// JoinOptions is documented as embedded.JoinOptions.
+// JoinOptions configures [Join].
 type JoinOptions struct {
 	Data     string
-	NATSURL  string
-	NKeyFile string
-	CA       string
-	NATS     natsconn.Settings
-	Archive  string
-	Logger   *slog.Logger
+	NATSURL  string // the server that stores the log
+	NKeyFile string // seed file of the ledger's NATS user
+	// CA is the CA file that verifies the server's certificate. If empty, the system roots are
+	// used.
+	CA   string
+	NATS natsconn.Settings // additional connection settings
+	// Archive is the archive directory on this machine. If it is empty, the node reads segments
+	// from the directory recorded in the log, and does not archive entries while it is the leader.
+	Archive string
+	Logger  *slog.Logger
+	// Progress is called periodically while the log is verified.
 	Progress func(what string, done, total uint64)
 }
 
-// JoinResult is documented as embedded.JoinResult.
+// JoinResult describes the ledger that [Join] joined.
 type JoinResult struct {
-	LedgerID string          `json:"ledger_id"`
-	Data     string          `json:"data"`
-	Checked  events.Position `json:"checked"`
+	LedgerID string `json:"ledger_id"`
+	Data     string `json:"data"`
+	// Checked is the position up to which the log was verified. It is also recorded in the anchor.
+	Checked events.Position `json:"checked"`
 }
 
-// Join implements embedded.Join.
+// Join creates a data directory for an additional node of a ledger that is stored on an external
+// server. It verifies the whole log and records the log's last entry in the new node's anchor. It
+// returns an error if verification fails. If Join is interrupted, calling it again resumes the
+// work.
 func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 	opts := site.WithDefaults(site.Options{Data: o.Data, NATSURL: o.NATSURL, NKeyFile: o.NKeyFile, NATS: o.NATS, Logger: o.Logger, Progress: o.Progress})
 	conns, err := site.DialExternal(ctx, opts, home.TLSConfig{CA: o.CA})

@@ -27,7 +27,8 @@ import (
 // A probe is repeated, because a subscription takes time to propagate to the other servers in a cluster.
 const probeInterval, probeAttempts = 250 * time.Millisecond, 20
 
-// ErrCrossAccountAPI is documented as embedded.ErrCrossAccountAPI.
+// ErrCrossAccountAPI is returned by [CheckPermissions], with a complete report, if a server has the
+// configuration of a release before 0.11.0.
 var ErrCrossAccountAPI = errors.New("the API is served in the log's account, so a request can get the reply to another request")
 
 var errIsolated = errors.New("the user's requests do not reach the node")

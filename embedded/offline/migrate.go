@@ -16,17 +16,25 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// Migration is documented as embedded.Migration.
+// Migration describes the result of [EnableArchive].
 type Migration struct {
-	LedgerID       string        `json:"ledger_id"`
-	Dir            string        `json:"dir"`
+	LedgerID string `json:"ledger_id"`
+	Dir      string `json:"dir"` // the archive's directory
+	// Repeat is true if the stream already allowed purges, so no migration was needed.
 	Repeat         bool          `json:"repeat"`
-	OldFingerprint events.Digest `json:"old_fingerprint,omitzero"`
+	OldFingerprint events.Digest `json:"old_fingerprint,omitzero"` // empty if Repeat is set
 	NewFingerprint events.Digest `json:"new_fingerprint"`
-	Former         string        `json:"former,omitzero"`
+	// Former is the path of the previous store, if an interruption prevented its removal.
+	Former string `json:"former,omitzero"`
 }
 
-// EnableArchive implements embedded.EnableArchive.
+// EnableArchive creates the archive directory, replaces the log's stream with a copy that allows
+// purges, and records the fingerprints of the old and new streams in the log. If the stream already
+// allows purges, EnableArchive only creates the directory. The configuration directory defaults to
+// the one that the node last loaded.
+//
+// All nodes must be stopped. If EnableArchive is interrupted, call it again to finish the migration
+// (invariant M13).
 func EnableArchive(ctx context.Context, opts site.Options) (m Migration, err error) {
 	if h, err := home.Open(opts.Data, opts.Config); err == nil && opts.Config == "" {
 		opts.Config = h.LoadedConfigDir()

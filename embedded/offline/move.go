@@ -19,16 +19,21 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// MoveResult is documented as embedded.MoveResult.
+// MoveResult describes a completed [Move].
 type MoveResult struct {
 	LedgerID string `json:"ledger_id"`
 	From     string `json:"from"`
 	To       string `json:"to"`
-	Seq      uint64 `json:"seq"`
-	Copied   bool   `json:"copied"`
+	Seq      uint64 `json:"seq"`    // sequence number of the log's last entry
+	Copied   bool   `json:"copied"` // the ledger was copied to the destination
 }
 
-// Move implements embedded.Move.
+// Move retires the data directory of a stopped node by writing a tombstone to it, so that no node
+// can start there again.
+//
+// If dir is set, Move also copies the ledger to dir. Otherwise the owner must copy the ledger
+// manually, and the tombstone proves that the copy contains the whole history. If Move is
+// interrupted, calling it again resumes the move.
 func Move(ctx context.Context, opts site.Options, to, dir string) (r MoveResult, err error) {
 	h, err := home.Open(opts.Data, opts.Config)
 	if err != nil {

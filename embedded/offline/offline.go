@@ -48,7 +48,7 @@ func requestOffline(ctx context.Context, opts site.Options) (*offlineNode, error
 	return &offlineNode{dir: d}, err
 }
 
-// RestartWaiting implements embedded.RestartWaiting.
+// RestartWaiting makes a running node that is not writing stop with embedded.ErrConfirmed.
 func RestartWaiting(ctx context.Context, data string) error {
 	node, err := nodefile.Read(data)
 	if err != nil {
@@ -61,7 +61,12 @@ func RestartWaiting(ctx context.Context, data string) error {
 	return n.dir.Release(ctx)
 }
 
-// OpenLog implements embedded.OpenLog.
+// OpenLog opens the log of a stopped node for reading. It either connects to the external server or
+// starts a private server on a copy of the store. The caller must call `release` to close the log
+// and unlock the directory.
+//
+// If the log is damaged, reading it returns the entries that survived, followed by an error of type
+// [*eventlog.Distrust].
 func OpenLog(ctx context.Context, opts site.Options) (log eventlog.Log, release func(), err error) {
 	n, err := openOffline(opts)
 	if err != nil {
@@ -185,7 +190,8 @@ func (w feedHidingFS) ReadLink(name string) (string, error) { return fs.ReadLink
 // Lstat implements [fs.ReadLinkFS].
 func (w feedHidingFS) Lstat(name string) (fs.FileInfo, error) { return fs.Lstat(w.FS, name) }
 
-// Rebuild implements embedded.Rebuild.
+// Rebuild deletes the projection of a stopped node and rebuilds it from the log. It first verifies
+// the log against the anchor, so that a damaged log cannot replace a good projection.
 func Rebuild(ctx context.Context, opts site.Options) (err error) {
 	n, err := openOffline(opts)
 	if err != nil {
@@ -213,7 +219,8 @@ func Rebuild(ctx context.Context, opts site.Options) (err error) {
 	return errors.Join(err, p.Close())
 }
 
-// CheckSeen implements embedded.CheckSeen.
+// CheckSeen is like [CheckAnchor], but returns nil if the anchor is missing. It is intended for
+// read-only callers, since the anchor may be stored elsewhere.
 func CheckSeen(ctx context.Context, opts site.Options, log eventlog.Log) error {
 	h, err := home.Open(opts.Data, opts.Config)
 	if err != nil {
@@ -225,7 +232,8 @@ func CheckSeen(ctx context.Context, opts site.Options, log eventlog.Log) error {
 	return CheckAnchor(ctx, opts, log)
 }
 
-// CheckAnchor implements embedded.CheckAnchor.
+// CheckAnchor verifies a log against the anchor of a data directory, whether or not a node is
+// running there. It returns a *eventlog.Distrust error that describes any mismatch.
 func CheckAnchor(ctx context.Context, opts site.Options, log eventlog.Log) error {
 	opts = site.WithDefaults(opts)
 	h, err := home.Open(opts.Data, opts.Config)

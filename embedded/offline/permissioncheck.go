@@ -23,15 +23,21 @@ import (
 // maxCheckedUsers is the maximum number of users that [CheckPermissions] connects as.
 const maxCheckedUsers = 100
 
-// PermissionReport is documented as embedded.PermissionReport.
+// A PermissionReport is the result of [CheckPermissions].
 type PermissionReport struct {
-	Users   int
-	Checked int
-	Excess  []string
-	Failed  []string
+	Users   int      // number of users in the user list
+	Checked int      // number of users for which every check ran
+	Excess  []string // actions that the server should have denied but allowed
+	Failed  []string // errors that prevented a user's checks from running
 }
 
-// CheckPermissions implements embedded.CheckPermissions.
+// CheckPermissions verifies that the external NATS servers restrict users correctly. It connects as
+// each user whose key is in the directory, and checks that the user is denied access to a sample of
+// forbidden subjects and does not belong to the ledger's NATS account. The error wraps
+// nats.ErrNoResponders if a server does not pass users' requests to that account.
+//
+// The probe messages are harmless even if they are delivered. Each denied probe appears in the
+// server's log.
 func CheckPermissions(ctx context.Context, o site.Options) (r PermissionReport, err error) {
 	o = site.WithDefaults(o)
 	h, err := home.Open(o.Data, o.Config)

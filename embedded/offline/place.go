@@ -17,17 +17,30 @@ import (
 	"github.com/effectd/effectd/projector/anchor"
 )
 
-// PlaceOptions is documented as embedded.PlaceOptions.
+// PlaceOptions configures [ConfirmPlace].
 type PlaceOptions struct {
 	Data, Config string
-	External     bool
-	Allow        []events.OperationName
-	Show         bool
-	AlreadySent  string
-	NotSent      map[events.OperationName][]string
-	TakeBackup   bool
-	Rules        string
-	EachEntry    func(func(*events.Stored)) error
+	// External is true if the log is on a NATS server that all nodes share. In that case, a copy of
+	// this directory cannot have a diverging log.
+	External bool
+	// Allow lists the operations that should accept new effects anyway, even though part of the
+	// history is missing and their services do not deduplicate requests.
+	Allow []events.OperationName
+	Show  bool // dry run: only report what a confirmation would do
+	// AlreadySent is the path of a file with the keys under which the services of the operations in
+	// Allow have acted, one on each line. No effect with such a key is sent.
+	AlreadySent string
+	// NotSent lists keys that were recorded as already sent by mistake. A name can begin with "TENANT/".
+	NotSent map[events.OperationName][]string
+	// TakeBackup lets a restored or copied ledger write to the original's backup and archive.
+	TakeBackup bool
+	// Rules specifies whether the log ([RulesFromLog]) or the configuration files ([RulesFromFiles])
+	// hold where they differ after a recovery. It does not apply to outdated files.
+	Rules string
+	// EachEntry calls its argument for each entry of the log, or at least for those that set the users,
+	// the policy or the limits. It is used to recognize outdated files. If it is nil, every file that
+	// differs requires Rules.
+	EachEntry func(func(*events.Stored)) error
 }
 
 // ConfirmedPlace is the result of [ConfirmPlace].
@@ -67,7 +80,9 @@ type ConfirmedPlace struct {
 	Differences []RuleDifference `json:"differences,omitzero"`
 }
 
-// ConfirmPlace implements embedded.ConfirmPlace.
+// ConfirmPlace confirms that this directory contains the copy of the ledger that should be used.
+// The running node, or the next node to start, writes the confirmation to the log before any other
+// entry. The `end` argument must be the state after the last entry in the log.
 func ConfirmPlace(o PlaceOptions, end *aggregate.State) (r ConfirmedPlace, err error) {
 	h, err := home.Open(o.Data, o.Config)
 	if err != nil {

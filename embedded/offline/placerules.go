@@ -21,12 +21,16 @@ const (
 // recovered log, and [PlaceOptions.Rules] does not specify which of the two holds.
 var ErrRulesDiffer = errors.New("the configuration files differ from the recovered log, and may be newer or older")
 
-// RuleDifference is documented as embedded.RuleDifference.
+// A RuleDifference describes a configuration file that differs from a recovered log.
 type RuleDifference struct {
-	File       string `json:"file"`
-	Change     string `json:"change"`
-	Outdated   bool   `json:"outdated"`
-	ByRevision bool   `json:"by_revision,omitzero"`
+	File string `json:"file"`
+	// Change lists the lines that loading the file would remove (-) and add (+).
+	Change string `json:"change"`
+	// Outdated is true if the file matches an earlier revision in the log. It is never loaded.
+	Outdated bool `json:"outdated"`
+	// ByRevision is true if the revision in effectd.yaml decides, and not [PlaceOptions.Rules]. The
+	// file is then outdated unless that revision is higher than the last one that was applied.
+	ByRevision bool `json:"by_revision,omitzero"`
 }
 
 // reviewRules compares the configuration files with a recovered log. Unless o.Show is set, it also

@@ -40,30 +40,59 @@ type RecoverOptions struct {
 	Beside string
 }
 
-// Recovered is documented as embedded.Recovered.
+// Recovered describes a completed recovery.
 type Recovered struct {
-	LedgerID       string          `json:"ledger_id"`
-	Data           string          `json:"data"`
-	From           string          `json:"from"`
-	LastGood       events.Position `json:"last_good"`
-	Own            uint64          `json:"own"`
-	Damaged        string          `json:"damaged,omitzero"`
-	Fresh          []string        `json:"fresh,omitzero"`
-	Store          events.Digest   `json:"store_fingerprint"`
-	DeniedRequests int             `json:"denied_requests,omitzero"`
-	Unconfirmed    bool            `json:"unconfirmed,omitzero"`
-	Awaits         string          `json:"awaits,omitzero"`
-	Unread         string          `json:"unread,omitzero"`
-	BackupWithheld bool            `json:"backup_withheld,omitzero"`
+	LedgerID string          `json:"ledger_id"`
+	Data     string          `json:"data"`
+	From     string          `json:"from"`
+	LastGood events.Position `json:"last_good"`
+	// number of entries that were found only in the damaged store
+	Own     uint64 `json:"own"`
+	Damaged string `json:"damaged,omitzero"` // where the damaged store was moved
+	// Fresh lists the auxiliary streams that were missing and were recreated empty.
+	Fresh []string      `json:"fresh,omitzero"`
+	Store events.Digest `json:"store_fingerprint"` // fingerprint of the new store
+	// DeniedRequests is the number of requests that will not be processed, because they were only in
+	// a copy of the queue that is older than the log. Each has a denial.
+	DeniedRequests int `json:"denied_requests,omitzero"`
+	// Unconfirmed is true if the owner must confirm that the ledger continues without the missing
+	// history.
+	Unconfirmed bool `json:"unconfirmed,omitzero"`
+	// Awaits names the nodes, separated by commas, whose anchors have not been compared with the log
+	// yet. No node writes until each of them has run recover, or the owner has accepted the loss.
+	Awaits string `json:"awaits,omitzero"`
+	// Unread describes the required marks with which the log could not be compared, and what to do.
+	// The node waits for them.
+	Unread string `json:"unread,omitzero"`
+	// BackupWithheld is true if the ledger does not write to the original's backup and archive until
+	// [PlaceOptions.TakeBackup].
+	BackupWithheld bool `json:"backup_withheld,omitzero"`
+	// Verdict is why the node will not write yet, if there is a reason.
 	trust.Verdict
-	AlreadySent int    `json:"already_sent,omitzero"`
-	MissingKey  string `json:"missing_key,omitzero"`
-
-	MissingPayloads  []events.EffectID `json:"missing_payloads,omitzero"`
-	NeedsRaisedLimit bool              `json:"needs_raised_limit,omitzero"`
+	// AlreadySent is the number of another copy's sends that were recorded as already sent.
+	AlreadySent int `json:"already_sent,omitzero"`
+	// MissingKey is the file of the payload key, if the ledger needs that key and no keyring supplied it.
+	MissingKey string `json:"missing_key,omitzero"`
+	// MissingPayloads lists the effects whose protected payloads were still kept at the log's last
+	// entry, and are neither in the store nor in the backup.
+	MissingPayloads []events.EffectID `json:"missing_payloads,omitzero"`
+	// NeedsRaisedLimit is true if the log has room for new effects only with the log_bytes in
+	// effectd.yaml, which a confirmation loads if [PlaceOptions.Rules] is "files".
+	NeedsRaisedLimit bool `json:"needs_raised_limit,omitzero"`
 }
 
-// Recover implements embedded.Recover.
+// Recover rebuilds the log of a stopped node in a new store. It reads the entries from a copy of
+// the log, and then adds any later entries that the damaged store still has.
+//
+// The rebuilt log must contain an identical copy of every entry that a mark or the projection
+// records. If it does not, Recover fails without changing anything. If Recover is interrupted,
+// the next call starts over.
+//
+// A running node that is not writing stops with embedded.ErrConfirmed, and Recover waits for Node.Stop.
+// embedded.Start then blocks until Recover has returned.
+//
+// If o.NATSURL is set, Recover writes the copy to that server instead, and then behaves like
+// [Adopt].
 func Recover(ctx context.Context, o RecoverOptions) (Recovered, error) {
 	return recoverLog(ctx, o, backupSource{})
 }

@@ -55,7 +55,12 @@ type Restored struct {
 // configuration files. Calling Restore again resumes the work.
 var ErrRestoreUnfinished = errors.New("the keys and configuration files were restored, but the log was not")
 
-// Restore implements embedded.Restore.
+// Restore fills a data directory that has no ledger from the backup at a location. The keys and
+// effectd.yaml come from the backup's keyring, and the users, policy and operations from its log.
+// Files that the directory already has are kept, and if it has keys, no keyring is needed.
+//
+// Nothing proves that the backup is complete, so the ledger waits for [ConfirmPlace]. It does not
+// write to the original's backup or archive without [PlaceOptions.TakeBackup].
 func Restore(ctx context.Context, opts site.Options, location string) (r Restored, err error) {
 	opts = site.WithDefaults(opts)
 	s, err := findSpare(ctx, opts, location, opts.NATSURL != "")
@@ -104,7 +109,8 @@ func restore(ctx context.Context, opts site.Options, location string, s *spare) 
 	return r, nil
 }
 
-// RestoreFiles implements embedded.RestoreFiles.
+// RestoreFiles is the first half of [Restore]. It writes the keys and the configuration files, from
+// which external servers can be configured before Restore copies the log to them.
 func RestoreFiles(ctx context.Context, opts site.Options, location string) error {
 	if h, err := home.Open(opts.Data, opts.Config); err == nil && home.CheckRestorable(h.Dir(), true) == nil {
 		if end, err := trust.ReadBackupMark(ctx, location, h.LedgerID()); err == nil && end.Seq > 0 {
@@ -357,8 +363,8 @@ func (r *Restored) listMissing(h *home.Home, rules *loggedRules) {
 			r.Auditors = append(r.Auditors, actor)
 		}
 	}
-	contracts, _ := rulesync.LoadContracts(h, func(name events.OperationName, version int64) events.Digest {
-		return rules.contracts[operationVersion{name, version}].Digest
+	contracts, _ := rulesync.LoadContracts(h, func(v rulesync.OperationVersion) events.Digest {
+		return rules.contracts[operationVersion{v.Name, v.Number}].Digest
 	})
 	secrets, roots := map[string]bool{}, map[string]bool{}
 	for _, c := range contracts {
@@ -391,7 +397,10 @@ func (r *Restored) listMissing(h *home.Home, rules *loggedRules) {
 // A LogSnapshot is a copy of a running node's log, so it may end before the node's anchor.
 type LogSnapshot struct{ eventlog.Log }
 
-// OpenLogAsOwner implements embedded.OpenLogAsOwner.
+// OpenLogAsOwner opens the log for reading without any user's key, which a restored data directory
+// does not have. It connects to the external server as the ledger, or reads a copy of the embedded
+// server's store. Unlike [OpenLog], it works while a node is running, and returns the copy as a
+// [LogSnapshot]. The caller must call `release`.
 func OpenLogAsOwner(ctx context.Context, opts site.Options) (log eventlog.Log, release func(), err error) {
 	opts = site.WithDefaults(opts)
 	opts.Listen = "127.0.0.1:0"

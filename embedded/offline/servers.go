@@ -10,20 +10,25 @@ import (
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// ServerReport is documented as embedded.ServerReport.
+// A ServerReport is the result of [CheckServers].
 type ServerReport struct {
-	Limits   error
+	Limits   error // why the account's limits are too low, or nil
 	Replicas []eventlog.Replica
+	// Contents is true if the check read every entry from each server, and false if it only
+	// compared entry counts.
 	Contents bool
-
-	Outdated, Compression error
+	// Outdated describes the known fault of the version of the server that answered, or is nil.
+	Outdated error
+	// Compression is why that server must not store a log with the configured compression, or nil.
+	Compression error
 }
 
 // maxFullCheckBytes is the log size up to which [CheckServers] always reads every entry. It is
 // small, because that downloads the log once from each server, and the nodes do it regularly anyway.
 const maxFullCheckBytes = 256 << 10
 
-// CheckServers implements embedded.CheckServers.
+// CheckServers checks the external servers in o.NATSURL, whether or not a node is running. It reads
+// the entries of a large log only if `contents` is true.
 func CheckServers(ctx context.Context, o site.Options, contents bool) (r ServerReport, err error) {
 	o = site.WithDefaults(o)
 	h, err := home.Open(o.Data, o.Config)

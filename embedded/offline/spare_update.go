@@ -19,16 +19,19 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// UpdatedSpare is documented as embedded.UpdatedSpare.
+// UpdatedSpare describes a spare after [UpdateSpare].
 type UpdatedSpare struct {
-	LedgerID   string         `json:"ledger_id"`
-	Seq        uint64         `json:"seq"`
-	Time       events.Instant `json:"time"`
-	AgeMS      int64          `json:"age_ms"`
-	NewEntries uint64         `json:"new_entries"`
+	LedgerID string `json:"ledger_id"`
+	// Seq, Time and AgeMS describe the last entry.
+	Seq   uint64         `json:"seq"`
+	Time  events.Instant `json:"time"`
+	AgeMS int64          `json:"age_ms"`
+	// NewEntries is the number of entries that the call has audited.
+	NewEntries uint64 `json:"new_entries"`
 }
 
-// UpdateSpare implements embedded.UpdateSpare.
+// UpdateSpare audits a backup's new entries, and applies them to the spare in a data directory that has
+// no ledger. [Restore] continues from there. A call that fails or is interrupted changes nothing.
 func UpdateSpare(ctx context.Context, opts site.Options, location string) (r UpdatedSpare, err error) {
 	opts = site.WithDefaults(opts)
 	if err := checkNoLedger(opts.Data); err != nil {

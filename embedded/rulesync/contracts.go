@@ -15,7 +15,16 @@ import (
 )
 
 // A Registry returns the digest of a registered operation version, or "" if it is not registered.
-type Registry func(name events.OperationName, version int64) events.Digest
+type Registry func(OperationVersion) events.Digest
+
+// NothingRegistered is the [Registry] of a ledger without operations.
+func NothingRegistered(OperationVersion) events.Digest { return "" }
+
+// OperationVersion identifies a specific version of an operation.
+type OperationVersion struct {
+	Name   events.OperationName
+	Number int64
+}
 
 // LoadContracts compiles all operation files and reports every error that it finds. An already
 // registered contract is accepted even if it fails the checks that apply to new contracts.
@@ -53,14 +62,14 @@ func loadContract(file string, registered Registry) (*operation.Contract, error)
 	}
 	c, err := operation.Propose(file, text)
 	if err == nil {
-		if known := registered(c.Name, c.Version); known == "" || known == c.Digest {
+		if known := registered(OperationVersion{c.Name, c.Version}); known == "" || known == c.Digest {
 			return c, nil
 		}
 	}
 	saved := events.SavedAnew(text)
 	for _, variant := range [][]byte{text, saved, bytes.TrimSpace(saved), bytes.ReplaceAll(saved, []byte("\n"), []byte("\r\n"))} {
 		known, invalid := operation.Compile(file, variant)
-		if invalid == nil && registered(known.Name, known.Version) == known.Digest {
+		if invalid == nil && registered(OperationVersion{known.Name, known.Version}) == known.Digest {
 			return known, nil
 		}
 	}
@@ -100,7 +109,7 @@ func withoutSkipped(all []home.Retired, contracts []*operation.Contract, registe
 }
 
 func isKnown(r home.Retired, contracts []*operation.Contract, registered Registry) bool {
-	if r.Version > 0 && registered(r.Operation, r.Version) != "" {
+	if r.Version > 0 && registered(OperationVersion{r.Operation, r.Version}) != "" {
 		return true
 	}
 	return slices.ContainsFunc(contracts, func(c *operation.Contract) bool { return c.Name == r.Operation && c.Version == r.Version })
@@ -118,7 +127,7 @@ func CheckVersions(contracts []*operation.Contract, registered Registry) error {
 	var errs []error
 	for _, c := range contracts {
 		v := version{c.Name, c.Version}
-		if known := registered(c.Name, c.Version); known != "" && known != c.Digest {
+		if known := registered(OperationVersion{c.Name, c.Version}); known != "" && known != c.Digest {
 			errs = append(errs, fmt.Errorf("%s: operation %s version %d is already registered with a different contract; increase the "+
 				"version in this file", c.File, c.Name, c.Version))
 		} else if other, twice := proposed[v]; twice && other.Digest != c.Digest {

@@ -36,7 +36,7 @@ func TestResavedContractKeepsDigest(t *testing.T) {
 				if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 					t.Fatal(err)
 				}
-				c, err := loadContract(file, func(events.OperationName, int64) events.Digest { return known.Digest })
+				c, err := loadContract(file, func(OperationVersion) events.Digest { return known.Digest })
 				if err != nil || c.Digest != known.Digest {
 					t.Errorf("saved %s, then %s: the digest changed: %v", first, then, err)
 				}
@@ -46,7 +46,7 @@ func TestResavedContractKeepsDigest(t *testing.T) {
 	if err := os.WriteFile(file, []byte(strings.Replace(text, "two", "three", 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if c, err := loadContract(file, func(events.OperationName, int64) events.Digest { return "another" }); err != nil || c.Digest == "another" {
+	if c, err := loadContract(file, func(OperationVersion) events.Digest { return "another" }); err != nil || c.Digest == "another" {
 		t.Errorf("a changed contract: %v, %v", c, err)
 	}
 }

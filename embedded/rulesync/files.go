@@ -144,7 +144,7 @@ func (s *Syncer) readContracts(sel selection) ([]*operation.Contract, error) {
 func (s *Syncer) checkExpressions(contracts []*operation.Contract, atStart bool) error {
 	var errs []error
 	for _, c := range contracts {
-		if s.registeredDigest(c.Name, c.Version) != "" {
+		if s.registeredDigest(OperationVersion{c.Name, c.Version}) != "" {
 			continue
 		}
 		switch faults := c.Unevaluable(); {
@@ -165,7 +165,7 @@ func (s *Syncer) checkContracts(contracts []*operation.Contract) error {
 	var errs []error
 	for _, c := range contracts {
 		warnings := c.Warnings()
-		if invalid := c.CheckSecrets(s.cfg.Secret); s.registeredDigest(c.Name, c.Version) != "" {
+		if invalid := c.CheckSecrets(s.cfg.Secret); s.registeredDigest(OperationVersion{c.Name, c.Version}) != "" {
 			warnings = slices.Concat(warnings, []operation.Fault(invalid))
 		} else if len(invalid) > 0 {
 			errs = append(errs, invalid)
@@ -206,8 +206,8 @@ func (s *Syncer) checkOperatorRemains(users []events.User) error {
 }
 
 // registeredDigest is a [Registry] that looks up the operations recorded in the log.
-func (s *Syncer) registeredDigest(name events.OperationName, version int64) events.Digest {
-	if known := s.cfg.Ledger.State().Operation(name, version); known != nil {
+func (s *Syncer) registeredDigest(v OperationVersion) events.Digest {
+	if known := s.cfg.Ledger.State().Operation(v.Name, v.Number); known != nil {
 		return known.Contract.Digest
 	}
 	return ""

@@ -214,7 +214,7 @@ func (s *Syncer) loadOperations(ctx context.Context, p proposal) error {
 // pendingOperations returns the proposed registrations and retirements that the log does not have.
 func (s *Syncer) pendingOperations(p proposal) ([]*operation.Contract, []home.Retired) {
 	contracts := slices.DeleteFunc(slices.Clone(p.contracts), func(c *operation.Contract) bool {
-		return s.registeredDigest(c.Name, c.Version) == c.Digest
+		return s.registeredDigest(OperationVersion{c.Name, c.Version}) == c.Digest
 	})
 	return contracts, slices.DeleteFunc(slices.Clone(p.retired), func(r home.Retired) bool {
 		known := s.cfg.Ledger.State().Operation(r.Operation, r.Version)

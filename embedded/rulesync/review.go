@@ -265,8 +265,8 @@ func (r *Review) compareLimits() {
 // compareOperations finds the registrations and retirements that the log does not have. An old file
 // cannot undo either, so none of these files is ever outdated.
 func (r *Review) compareOperations() error {
-	registered := func(name events.OperationName, version int64) events.Digest {
-		if known := r.state.Operation(name, version); known != nil {
+	registered := func(v OperationVersion) events.Digest {
+		if known := r.state.Operation(v.Name, v.Number); known != nil {
 			return known.Contract.Digest
 		}
 		return ""
@@ -280,10 +280,10 @@ func (r *Review) compareOperations() error {
 		switch c, err := loadContract(file, registered); {
 		case err != nil:
 			d.Change = err.Error()
-		case registered(c.Name, c.Version) == "":
+		case registered(OperationVersion{c.Name, c.Version}) == "":
 			d.Change = fmt.Sprintf("+ operation %s version %d", c.Name, c.Version)
 			d.useLog = func() error { return r.setAside(file, []events.Digest{c.Digest}) }
-		case registered(c.Name, c.Version) != c.Digest:
+		case registered(OperationVersion{c.Name, c.Version}) != c.Digest:
 			d.Change = formatDiff(strings.Split(r.state.Operation(c.Name, c.Version).Contract.Text, "\n"), strings.Split(c.Text, "\n"))
 		default:
 			continue

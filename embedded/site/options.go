@@ -15,39 +15,75 @@ import (
 	"github.com/effectd/effectd/events/natsconn"
 )
 
-// Options is documented as embedded.Options.
+// Options configures a node. Zero values select the defaults. Most programs set only Data, Listen
+// and Logger.
 type Options struct {
-	Data            string
-	Config          string
-	Watch           bool
-	KeepRules       bool
-	Anchor          string
-	Listen          string
-	NATSURL         string
-	NKeyFile        string
-	NATS            natsconn.Settings
-	Backup          string
-	RootKeys        home.RootKeys
-	Console         string
-	ConsoleAnyPort  bool
-	Metrics         string
-	API             string
-	Logger          *slog.Logger
-	Adapters        map[string]dispatcher.Adapter
-	Progress        func(what string, done, total uint64)
-	Notice          func(text string)
-	NoFeed          bool
-	NoMetrics       bool
-	ShutdownBudget  time.Duration
+	Data string // the data directory
+	// Config is the directory that contains operations/, policy.cedar, secrets/ and the user list.
+	// It defaults to Data.
+	Config string
+	// Watch makes the node apply the files in Config whenever "revision" in effectd.yaml is higher
+	// than the last revision that was applied, and at no other time.
+	Watch bool
+	// KeepRules makes the node start with the rules in the log, without loading the files. It is
+	// meant for a restart that the owner did not ask for.
+	KeepRules bool
+	Anchor    string // the anchor's directory; defaults to the last one used, or to one inside Data
+	// Listen is the HOST:PORT address of the embedded server. The default is 127.0.0.1:4222. Port 0
+	// selects a free port.
+	Listen  string
+	NATSURL string // if set, use this external server instead of the embedded one
+	// NKeyFile is the seed file of the ledger's user on the external server. It defaults to
+	// NATS.Creds.
+	NKeyFile string
+	// NATS contains additional settings for connecting to the external server. NATS.CA overrides
+	// the `tls.ca` setting in effectd.yaml.
+	NATS natsconn.Settings
+	// Backup overrides the `backup` setting in effectd.yaml.
+	Backup string
+	// RootKeys encrypt the keyring in the backup. Without them, the backup has no keyring.
+	RootKeys home.RootKeys
+	// Console and Metrics are HOST:PORT addresses that serve health checks and metrics. Console
+	// also serves the web console. An empty address disables that listener. If ConsoleAnyPort is
+	// set and the Console port is in use, another port is chosen.
+	Console        string
+	ConsoleAnyPort bool
+	Metrics        string
+	// API is a HOST:PORT address that serves only the HTTP API and health checks. The Console
+	// address also serves the API. A non-loopback address requires the "tls" or "api.url" setting
+	// in effectd.yaml.
+	API    string
+	Logger *slog.Logger
+	// Adapters overrides or extends the built-in adapters, keyed by adapter kind.
+	Adapters map[string]dispatcher.Adapter
+	// Progress is called during a long-running job with the job's name and its progress.
+	Progress func(what string, done, total uint64)
+	// Notice receives the warnings of a restore while it runs. By default, they are logged.
+	Notice func(text string)
+	// NoFeed disables publishing to the feed, so that benchmarks can measure its cost.
+	NoFeed bool
+	// NoMetrics disables metrics and the detection of failing operations, so that benchmarks can
+	// measure their cost.
+	NoMetrics bool
+	// ShutdownBudget is how long a stopping node waits for sends in flight. It overrides shutdown_budget.
+	ShutdownBudget time.Duration
+	// FailoverTimeout is how long the leader may be silent before a standby takes over. It
+	// overrides failover_timeout in effectd.yaml.
 	FailoverTimeout time.Duration
-	Traces          trace.TracerProvider
-	Dev             func(notice string)
-	OnEntry         func(*events.Stored)
+	// Traces receives the spans of each effect. If nil, no spans are created, and a request's trace
+	// context is propagated unchanged.
+	Traces trace.TracerProvider
+	// Dev, if set, makes the node behave as `effectd dev` does: it provides the file "token" and the task
+	// "default", lets producers add operations of the kind "caller", and applies files as they are saved.
+	// Dev receives a notice of each such action or problem.
+	Dev func(notice string)
+	// OnEntry, if set, is called with each new log entry. It must not block, or keep or modify the entry.
+	OnEntry func(*events.Stored)
 
 	Private Private
 }
 
-// Private has the options that only this module can set.
+// Private has the options for effectd's own tests and tools. It can change with any release.
 type Private struct {
 	Step StepHook
 	// Tests replace the ledger's clock and the timeout of the last backup before a shutdown.

@@ -10,6 +10,8 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -31,7 +33,7 @@ func TestServerMaxPayloadTooSmall(t *testing.T) {
 	}
 	refused := func(what string, err error) {
 		t.Helper()
-		if !errors.Is(err, embedded.ErrPayload) || !strings.Contains(err.Error(), `set "max_payload: 2097152"`) {
+		if !errors.Is(err, site.ErrPayload) || !strings.Contains(err.Error(), `set "max_payload: 2097152"`) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -39,7 +41,7 @@ func TestServerMaxPayloadTooSmall(t *testing.T) {
 	setMaxPayload(1 << 20) // the server's default
 	_, err := embedded.Init(t.Context(), embedded.InitOptions{Data: filepath.Join(dir, "new"), NATSURL: url, NKeyFile: x.KeyFile, Logger: testnode.NewLogger()})
 	refused("init", err)
-	_, err = embedded.Join(t.Context(), embedded.JoinOptions{Data: filepath.Join(dir, "second"), NATSURL: url, NKeyFile: x.KeyFile, Logger: testnode.NewLogger()})
+	_, err = offline.Join(t.Context(), offline.JoinOptions{Data: filepath.Join(dir, "second"), NATSURL: url, NKeyFile: x.KeyFile, Logger: testnode.NewLogger()})
 	refused("join", err)
 	r.Start() // the node starts, because the limit is large enough for any effect
 	many := home.NewUser{Principal: "busy", Role: events.RoleExecutor}

@@ -24,8 +24,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate/audit"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/eventlog"
@@ -228,7 +228,7 @@ func TestClusterIsLinearizable(t *testing.T) {
 		testnode.MustOpenTask(t, operator, open)
 	}
 	second := &testnode.Fixture{TB: t, Dir: filepath.Join(t.TempDir(), "second")}
-	if _, err := embedded.Join(t.Context(), embedded.JoinOptions{Data: second.Dir, NATSURL: c.URLs(1), NKeyFile: c.KeyFile, Logger: testnode.NewLogger()}); err != nil {
+	if _, err := offline.Join(t.Context(), offline.JoinOptions{Data: second.Dir, NATSURL: c.URLs(1), NKeyFile: c.KeyFile, Logger: testnode.NewLogger()}); err != nil {
 		t.Fatal(err)
 	}
 	rigs, nodeArgs := []*testnode.Fixture{r, second}, [][]string{serving, {"--nats", c.URLs(1), "--nkey", c.KeyFile}}

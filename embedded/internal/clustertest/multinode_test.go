@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -305,11 +306,11 @@ func TestJoinRejectsDamagedLogOrUsedDirectory(t *testing.T) {
 	r := testnode.Start(t, s)
 	r.Stop()
 	x := r.SwitchToExternalServer()
-	options := embedded.JoinOptions{Data: filepath.Join(t.TempDir(), "joined"), NATSURL: x.Server.ClientURL(), NKeyFile: x.KeyFile, Logger: testnode.NewLogger()}
-	if _, err := embedded.Join(t.Context(), options); err != nil {
+	options := offline.JoinOptions{Data: filepath.Join(t.TempDir(), "joined"), NATSURL: x.Server.ClientURL(), NKeyFile: x.KeyFile, Logger: testnode.NewLogger()}
+	if _, err := offline.Join(t.Context(), options); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := embedded.Join(t.Context(), options); err == nil {
+	if _, err := offline.Join(t.Context(), options); err == nil {
 		t.Error("a directory is joined twice")
 	}
 	if files := r.OpenHome().HoldsFiles(); !files {
@@ -317,7 +318,7 @@ func TestJoinRejectsDamagedLogOrUsedDirectory(t *testing.T) {
 	}
 	publishDirectlyToLog(x, r, slices.Repeat([]byte("x"), 10))
 	options.Data = filepath.Join(t.TempDir(), "again")
-	if _, err := embedded.Join(t.Context(), options); err == nil {
+	if _, err := offline.Join(t.Context(), options); err == nil {
 		t.Error("a log with a foreign message is joined")
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -25,7 +25,7 @@ func join(c *testnode.Cluster, leader *testnode.Fixture) *testnode.Fixture {
 	})
 	standby := &testnode.Fixture{TB: c.TB, Dir: filepath.Join(c.TempDir(), "standby"), Opts: leader.Opts}
 	standby.Opts.Data, standby.Opts.NATSURL = standby.Dir, c.URL(1)
-	if _, err := embedded.Join(c.Context(), embedded.JoinOptions{Data: standby.Dir, NATSURL: c.URLs(1), NKeyFile: c.KeyFile}); err != nil {
+	if _, err := offline.Join(c.Context(), offline.JoinOptions{Data: standby.Dir, NATSURL: c.URLs(1), NKeyFile: c.KeyFile}); err != nil {
 		c.Fatal(err)
 	}
 	c.Cleanup(standby.Stop)

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/client"
@@ -69,7 +69,7 @@ func newTestDeployment(t testing.TB, s *testnode.Service, edits ...string) *test
 	r.WriteFile("effectd.yaml", "limits: {effect_records: 1000000, live_bytes: 4GiB}\n")
 	f.startNode(0)
 	testnode.AwaitLeader(t, c.ConnectJetStream(1).Conn(), r.OpenHome().LedgerID())
-	if _, err := embedded.Join(t.Context(), embedded.JoinOptions{Data: f.rigs[1].Dir, NATSURL: c.URLs(1), NKeyFile: c.KeyFile, Logger: testnode.NewLogger()}); err != nil {
+	if _, err := offline.Join(t.Context(), offline.JoinOptions{Data: f.rigs[1].Dir, NATSURL: c.URLs(1), NKeyFile: c.KeyFile, Logger: testnode.NewLogger()}); err != nil {
 		t.Fatal(err)
 	}
 	f.startNode(1)

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -84,7 +84,7 @@ func TestEditToOutdatedFileIsRefused(t *testing.T) {
 	permits := "permit (principal, action, resource);\n// mine"
 	first.WriteFile("policy.cedar", permits)
 	err := first.Node.Reload(t.Context())
-	if !errors.Is(err, embedded.ErrOutdated) {
+	if !errors.Is(err, rulesync.ErrOutdated) {
 		t.Fatal(err)
 	}
 	for _, words := range []string{"policy.cedar", "revision 2", "revision 1", "- @id(\"no-charges\") forbid", "+ // mine", "policy fetch", "policy apply --replace"} {
@@ -123,7 +123,7 @@ func TestMissingBaseRevisionsAreFoundInLog(t *testing.T) {
 	}
 	forget(first)
 	first.WriteFile("policy.cedar", "permit (principal, action, resource);\n// mine")
-	if err := first.Node.Reload(t.Context()); !errors.Is(err, embedded.ErrOutdated) {
+	if err := first.Node.Reload(t.Context()); !errors.Is(err, rulesync.ErrOutdated) {
 		t.Errorf("a file with an unknown base replaced another node's policy: %v", err)
 	}
 }
@@ -158,7 +158,7 @@ func TestFailoverPreservesLimits(t *testing.T) {
 
 	first.WriteFile("effectd.yaml", "replicas: 1\nlimits: {effect_records: 900}\n")
 	err := first.Node.Reload(t.Context())
-	if !errors.Is(err, embedded.ErrOutdated) || !strings.Contains(err.Error(), "- effect_records: 700\n+ effect_records: 900") {
+	if !errors.Is(err, rulesync.ErrOutdated) || !strings.Contains(err.Error(), "- effect_records: 700\n+ effect_records: 900") {
 		t.Fatalf("reload of outdated limits returned %v", err)
 	}
 	if err := first.OpenHome().Rebase(func(b *home.Basis) { b.Limits.Number = 2 }); err != nil {
@@ -211,7 +211,7 @@ func TestKeyRotationSurvivesFailover(t *testing.T) {
 		t.Fatalf("got %+v, %v; want the held effect", e, err)
 	}
 	first.AddUser("late", events.RoleProducer)
-	if err := first.Node.Reload(t.Context()); !errors.Is(err, embedded.ErrOutdated) {
+	if err := first.Node.Reload(t.Context()); !errors.Is(err, rulesync.ErrOutdated) {
 		t.Fatalf("reload of files with the previous key returned %v", err)
 	}
 }
@@ -251,7 +251,7 @@ func TestOldConfigCopyDoesNotRevertPolicy(t *testing.T) {
 	}
 	r.Start()
 	change(other)
-	if err := r.Node.Reload(t.Context()); !errors.Is(err, embedded.ErrOutdated) {
+	if err := r.Node.Reload(t.Context()); !errors.Is(err, rulesync.ErrOutdated) {
 		t.Errorf("reload of a change to an older policy returned %v", err)
 	}
 	r.Stop()

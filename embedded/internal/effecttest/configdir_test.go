@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
@@ -130,7 +130,7 @@ func TestEnableArchiveReadsTheLoadedConfigDir(t *testing.T) {
 	r.Stop()
 	withoutConfig := r.Opts
 	withoutConfig.Config = ""
-	if m, err := embedded.EnableArchive(t.Context(), withoutConfig); err != nil || m.Dir != archive {
+	if m, err := offline.EnableArchive(t.Context(), withoutConfig); err != nil || m.Dir != archive {
 		t.Errorf("EnableArchive = %+v, %v; want the archive %s", m, err, archive)
 	}
 }

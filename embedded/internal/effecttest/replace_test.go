@@ -11,6 +11,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -180,11 +181,11 @@ func TestReplacementLostInRestoreIsNotSentAgain(t *testing.T) {
 		testnode.Must(t, err)
 		r.WriteFile(name, string(text))
 	}
-	_, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: r.Opts, From: "export", AcceptLoss: true, Entries: testnode.NewEntryIterator(backup)})
+	_, err := offline.Recover(t.Context(), offline.RecoverOptions{Options: r.Opts, From: "export", AcceptLoss: true, Entries: testnode.NewEntryIterator(backup)})
 	testnode.Must(t, err)
 	r.WriteFile("sent", string(paid.IdempotencyKey)) // the service lists only the second key
-	o := embedded.PlaceOptions{Data: r.Dir, Allow: []events.OperationName{"charge"}, AlreadySent: filepath.Join(r.Dir, "sent")}
-	_, err = embedded.ConfirmPlace(o, testnode.FoldAndCheck(t, r.ReadStoredLog()))
+	o := offline.PlaceOptions{Data: r.Dir, Allow: []events.OperationName{"charge"}, AlreadySent: filepath.Join(r.Dir, "sent")}
+	_, err = offline.ConfirmPlace(o, testnode.FoldAndCheck(t, r.ReadStoredLog()))
 	testnode.Must(t, err)
 	r.Start()
 	defer r.Stop()

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -98,7 +98,7 @@ func TestRetryAfterRestoreDoesNotChargeTwice(t *testing.T) {
 	restore := func(dir string) {
 		r.Stop()
 		r.Dir, r.Opts.Data = dir, dir
-		confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: dir}, testnode.FoldAndCheck(t, r.ReadStoredLog()))
+		confirmed, err := offline.ConfirmPlace(offline.PlaceOptions{Data: dir}, testnode.FoldAndCheck(t, r.ReadStoredLog()))
 		if err != nil || !confirmed.HistoryMissing {
 			t.Fatalf("%+v, %v", confirmed, err)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
@@ -58,7 +59,7 @@ func TestAdoptRecreatesAuxiliaryStreams(t *testing.T) {
 	r.WriteFile("effectd.yaml", "replicas: 1\n")
 	r.Opts.NATSURL, r.Opts.NKeyFile, r.Opts.FailoverTimeout = x.Server.ClientURL(), x.KeyFile, testnode.LongFailoverTimeout
 	restoreLog(t, x.Connect(), r.OpenHome().LedgerID(), entries)
-	done, err := embedded.Adopt(t.Context(), r.Opts)
+	done, err := offline.Adopt(t.Context(), r.Opts)
 	if want := []string{wire.DenialStream, wire.PayloadStream, wire.RequestStream}; err != nil || !slices.Equal(done.Fresh, want) {
 		t.Fatalf("%v: recreated %v, want %v", err, done.Fresh, want)
 	}
@@ -110,11 +111,11 @@ func TestAdoptRefusesLogBehindFeed(t *testing.T) {
 		}
 		restoreLog(t, js, writer.OpenHome().LedgerID(), c.entries)
 		// A new node cannot detect that entries are missing, so it must wait for the recovery.
-		_, err := embedded.Join(t.Context(), embedded.JoinOptions{Data: t.TempDir(), NATSURL: away.Opts.NATSURL, NKeyFile: away.Opts.NKeyFile})
+		_, err := offline.Join(t.Context(), offline.JoinOptions{Data: t.TempDir(), NATSURL: away.Opts.NATSURL, NKeyFile: away.Opts.NKeyFile})
 		if err == nil || !strings.Contains(err.Error(), "effectd recover") {
 			t.Errorf("join before the recovery: %v", err)
 		}
-		if _, err := embedded.Adopt(t.Context(), away.Opts); (err == nil) != c.good {
+		if _, err := offline.Adopt(t.Context(), away.Opts); (err == nil) != c.good {
 			t.Errorf("%d of %d entries: %v", len(c.entries), len(all), err)
 		}
 	}
@@ -135,13 +136,13 @@ func TestRestoreInterruptedAfterUploadResumes(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	o := embedded.RecoverOptions{Options: r.Opts, From: "export", Entries: testnode.NewEntryIterator(entries)}
+	o := offline.RecoverOptions{Options: r.Opts, From: "export", Entries: testnode.NewEntryIterator(entries)}
 	o.Progress = func(string, uint64, uint64) { cancel() } // first called by the check after the upload
-	if _, err := embedded.Recover(ctx, o); !errors.Is(err, embedded.ErrPartlyRestored) || !errors.Is(err, context.Canceled) {
+	if _, err := offline.Recover(ctx, o); !errors.Is(err, offline.ErrPartlyRestored) || !errors.Is(err, context.Canceled) {
 		t.Fatalf("error = %v, want ErrPartlyRestored and context.Canceled", err)
 	}
 	o.Options = r.Opts
-	if _, err := embedded.Recover(t.Context(), o); err != nil {
+	if _, err := offline.Recover(t.Context(), o); err != nil {
 		t.Fatalf("resume: %v", err)
 	}
 	got := testnode.ReadAll(t, x.AttachLog(r.OpenHome().LedgerID()))

@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate/audit"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/client"
@@ -89,9 +89,9 @@ func runOnEachServerKind(t *testing.T, external func(testing.TB), test func(t *t
 	})
 }
 
-func (a *archivingFixture) enableArchive() embedded.Migration {
+func (a *archivingFixture) enableArchive() offline.Migration {
 	a.Helper()
-	m, err := embedded.EnableArchive(a.Context(), a.Opts)
+	m, err := offline.EnableArchive(a.Context(), a.Opts)
 	if err != nil {
 		a.Fatal(err)
 	}
@@ -218,7 +218,7 @@ func (a *archivingFixture) readWholeLog() []events.Stored {
 // exportLog reads the entire log of the stopped node, including the archived entries.
 func (a *archivingFixture) exportLog() []events.Stored {
 	a.Helper()
-	log, release, err := embedded.OpenLog(a.Context(), a.Opts)
+	log, release, err := offline.OpenLog(a.Context(), a.Opts)
 	if err != nil {
 		a.Fatal(err)
 	}

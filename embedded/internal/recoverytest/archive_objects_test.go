@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/checkpoint"
@@ -47,10 +47,10 @@ func TestArchiveInObjectsKeepsOlderGeneration(t *testing.T) {
 	setObjects(backup, olderBackup)
 	setObjects(segments, olderSegments)
 	a.Remove("nats", "anchor", "projection", "tree")
-	if _, err := embedded.RecoverFromBackup(t.Context(), embedded.RecoverOptions{Options: a.Opts, AcceptLoss: true}, backup.URL); err != nil {
+	if _, err := offline.RecoverFromBackup(t.Context(), offline.RecoverOptions{Options: a.Opts, AcceptLoss: true}, backup.URL); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: a.Dir}, testnode.FoldAndCheck(t, a.exportLog())); err != nil {
+	if _, err := offline.ConfirmPlace(offline.PlaceOptions{Data: a.Dir}, testnode.FoldAndCheck(t, a.exportLog())); err != nil {
 		t.Fatal(err)
 	}
 	setObjects(segments, givenUp)

@@ -10,8 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -72,12 +73,12 @@ func TestLogBehindArchiveIsDistrustedAndRecovered(t *testing.T) {
 
 	// The archive does not contain the newest entries, so recovery succeeds only if the caller
 	// accepts their loss.
-	o := embedded.RecoverOptions{Options: a.Opts, From: "export", Entries: testnode.NewEntryIterator(old)}
-	if _, err := embedded.Recover(t.Context(), o); !errors.Is(err, embedded.ErrIncomplete) {
+	o := offline.RecoverOptions{Options: a.Opts, From: "export", Entries: testnode.NewEntryIterator(old)}
+	if _, err := offline.Recover(t.Context(), o); !errors.Is(err, offline.ErrIncomplete) {
 		t.Fatalf("Recover = %v, want ErrIncomplete", err)
 	}
 	o.AcceptLoss = true
-	r, err := embedded.Recover(t.Context(), o)
+	r, err := offline.Recover(t.Context(), o)
 	if m, _ := archive.Newest(a.archive); err != nil || r.LastGood.Seq != m.Last || !r.Unconfirmed {
 		t.Fatalf("Recover = %+v, %v; want an unconfirmed ledger that ends where the archive does", r, err)
 	}
@@ -104,7 +105,7 @@ func TestRecoveryWithAnchorBehindArchive(t *testing.T) {
 		a.OpenHome().Reach(1)); err != nil {
 		t.Fatal(err)
 	}
-	if r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.Opts, From: "export", Entries: testnode.NewEntryIterator(entries)}); err != nil || !r.Unconfirmed {
+	if r, err := offline.Recover(t.Context(), offline.RecoverOptions{Options: a.Opts, From: "export", Entries: testnode.NewEntryIterator(entries)}); err != nil || !r.Unconfirmed {
 		t.Fatalf("%+v, %v", r, err)
 	}
 }
@@ -125,12 +126,12 @@ func TestRestoreWithArchive(t *testing.T) {
 			want, err = 1, os.Remove(a.globArchive("*.zst")[0])
 		}
 		if err == nil {
-			_, err = embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.Opts, From: "export", Entries: testnode.NewEntryIterator(entries)})
+			_, err = offline.Recover(t.Context(), offline.RecoverOptions{Options: a.Opts, From: "export", Entries: testnode.NewEntryIterator(entries)})
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if is, err := embedded.ArchiveStatus(t.Context(), a.Opts); err != nil || is.FirstSeq != want {
+		if is, err := offline.ArchiveStatus(t.Context(), a.Opts); err != nil || is.FirstSeq != want {
 			t.Fatalf("%+v, %v, want the stream to begin at %d", is, err, want)
 		}
 		a.Start()
@@ -166,13 +167,13 @@ func TestRestoredEntriesOutliveLostArchive(t *testing.T) {
 			entries := a.exportLog()
 			loseArchive()
 			a.Remove("nats")
-			_, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.Opts, From: "export", Entries: testnode.NewEntryIterator(entries)})
+			_, err := offline.Recover(t.Context(), offline.RecoverOptions{Options: a.Opts, From: "export", Entries: testnode.NewEntryIterator(entries)})
 			testnode.Must(t, err)
 			if c.isKeyLost {
 				_, err = a.OpenHome().RotateHeads()
 				testnode.Must(t, err)
 			}
-			_, err = embedded.ForgetMark(a.Dir, "archive")
+			_, err = trust.ForgetMark(a.Dir, "archive")
 			testnode.Must(t, err)
 			a.Start()
 			a.sendCharges(1)
@@ -212,9 +213,9 @@ func TestOutdatedNodeCannotRestoreToExternalServer(t *testing.T) {
 	empty := testnode.NewExternalServer(t, leader.OpenHome(), t.TempDir())
 	leader.Opts.NATSURL, standby.Opts.NATSURL = empty.Server.ClientURL(), empty.Server.ClientURL()
 	t.Cleanup(func() { standby.Stop(); leader.Stop() }) // stop the nodes before the server
-	wantRefused := func(_ embedded.Recovered, err error) {
+	wantRefused := func(_ offline.Recovered, err error) {
 		t.Helper()
-		if !errors.Is(err, embedded.ErrOutdatedAnchor) {
+		if !errors.Is(err, offline.ErrOutdatedAnchor) {
 			t.Fatalf("got %v, want a refusal because of the outdated anchor", err)
 		}
 	}
@@ -223,12 +224,12 @@ func TestOutdatedNodeCannotRestoreToExternalServer(t *testing.T) {
 		if err := os.Rename(move[0], move[1]); err != nil {
 			t.Fatal(err)
 		}
-		wantRefused(embedded.Recover(t.Context(), embedded.RecoverOptions{Options: standby.Opts, From: "export", Entries: testnode.NewEntryIterator(incomplete)}))
+		wantRefused(offline.Recover(t.Context(), offline.RecoverOptions{Options: standby.Opts, From: "export", Entries: testnode.NewEntryIterator(incomplete)}))
 	}
 
 	// Interrupt the leader's restore, so that the server has only the incomplete copy.
 	reads := 0
-	_, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: leader.Opts, From: "export",
+	_, err := offline.Recover(t.Context(), offline.RecoverOptions{Options: leader.Opts, From: "export",
 		Entries: func(ctx context.Context, use func(events.Stored) error) error {
 			reads++
 			if reads == 1 { // the first read only checks the copy
@@ -236,15 +237,15 @@ func TestOutdatedNodeCannotRestoreToExternalServer(t *testing.T) {
 			}
 			return errors.Join(testnode.NewEntryIterator(incomplete)(ctx, use), errCrash)
 		}})
-	if !errors.Is(err, embedded.ErrPartlyRestored) {
+	if !errors.Is(err, offline.ErrPartlyRestored) {
 		t.Fatal(err)
 	}
-	wantRefused(embedded.Adopt(t.Context(), standby.Opts))
+	wantRefused(offline.Adopt(t.Context(), standby.Opts))
 
-	if r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: leader.Opts, From: "export", Entries: testnode.NewEntryIterator(complete)}); err != nil || r.Unconfirmed {
+	if r, err := offline.Recover(t.Context(), offline.RecoverOptions{Options: leader.Opts, From: "export", Entries: testnode.NewEntryIterator(complete)}); err != nil || r.Unconfirmed {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	if r, err := embedded.Adopt(t.Context(), standby.Opts); err != nil || r.Unconfirmed {
+	if r, err := offline.Adopt(t.Context(), standby.Opts); err != nil || r.Unconfirmed {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	leader.Start()
@@ -276,7 +277,7 @@ func TestAcceptedLossOnExternalServerKeepsArchivedEntries(t *testing.T) {
 		t.Fatal(err)
 	}
 	restoreLog(t, js, a.OpenHome().LedgerID(), old)
-	done, err := embedded.AdoptWithLoss(t.Context(), a.Opts)
+	done, err := offline.AdoptWithLoss(t.Context(), a.Opts)
 	if err != nil || done.LastGood.Seq != archived || !done.Unconfirmed {
 		t.Fatalf("%+v, %v, want the log to reach entry %d", done, err, archived)
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/checkpoint"
@@ -52,7 +54,7 @@ func TestArchivedRequestsAreRemembered(t *testing.T) {
 	a.checkBusinessKeyAndTotals()
 
 	a.Stop()
-	if err := embedded.Rebuild(t.Context(), a.Opts); err != nil {
+	if err := offline.Rebuild(t.Context(), a.Opts); err != nil {
 		t.Fatal(err)
 	}
 	a.Start()
@@ -64,7 +66,7 @@ func TestArchivedRequestsAreRemembered(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(a.OpenHome().NATSDir()), os.RemoveAll(a.OpenHome().ProjectionDir())); err != nil {
 		t.Fatal(err)
 	}
-	if r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: a.Opts, From: "export", Entries: testnode.NewEntryIterator(entries)}); err != nil || r.Unconfirmed {
+	if r, err := offline.Recover(t.Context(), offline.RecoverOptions{Options: a.Opts, From: "export", Entries: testnode.NewEntryIterator(entries)}); err != nil || r.Unconfirmed {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	a.Start()
@@ -101,7 +103,7 @@ func TestArchivingResumesAtEveryStep(t *testing.T) {
 		}
 		a.readWholeLog()
 		a.Stop()
-		if err := embedded.Rebuild(t.Context(), a.Opts); err != nil {
+		if err := offline.Rebuild(t.Context(), a.Opts); err != nil {
 			t.Fatal(err)
 		}
 		a.Start()
@@ -128,7 +130,7 @@ func TestMigrationResumesAtEveryStep(t *testing.T) {
 				a = create()
 			}
 			reached := a.injectCrash(step)
-			if _, err := embedded.EnableArchive(t.Context(), a.Opts); !errors.Is(err, errCrash) || !reached.Load() {
+			if _, err := offline.EnableArchive(t.Context(), a.Opts); !errors.Is(err, errCrash) || !reached.Load() {
 				t.Fatalf("%s: EnableArchive = %v, want it interrupted at this step", step, err)
 			}
 			testnode.OnStep(&a.Opts, nil)
@@ -137,7 +139,7 @@ func TestMigrationResumesAtEveryStep(t *testing.T) {
 				a.checkRepeats()
 				a.sendCharges(1)
 				a.Stop()
-			} else if _, err := embedded.Start(t.Context(), a.Opts); !errors.Is(err, embedded.ErrMigrating) {
+			} else if _, err := embedded.Start(t.Context(), a.Opts); !errors.Is(err, offline.ErrMigrating) {
 				t.Fatalf("%s: a start returns %v", step, err)
 			}
 		}
@@ -212,7 +214,7 @@ func TestDamagedArchivePreventsPurge(t *testing.T) {
 					t.Fatalf("%v, want an error about %s", err, c.file)
 				}
 			}
-			names(embedded.Rebuild(t.Context(), a.Opts))
+			names(offline.Rebuild(t.Context(), a.Opts))
 			projection := a.OpenHome().ProjectionDir()
 			if err := os.Rename(projection, projection+".kept"); err != nil {
 				t.Fatal(err)
@@ -286,7 +288,7 @@ func TestArchivingResumesAfterLoss(t *testing.T) {
 		t.Fatalf("the node does not write because %q, want it to wait for the archive", reason)
 	}
 	a.Stop()
-	_, err := embedded.ForgetMark(a.Dir, "archive")
+	_, err := trust.ForgetMark(a.Dir, "archive")
 	testnode.Must(t, err)
 	a.Start()
 	a.sendCharges(1)
@@ -308,7 +310,7 @@ func TestArchivingWaitsForBackup(t *testing.T) {
 	if _, err := a.tryArchive(); err == nil || !strings.Contains(err.Error(), "backup") || a.archiveStatus().FirstSeq != 1 {
 		t.Fatal(err)
 	}
-	_, err := embedded.ForgetMark(a.Dir, "backup")
+	_, err := trust.ForgetMark(a.Dir, "backup")
 	testnode.Must(t, errors.Join(err, os.Remove(backup), os.Mkdir(backup, 0o700)))
 	a.Restart()
 	s := a.archiveAll()
@@ -401,14 +403,14 @@ func TestArchiveWithSeveralNodes(t *testing.T) {
 	first.Stop()
 	first.WriteFile("effectd.yaml", "replicas: 1\narchive: {dir: "+a.archive+"}\n")
 	testnode.Eventually(t, "the standby leads", standby.Node.Writes)
-	if _, err := embedded.EnableArchive(t.Context(), first.Opts); err == nil || !strings.Contains(err.Error(), "stop all nodes") {
+	if _, err := offline.EnableArchive(t.Context(), first.Opts); err == nil || !strings.Contains(err.Error(), "stop all nodes") {
 		t.Fatal(err)
 	}
 	standby.Stop()
 	a.enableArchive()
 	first.Start()
 	a.archiveAll()
-	if err := embedded.Rebuild(t.Context(), standby.Opts); err != nil {
+	if err := offline.Rebuild(t.Context(), standby.Opts); err != nil {
 		t.Fatal(err)
 	}
 	standby.Start() // the standby's anchor points to an archived entry

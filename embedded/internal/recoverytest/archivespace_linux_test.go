@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -50,15 +50,15 @@ func TestGrowingLogWarnsWhileArchivingFits(t *testing.T) {
 	archive, filler := filepath.Join(t.TempDir(), "archive"), filepath.Join(disk, "filler")
 	r.WriteFile("effectd.yaml", settings+"archive: {dir: "+archive+"}\n")
 	testnode.Must(t, os.WriteFile(filler, make([]byte, site.FreeDiskSpace(disk)-8<<20), 0o600))
-	_, err := embedded.EnableArchive(t.Context(), r.Opts)
+	_, err := offline.EnableArchive(t.Context(), r.Opts)
 	if err == nil || !strings.Contains(err.Error(), "not enough disk space") || site.PathExists(archive) || site.PathExists(filepath.Join(r.Dir, "nats.new")) {
 		t.Fatalf("EnableArchive on a full disk = %v, want a refusal that creates nothing", err)
 	}
 	testnode.Must(t, os.Remove(filler))
-	_, err = embedded.EnableArchive(t.Context(), r.Opts)
+	_, err = offline.EnableArchive(t.Context(), r.Opts)
 	testnode.Must(t, err)
 	testnode.Must(t, os.WriteFile(filler, make([]byte, site.FreeDiskSpace(disk)-8<<20), 0o600))
-	if m, err := embedded.EnableArchive(t.Context(), r.Opts); err != nil || !m.Repeat {
+	if m, err := offline.EnableArchive(t.Context(), r.Opts); err != nil || !m.Repeat {
 		t.Errorf("a repeated EnableArchive = %+v, %v; want it to need no space", m, err)
 	}
 	testnode.Must(t, os.Remove(filler))

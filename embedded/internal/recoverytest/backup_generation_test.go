@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/s3test"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -30,7 +30,7 @@ func TestWaitForNewGenerationIsReported(t *testing.T) {
 	r := newRestoreTarget(t, original, false)
 	r.mustRestore(bucket.URL)
 	r.copyUserKeys(original.Dir)
-	_, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: r.Dir, Rules: "log", TakeBackup: true, Allow: []events.OperationName{"refund", "charge"}},
+	_, err := offline.ConfirmPlace(offline.PlaceOptions{Data: r.Dir, Rules: "log", TakeBackup: true, Allow: []events.OperationName{"refund", "charge"}},
 		testnode.FoldAndCheck(t, r.ReadStoredLog()))
 	testnode.Must(t, err)
 	released := make(chan struct{})

@@ -13,9 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testhook"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events/testkit/s3test"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -23,7 +24,7 @@ import (
 
 // readBackupLength returns the number of entries in a backup, or 0 if it cannot be read.
 func readBackupLength(t *testing.T, location string) (entries int) {
-	log, err := embedded.OpenBackup(t.Context(), location)
+	log, err := offline.OpenBackup(t.Context(), location)
 	if err != nil {
 		return 0
 	}
@@ -187,7 +188,7 @@ func TestForgottenBackupReturns(t *testing.T) {
 		if r := a.Node.Ready(); r.Cause != wire.CauseMarkUnreadable || !strings.Contains(r.Reason, "outage") || !strings.Contains(r.Reason, "twice") {
 			t.Fatalf("ready = %+v, want forget-mark for an outage, with its risk", r)
 		}
-		_, err := embedded.ForgetMark(a.Dir, "backup")
+		_, err := trust.ForgetMark(a.Dir, "backup")
 		testnode.Must(t, err)
 		testnode.Receive(t, "the node stops waiting", a.Node.Done())
 		_ = a.Node.Stop(t.Context()) // it reports the request for a restart

@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/testhook"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/s3test"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -28,7 +29,7 @@ var otherRootKeys = home.RootKeys{Current: "another root key that has more than 
 func bootstrapOnce(ctx context.Context, o embedded.Options, create bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	return embedded.Bootstrap(ctx, embedded.BootstrapOptions{Options: o, Create: create, Waiting: func(error) { cancel() }})
+	return offline.Bootstrap(ctx, offline.BootstrapOptions{Options: o, Create: create, Waiting: func(error) { cancel() }})
 }
 
 func wantNothingPrepared(t *testing.T, o embedded.Options, create bool, reason string) {
@@ -112,7 +113,7 @@ type unbornLedger struct {
 
 func newUnbornLedger(t *testing.T, s *testnode.Service, root home.RootKeys) *unbornLedger {
 	files := &testnode.Fixture{TB: t, Dir: t.TempDir()}
-	h, err := embedded.PrepareKeys(files.Dir, "")
+	h, err := offline.PrepareKeys(files.Dir, "")
 	testnode.Must(t, err)
 	files.WriteFile("effectd.yaml", "replicas: 1\n")
 	files.WriteFile("operations/charge.yaml", strings.NewReplacer(append(slices.Clone(testnode.ProtectedPayloadEdits), "URL", s.URL)...).Replace(testnode.ChargeContract))
@@ -133,7 +134,7 @@ func (l *unbornLedger) bootstrapTogether(count int) (nodes []*testnode.Fixture) 
 	for i := range count {
 		r := l.newNode()
 		nodes = append(nodes, r)
-		running.Go(func() { errs[i] = embedded.Bootstrap(ctx, embedded.BootstrapOptions{Options: r.Opts, Create: true}) })
+		running.Go(func() { errs[i] = offline.Bootstrap(ctx, offline.BootstrapOptions{Options: r.Opts, Create: true}) })
 	}
 	running.Wait()
 	testnode.Must(l, errors.Join(errs...))
@@ -369,7 +370,7 @@ func TestEmptyNodeInheritsBackupAsMark(t *testing.T) {
 				}
 				backup, l.opts.Backup = other.URL, other.URL
 			case "join":
-				_, err := embedded.Join(t.Context(), embedded.JoinOptions{Data: t.TempDir(), NATSURL: l.opts.NATSURL, NKeyFile: l.opts.NKeyFile})
+				_, err := offline.Join(t.Context(), offline.JoinOptions{Data: t.TempDir(), NATSURL: l.opts.NATSURL, NKeyFile: l.opts.NKeyFile})
 				if err == nil || !strings.Contains(err.Error(), backup) {
 					t.Errorf("error = %v, want a refusal that names %s", err, backup)
 				}

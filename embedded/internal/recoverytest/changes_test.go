@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -129,7 +129,7 @@ func TestChangesCursorOutlivesNode(t *testing.T) {
 	a.sendCharges(1)
 	a.archiveAll()
 	a.Stop()
-	if err := embedded.Rebuild(t.Context(), a.Opts); err != nil {
+	if err := offline.Rebuild(t.Context(), a.Opts); err != nil {
 		t.Fatal(err)
 	}
 	earlier := filepath.Join(t.TempDir(), "earlier")

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -34,7 +34,7 @@ func TestLossConfirmedWhileAnotherNodeLeads(t *testing.T) {
 		t.Fatal(err)
 	}
 	end := testnode.FoldAndCheck(t, testnode.ReadAll(t, x.AttachLog(first.OpenHome().LedgerID())))
-	if confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: second.Dir, External: true}, end); err != nil || confirmed.HeadKey == "" {
+	if confirmed, err := offline.ConfirmPlace(offline.PlaceOptions{Data: second.Dir, External: true}, end); err != nil || confirmed.HeadKey == "" {
 		t.Fatalf("%+v, %v", confirmed, err)
 	}
 	second.Start()
@@ -64,8 +64,8 @@ func TestStandbyLogsSentKeysBeforeAllowing(t *testing.T) {
 	if err := os.WriteFile(file, []byte("ek_"+events.DigestOf(1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	o := embedded.PlaceOptions{Data: second.Dir, External: true, Allow: []events.OperationName{"charge"}, AlreadySent: file}
-	if _, err := embedded.ConfirmPlace(o, testnode.FoldAndCheck(t, testnode.ReadAll(t, log))); err != nil {
+	o := offline.PlaceOptions{Data: second.Dir, External: true, Allow: []events.OperationName{"charge"}, AlreadySent: file}
+	if _, err := offline.ConfirmPlace(o, testnode.FoldAndCheck(t, testnode.ReadAll(t, log))); err != nil {
 		t.Fatal(err)
 	}
 	if err := second.Node.ApplyRequests(t.Context()); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/s3test"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -51,9 +52,9 @@ func TestKeptForkRepeatsNeitherSidesSends(t *testing.T) {
 			reason := o.wantDistrust(n, fmt.Sprintf("this copy has made %d sends", c.ownSends), "the other copy 1 send (charge: 1)", "--fork retire", "--fork keep")
 			o.stopAll()
 			if c.ownSends > 0 {
-				_, err := embedded.RecoverFromBackup(t.Context(), embedded.RecoverOptions{Options: n.Opts, AcceptLoss: true}, n.backup.dir)
-				if !errors.Is(err, embedded.ErrForked) {
-					t.Fatalf("restoring the other history: error = %v, want %v", err, embedded.ErrForked)
+				_, err := offline.RecoverFromBackup(t.Context(), offline.RecoverOptions{Options: n.Opts, AcceptLoss: true}, n.backup.dir)
+				if !errors.Is(err, offline.ErrForked) {
+					t.Fatalf("restoring the other history: error = %v, want %v", err, offline.ErrForked)
 				}
 			}
 			o.follow(n, reason)
@@ -100,10 +101,10 @@ func (l *unbornLedger) startCluster(count int) (nodes []*testnode.Fixture) {
 	return nodes
 }
 
-func confirmOnServer(l *unbornLedger, r *testnode.Fixture, o embedded.PlaceOptions) {
+func confirmOnServer(l *unbornLedger, r *testnode.Fixture, o offline.PlaceOptions) {
 	l.Helper()
 	o.Data, o.Config, o.External = r.Dir, l.keys, true
-	_, err := embedded.ConfirmPlace(o, testnode.FoldAndCheck(l, testnode.ReadAll(l, l.server.AttachLog(r.OpenHome().LedgerID()))))
+	_, err := offline.ConfirmPlace(o, testnode.FoldAndCheck(l, testnode.ReadAll(l, l.server.AttachLog(r.OpenHome().LedgerID()))))
 	testnode.Must(l, err)
 }
 
@@ -118,7 +119,7 @@ func TestNoNodeOfARestoredLedgerTakesTheBackupUnasked(t *testing.T) {
 	original.BackUp()
 
 	staging := *production
-	h, err := embedded.PrepareKeys(staging.keys, "")
+	h, err := offline.PrepareKeys(staging.keys, "")
 	testnode.Must(t, err)
 	staging.server = testnode.NewExternalServer(t, h, t.TempDir())
 	staging.opts.NATSURL = staging.server.Server.ClientURL()
@@ -138,7 +139,7 @@ func TestNoNodeOfARestoredLedgerTakesTheBackupUnasked(t *testing.T) {
 
 	list := func() []string { return slices.Sorted(maps.Keys(bucket.Objects(""))) }
 	before := list()
-	confirmOnServer(&staging, second, embedded.PlaceOptions{Allow: []events.OperationName{"charge"}})
+	confirmOnServer(&staging, second, offline.PlaceOptions{Allow: []events.OperationName{"charge"}})
 	second.Start()
 	staging.charge("cloned")
 	if second.BackUp(); !slices.Equal(list(), before) {
@@ -146,7 +147,7 @@ func TestNoNodeOfARestoredLedgerTakesTheBackupUnasked(t *testing.T) {
 	}
 
 	// The flag on a standby holds for the leader too.
-	confirmOnServer(&staging, first, embedded.PlaceOptions{TakeBackup: true})
+	confirmOnServer(&staging, first, offline.PlaceOptions{TakeBackup: true})
 	first.Start()
 	first.Stop()
 	testnode.Receive(t, "the leader restarts", second.Node.Done())
@@ -162,10 +163,10 @@ func TestNoNodeOfARestoredLedgerTakesTheBackupUnasked(t *testing.T) {
 		t.Fatalf("the original's reason = %q, want %q", got, want)
 	}
 	original.Stop()
-	if r, err := embedded.KeepFork(t.Context(), original.Opts); err != nil || r.AlreadySent != 1 {
+	if r, err := offline.KeepFork(t.Context(), original.Opts); err != nil || r.AlreadySent != 1 {
 		t.Fatalf("keeping the original: %+v, %v; want one send recorded", r, err)
 	}
-	confirmOnServer(production, original, embedded.PlaceOptions{Allow: []events.OperationName{"charge"}})
+	confirmOnServer(production, original, offline.PlaceOptions{Allow: []events.OperationName{"charge"}})
 	original.Start()
 	production.charge("later")
 	original.BackUp()
@@ -194,15 +195,15 @@ func TestReplacedNodeIsNotAwaitedAndItsBackupIsMissed(t *testing.T) {
 	leader.Stop()
 
 	entries := testnode.ReadAll(t, l.server.AttachLog(leader.OpenHome().LedgerID()))
-	h, err := embedded.PrepareKeys(l.keys, "")
+	h, err := offline.PrepareKeys(l.keys, "")
 	testnode.Must(t, err)
 	url := testnode.NewExternalServer(t, h, t.TempDir()).Server.ClientURL()
 	leader.Opts.NATSURL, successor.Opts.NATSURL = url, url
-	r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: leader.Opts, From: "export", Entries: testnode.NewEntryIterator(entries)})
+	r, err := offline.Recover(t.Context(), offline.RecoverOptions{Options: leader.Opts, From: "export", Entries: testnode.NewEntryIterator(entries)})
 	if err != nil || !strings.Contains(r.Awaits, name) {
 		t.Fatalf("the first recovery awaits %q (%v), want %s", r.Awaits, err, name)
 	}
-	if r, err = embedded.Adopt(t.Context(), successor.Opts); err != nil || r.Awaits != "" || r.Unconfirmed {
+	if r, err = offline.Adopt(t.Context(), successor.Opts); err != nil || r.Awaits != "" || r.Unconfirmed {
 		t.Errorf("the second recovery = %+v, %v; want a complete log", r, err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events/testkit/s3test"
 )
 
@@ -36,7 +37,7 @@ func TestFormat4BackupInObjectsRestores(t *testing.T) {
 		t.Errorf("the backup has %d entries, want 17", got)
 	}
 	root := home.RootKeys{Current: "the root key of the fixture, of 32 characters or more"}
-	r, err := embedded.Restore(t.Context(), embedded.Options{Data: t.TempDir(), RootKeys: root, Logger: testnode.NewLogger()}, bucket.URL)
+	r, err := offline.Restore(t.Context(), embedded.Options{Data: t.TempDir(), RootKeys: root, Logger: testnode.NewLogger()}, bucket.URL)
 	if err != nil || r.Damage != "" || r.Settings != "" {
 		t.Errorf("restored %+v (%v), want no damage, and the settings from the keyring", r, err)
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -192,7 +192,7 @@ func TestCompressionTakesEffectAtStartup(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(r.Dir, "nats")); err != nil {
 		t.Fatal(err)
 	}
-	_, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: r.Opts, From: "export", Entries: testnode.NewEntryIterator(all)})
+	_, err := offline.Recover(t.Context(), offline.RecoverOptions{Options: r.Opts, From: "export", Entries: testnode.NewEntryIterator(all)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,8 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/testkit"
@@ -25,7 +27,7 @@ func newUninitializedFixture(t *testing.T) (*testnode.Fixture, *testnode.Externa
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	_, err := embedded.Init(t.Context(), embedded.InitOptions{Data: dir, NATSURL: "nats://127.0.0.1:1", Logger: testnode.NewLogger()})
-	if !errors.Is(err, embedded.ErrServer) {
+	if !errors.Is(err, site.ErrServer) {
 		t.Fatal(err)
 	}
 	h, err := home.OpenBegun(dir)
@@ -67,7 +69,7 @@ func TestInterruptedInitResumesOnExternalServer(t *testing.T) {
 			t.Parallel()
 			s := testnode.NewService(t)
 			r, x := newUninitializedFixture(t)
-			if _, err := initOnServer(r); !errors.Is(err, embedded.ErrReplicas) {
+			if _, err := initOnServer(r); !errors.Is(err, offline.ErrReplicas) {
 				t.Fatalf("three copies on one server: %v", err)
 			}
 			r.WriteFile("effectd.yaml", "replicas: 1\n")
@@ -133,7 +135,7 @@ func TestInitRefusesUnauthenticatedServer(t *testing.T) {
 	t.Parallel()
 	srv := testkit.StartNATS(t, &server.Options{JetStream: true, StoreDir: t.TempDir()})
 	_, err := embedded.Init(t.Context(), embedded.InitOptions{Data: filepath.Join(t.TempDir(), "data"), NATSURL: srv.ClientURL(), Logger: testnode.NewLogger()})
-	if !errors.Is(err, embedded.ErrServer) {
+	if !errors.Is(err, site.ErrServer) {
 		t.Fatal(err)
 	}
 	if _, err := srv.ConnectJetStream().Stream(t.Context(), wire.LogStream); !errors.Is(err, jetstream.ErrStreamNotFound) {

@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/keyring"
 	"github.com/effectd/effectd/embedded/internal/testhook"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/s3test"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -145,11 +146,11 @@ func TestLateWriteOfKeyringLosesNoKey(t *testing.T) {
 	}
 
 	end := testnode.FoldAndCheck(t, r.ReadStoredLog())
-	if report, err := embedded.CheckBackup(t.Context(), bucket.URL, testRootKeys, end); err != nil || report.Keyring != "verified" {
+	if report, err := offline.CheckBackup(t.Context(), bucket.URL, testRootKeys, end); err != nil || report.Keyring != "verified" {
 		t.Errorf("check of the backup = %+v, %v, want a verified keyring", report, err)
 	}
 	restored := &testnode.Fixture{TB: t, Dir: filepath.Join(t.TempDir(), "data")}
-	_, err = embedded.Restore(t.Context(), embedded.Options{Data: restored.Dir, RootKeys: testRootKeys, Logger: testnode.NewLogger()}, bucket.URL)
+	_, err = offline.Restore(t.Context(), embedded.Options{Data: restored.Dir, RootKeys: testRootKeys, Logger: testnode.NewLogger()}, bucket.URL)
 	testnode.Must(t, err)
 	want, err := r.OpenHome().PayloadKey()
 	testnode.Must(t, err)
@@ -158,7 +159,7 @@ func TestLateWriteOfKeyringLosesNoKey(t *testing.T) {
 	}
 	for _, text := range [][]byte{[]byte("{}"), nil} {
 		bucket.Set("keyring.json", text)
-		_, err = embedded.Restore(t.Context(), embedded.Options{Data: t.TempDir(), RootKeys: testRootKeys, Logger: testnode.NewLogger()}, bucket.URL)
+		_, err = offline.Restore(t.Context(), embedded.Options{Data: t.TempDir(), RootKeys: testRootKeys, Logger: testnode.NewLogger()}, bucket.URL)
 		if err == nil || !strings.Contains(err.Error(), "the newest object in keyrings/") {
 			t.Errorf("restore with the keyring %q = %v, want an error that names its copies", text, err)
 		}
@@ -166,7 +167,7 @@ func TestLateWriteOfKeyringLosesNoKey(t *testing.T) {
 	bucket.Set("keyring.json", early["keyring.json"])
 	for name := range copies {
 		bucket.Set(name, []byte("{}"))
-		if _, err := embedded.CheckBackup(t.Context(), bucket.URL, testRootKeys, end); err == nil || !strings.Contains(err.Error(), name) {
+		if _, err := offline.CheckBackup(t.Context(), bucket.URL, testRootKeys, end); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("check of a damaged copy = %v, want an error that names it", err)
 		}
 	}
@@ -177,10 +178,10 @@ func TestKeyAfterGapSignsOnlyOnceItIsStored(t *testing.T) {
 	t.Parallel()
 	r, bucket, _ := startLedgerWithKeyring(t)
 	r.Stop()
-	if _, err := embedded.RecoverFromBackup(t.Context(), embedded.RecoverOptions{Options: r.Opts, AcceptLoss: true}, bucket.URL); err != nil {
+	if _, err := offline.RecoverFromBackup(t.Context(), offline.RecoverOptions{Options: r.Opts, AcceptLoss: true}, bucket.URL); err != nil {
 		t.Fatal(err)
 	}
-	confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: r.Dir}, testnode.FoldAndCheck(t, r.ReadStoredLog()))
+	confirmed, err := offline.ConfirmPlace(offline.PlaceOptions{Data: r.Dir}, testnode.FoldAndCheck(t, r.ReadStoredLog()))
 	if err != nil || confirmed.HeadKey == "" {
 		t.Fatalf("confirmation = %+v, %v, want a new signing key", confirmed, err)
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
@@ -28,8 +28,8 @@ func (o *simOperator) copyOfBackup(n *deployedNode) string {
 	return filepath.Join(dir, "log.jsonl")
 }
 
-func (o *simOperator) recoverFrom(n *deployedNode, export string) (embedded.Recovered, error) {
-	return embedded.Recover(o.Context(), embedded.RecoverOptions{Options: n.Opts, From: "export", Entries: exportEntries(export)})
+func (o *simOperator) recoverFrom(n *deployedNode, export string) (offline.Recovered, error) {
+	return offline.Recover(o.Context(), offline.RecoverOptions{Options: n.Opts, From: "export", Entries: exportEntries(export)})
 }
 
 // A node that waits for its anchor reveals a rollback that happens while it runs.
@@ -54,8 +54,8 @@ func TestRefusedRecoveryStopsEveryNode(t *testing.T) {
 	current, stale := o.nodes[0], o.nodes[1]
 	o.rollBackStream()
 	o.start(stale)
-	if _, err := embedded.Adopt(t.Context(), current.Opts); !errors.Is(err, embedded.ErrIncomplete) || !errors.Is(err, embedded.ErrConflictRecorded) {
-		t.Errorf("recover = %v, want %v and %v", err, embedded.ErrIncomplete, embedded.ErrConflictRecorded)
+	if _, err := offline.Adopt(t.Context(), current.Opts); !errors.Is(err, offline.ErrIncomplete) || !errors.Is(err, offline.ErrConflictRecorded) {
+		t.Errorf("recover = %v, want %v and %v", err, offline.ErrIncomplete, offline.ErrConflictRecorded)
 	}
 	testnode.Eventually(t, "the stale leader stops", func() bool { return !stale.Node.Ready().Trusted })
 	o.stopAll()
@@ -67,8 +67,8 @@ func TestRefusedRecoveryLeavesHealthyLedgerAlone(t *testing.T) {
 	tiertest.System(t)
 	o := newRollbackWorld(t, simLayout{isExternal: true})
 	o.start(o.nodes[1])
-	if _, err := embedded.AdoptWithLoss(t.Context(), o.nodes[0].Opts); !errors.Is(err, embedded.ErrLeaderRunning) || errors.Is(err, embedded.ErrConflictRecorded) {
-		t.Errorf("recover = %v, want only %v", err, embedded.ErrLeaderRunning)
+	if _, err := offline.AdoptWithLoss(t.Context(), o.nodes[0].Opts); !errors.Is(err, offline.ErrLeaderRunning) || errors.Is(err, offline.ErrConflictRecorded) {
+		t.Errorf("recover = %v, want only %v", err, offline.ErrLeaderRunning)
 	}
 	o.stopAll()
 	o.work()
@@ -81,11 +81,11 @@ func TestRefusedRecoveryFromOtherStoreLeavesLedgerAlone(t *testing.T) {
 	n, strayed := o.nodes[0], o.nodes[1]
 	useOriginalStore := o.takeSnapshot(o.stream)
 	o.whileServerIsDown(func() { o.stream.lose(t) })
-	_, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: strayed.Opts, From: "export", AcceptLoss: true, Entries: exportEntries(o.copyOfBackup(n))})
+	_, err := offline.Recover(t.Context(), offline.RecoverOptions{Options: strayed.Opts, From: "export", AcceptLoss: true, Entries: exportEntries(o.copyOfBackup(n))})
 	testnode.Must(t, err)
 	useOriginalStore()
-	if _, err := embedded.Adopt(t.Context(), strayed.Opts); !errors.Is(err, embedded.ErrIncomplete) || errors.Is(err, embedded.ErrConflictRecorded) {
-		t.Errorf("recover = %v, want only %v", err, embedded.ErrIncomplete)
+	if _, err := offline.Adopt(t.Context(), strayed.Opts); !errors.Is(err, offline.ErrIncomplete) || errors.Is(err, offline.ErrConflictRecorded) {
+		t.Errorf("recover = %v, want only %v", err, offline.ErrIncomplete)
 	}
 	o.sendOn(n, false)
 }
@@ -103,8 +103,8 @@ func TestUnfinishedRestoreKeepsDirectoryMark(t *testing.T) {
 		t.Fatalf("recover from the whole log = %+v, %v, want it to wait for the other node", r, err)
 	}
 	o.whileServerIsDown(func() { o.stream.lose(t) })
-	if _, err := o.recoverFrom(n, old); !errors.Is(err, embedded.ErrIncomplete) {
-		t.Errorf("recover from an old copy = %v, want %v", err, embedded.ErrIncomplete)
+	if _, err := o.recoverFrom(n, old); !errors.Is(err, offline.ErrIncomplete) {
+		t.Errorf("recover from an old copy = %v, want %v", err, offline.ErrIncomplete)
 	}
 }
 
@@ -134,13 +134,13 @@ func TestOldStreamIsNotReportedAsRestored(t *testing.T) {
 	n := o.nodes[0]
 	export := o.copyOfBackup(n)
 	o.sendOn(n, false)
-	if _, err := o.recoverFrom(n, export); !errors.Is(err, embedded.ErrAlreadyRestored) {
-		t.Errorf("recover beside the whole log = %v, want %v", err, embedded.ErrAlreadyRestored)
+	if _, err := o.recoverFrom(n, export); !errors.Is(err, offline.ErrAlreadyRestored) {
+		t.Errorf("recover beside the whole log = %v, want %v", err, offline.ErrAlreadyRestored)
 	}
 	o.rollBackStream()
 	o.rollBackAnchor(n)
-	if _, err := o.recoverFrom(n, export); !errors.Is(err, embedded.ErrIncomplete) {
-		t.Errorf("recover beside an older log = %v, want %v", err, embedded.ErrIncomplete)
+	if _, err := o.recoverFrom(n, export); !errors.Is(err, offline.ErrIncomplete) {
+		t.Errorf("recover beside an older log = %v, want %v", err, offline.ErrIncomplete)
 	}
 }
 
@@ -156,7 +156,7 @@ func TestRecoverComparesDirectoryMark(t *testing.T) {
 	whole, reached := o.copyOfBackup(n), n.OpenHome().ReachedEntry()
 	rollBack()
 	testnode.Must(t, n.OpenHome().ReachEntry(reached))
-	if _, err := o.recoverFrom(n, old); !errors.Is(err, embedded.ErrIncomplete) || !strings.Contains(err.Error(), "the data directory") {
+	if _, err := o.recoverFrom(n, old); !errors.Is(err, offline.ErrIncomplete) || !strings.Contains(err.Error(), "the data directory") {
 		t.Errorf("recover from an old copy = %v, want a refusal that names the data directory", err)
 	}
 	if r, err := o.recoverFrom(n, whole); err != nil || !r.Unconfirmed {

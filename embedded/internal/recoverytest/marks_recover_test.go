@@ -12,6 +12,8 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
@@ -135,7 +137,7 @@ func TestRecoveryIgnoresArchiveOfAnotherHistory(t *testing.T) {
 			o.start(n) // rebuilds the projection
 			o.stopAll()
 			testnode.Must(t, os.RemoveAll(n.OpenHome().NATSDir()))
-			r, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: n.Opts, From: "export", AcceptLoss: true, Entries: testnode.NewEntryIterator(old)})
+			r, err := offline.Recover(t.Context(), offline.RecoverOptions{Options: n.Opts, From: "export", AcceptLoss: true, Entries: testnode.NewEntryIterator(old)})
 			if err != nil || r.LastGood.Seq != uint64(len(old)) {
 				t.Errorf("recover without the store = %+v, %v, want the log to end at entry %d", r, err, len(old))
 			}
@@ -243,7 +245,7 @@ func TestAcceptedLossInFormat1StopsEveryNode(t *testing.T) {
 	second := x.Join(first)
 	second.Stop()
 	first.Stop()
-	_, err := embedded.AdoptWithLoss(t.Context(), first.Opts)
+	_, err := offline.AdoptWithLoss(t.Context(), first.Opts)
 	testnode.Must(t, err)
 	if gap := testnode.FoldAndCheck(t, testnode.ReadAll(t, x.AttachLog(first.OpenHome().LedgerID()))).Head().Gap; gap == nil || !gap.OtherKeys {
 		t.Errorf("gap = %+v, want one whose idempotency keys were those of format 1", gap)
@@ -267,7 +269,7 @@ func TestRestoreFromExportWithholdsTheBackup(t *testing.T) {
 		testnode.Must(t, err)
 		r.WriteFile(name, string(text))
 	}
-	_, err := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: r.Opts, From: "export", AcceptLoss: true, Entries: testnode.NewEntryIterator(o.readLog(original))})
+	_, err := offline.Recover(t.Context(), offline.RecoverOptions{Options: r.Opts, From: "export", AcceptLoss: true, Entries: testnode.NewEntryIterator(o.readLog(original))})
 	testnode.Must(t, err)
 	drill := &deployedNode{Fixture: r, data: &disk{name: "drill", dir: r.Dir}, backup: original.backup}
 	drill.anchor, o.nodes = drill.data, append(o.nodes, drill)
@@ -285,14 +287,14 @@ func TestStoppedNodeIsComparedWithItsBackup(t *testing.T) {
 	old, rollBack := o.readLog(n), o.takeSnapshot(n.data)
 	o.sendOn(n, false)
 	rollBack()
-	log, release, err := embedded.OpenLog(t.Context(), n.Opts)
+	log, release, err := offline.OpenLog(t.Context(), n.Opts)
 	testnode.Must(t, err)
-	err = embedded.CheckMarks(t.Context(), n.Opts, log)
+	err = offline.CheckMarks(t.Context(), n.Opts, log)
 	if release(); !errors.Is(err, eventlog.ErrUntrusted) || !strings.Contains(err.Error(), "--export "+n.backup.dir) {
 		t.Fatalf("CheckMarks = %v, want a conflict that names the recovery from the backup", err)
 	}
 	o.unmount(n.backup)
-	r, recoverErr := embedded.Recover(t.Context(), embedded.RecoverOptions{Options: n.Opts, From: "export", Entries: testnode.NewEntryIterator(old)})
+	r, recoverErr := offline.Recover(t.Context(), offline.RecoverOptions{Options: n.Opts, From: "export", Entries: testnode.NewEntryIterator(old)})
 	if recoverErr != nil || !strings.Contains(r.Unread, "the backup in "+n.backup.dir) {
 		t.Errorf("recover = %+v, %v, want it to report the unread backup", r, recoverErr)
 	}
@@ -323,7 +325,7 @@ func TestArchivingResumesAfterRecovery(t *testing.T) {
 	o.sendOn(n, true)
 
 	o.archive.lose(t)
-	_, err := embedded.ForgetMark(n.Dir, "archive")
+	_, err := trust.ForgetMark(n.Dir, "archive")
 	testnode.Must(t, err)
 	o.start(n)
 	o.sendNew()
@@ -340,7 +342,7 @@ func TestArchivingResumesAfterRecovery(t *testing.T) {
 	if _, err := a.tryArchive(); err == nil || !strings.Contains(err.Error(), "forget-mark archive") {
 		t.Fatalf("archive run = %v, want an error that names forget-mark", err)
 	}
-	isPending, err := embedded.ForgetMark(n.Dir, "archive")
+	isPending, err := trust.ForgetMark(n.Dir, "archive")
 	testnode.Must(t, err)
 	testnode.Eventually(t, "the node accepts the request", func() bool { return !isPending() })
 	if s, err := a.tryArchive(); err != nil || s.FirstSeq != s.Archived+1 {

@@ -14,8 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -69,7 +70,7 @@ func TestBackupAheadOfLogIsDistrusted(t *testing.T) {
 	reason := o.wantDistrust(n, "the backup in "+n.backup.dir, "effectd recover --data "+n.Dir+" --export "+filepath.Join(n.backup.dir, "log.jsonl"))
 	o.stopAll()
 	o.unmount(n.backup)
-	_, err := embedded.ForgetMark(n.Dir, "backup")
+	_, err := trust.ForgetMark(n.Dir, "backup")
 	testnode.Must(t, err)
 	o.wantDistrust(n, "the backup in "+n.backup.dir)
 	o.stopAll()
@@ -156,7 +157,7 @@ func TestNodeWaitsForRequiredMarks(t *testing.T) {
 	if troubles := n.Status().Troubles; !strings.Contains(strings.Join(troubles, "\n"), n.backup.dir) {
 		t.Errorf("troubles = %q, want one about %s", troubles, n.backup.dir)
 	}
-	_, err := embedded.ForgetMark(n.Dir, "backup")
+	_, err := trust.ForgetMark(n.Dir, "backup")
 	testnode.Must(t, err)
 	o.awaitRestart(n)
 	o.sendNew()
@@ -180,8 +181,8 @@ func TestRolledBackStreamStopsEveryNode(t *testing.T) {
 	current, stale := o.nodes[0], o.nodes[1]
 	o.rollBackStream()
 	o.start(stale)
-	if _, err := embedded.AdoptWithLoss(t.Context(), current.Opts); !errors.Is(err, embedded.ErrLeaderRunning) {
-		t.Errorf("recover beside a leader = %v, want %v", err, embedded.ErrLeaderRunning)
+	if _, err := offline.AdoptWithLoss(t.Context(), current.Opts); !errors.Is(err, offline.ErrLeaderRunning) {
+		t.Errorf("recover beside a leader = %v, want %v", err, offline.ErrLeaderRunning)
 	}
 	o.wantDistrust(current, "has recorded entry", "effectd recover")
 	testnode.Eventually(t, "the stale leader stops", func() bool { return !stale.Node.Ready().Trusted })
@@ -267,7 +268,7 @@ func TestOutdatedProjectionDoesNotHideLostSend(t *testing.T) {
 			for range 4 {
 				o.sendNew()
 			}
-			if _, err := embedded.Adopt(t.Context(), current.Opts); err == nil || !strings.Contains(err.Error(), "the data directory") {
+			if _, err := offline.Adopt(t.Context(), current.Opts); err == nil || !strings.Contains(err.Error(), "the data directory") {
 				t.Errorf("replacing the anchor = %v, want a refusal that names the data directory", err)
 			}
 			reason := o.wantDistrust(current, "the data directory", "effectd recover")
@@ -306,7 +307,7 @@ func TestRestoreWaitsForEveryNode(t *testing.T) {
 	o := newRollbackWorld(t, simLayout{isExternal: true})
 	current, stale := o.nodes[0], o.nodes[1]
 	o.whileServerIsDown(func() { o.stream.lose(t) })
-	restore := func(n *deployedNode) embedded.Recovered {
+	restore := func(n *deployedNode) offline.Recovered {
 		return o.runRecover(n, []string{"--export", filepath.Join(n.backup.dir, "log.jsonl")})
 	}
 	if r := restore(stale); r.Awaits == "" {

@@ -17,6 +17,8 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -173,7 +175,7 @@ func (o *simOperator) replaceByRestore() {
 func (o *simOperator) takeBackup() {
 	n := o.nodes[0]
 	o.note("take the backup")
-	_, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: n.Dir, TakeBackup: true}, testnode.FoldAndCheck(o, o.readLog(n)))
+	_, err := offline.ConfirmPlace(offline.PlaceOptions{Data: n.Dir, TakeBackup: true}, testnode.FoldAndCheck(o, o.readLog(n)))
 	testnode.Must(o, err)
 	o.isWithheld = false
 }
@@ -203,7 +205,7 @@ func (o *simOperator) shareBackupWithClone() {
 		sendOnProduction()
 	}
 	o.nodes = []*deployedNode{clone}
-	_, err = embedded.ConfirmPlace(embedded.PlaceOptions{Data: clone.Dir, Allow: []events.OperationName{"charge"}}, testnode.FoldAndCheck(o, o.readLog(clone)))
+	_, err = offline.ConfirmPlace(offline.PlaceOptions{Data: clone.Dir, Allow: []events.OperationName{"charge"}}, testnode.FoldAndCheck(o, o.readLog(clone)))
 	testnode.Must(o, err)
 	o.start(clone)
 	o.stop(clone)
@@ -472,11 +474,11 @@ func (o *simOperator) forgetLostMarks() {
 	defer func() { o.isArchiveLost = false }()
 	for _, n := range o.nodes {
 		if o.isArchiveLost {
-			_, err := embedded.ForgetMark(n.Dir, "archive")
+			_, err := trust.ForgetMark(n.Dir, "archive")
 			testnode.Must(o, err)
 		}
 		if _, err := os.Stat(filepath.Join(n.backup.dir, "log.jsonl")); err != nil {
-			_, err = embedded.ForgetMark(n.Dir, "backup")
+			_, err = trust.ForgetMark(n.Dir, "backup")
 			testnode.Must(o, err)
 		}
 	}
@@ -504,7 +506,7 @@ func (o *simOperator) follow(n *deployedNode, message string) {
 		o.keep(n)
 	case slices.Contains(words, "forget-mark"):
 		o.note("forget-mark", n.data.name)
-		_, err := embedded.ForgetMark(n.Dir, words[2])
+		_, err := trust.ForgetMark(n.Dir, words[2])
 		testnode.Must(o, err)
 		o.isArchiveLost = o.isArchiveLost || words[2] == "archive"
 	case strings.Contains(message, "run recover on each of them"):
@@ -527,15 +529,15 @@ func (o *simOperator) follow(n *deployedNode, message string) {
 }
 
 // runRecover runs recover with the given flags, and then as its errors advise.
-func (o *simOperator) runRecover(n *deployedNode, flags []string) embedded.Recovered {
-	opts := embedded.RecoverOptions{Options: n.Opts, From: "damaged store", AcceptLoss: slices.Contains(flags, "--accept-loss"), Entries: testnode.NewEntryIterator(nil)}
+func (o *simOperator) runRecover(n *deployedNode, flags []string) offline.Recovered {
+	opts := offline.RecoverOptions{Options: n.Opts, From: "damaged store", AcceptLoss: slices.Contains(flags, "--accept-loss"), Entries: testnode.NewEntryIterator(nil)}
 	i := slices.Index(flags, "--export")
 	if i >= 0 {
 		opts.From, opts.Entries, opts.Beside = "export", exportEntries(flags[i+1]), filepath.Dir(flags[i+1])
 	} else if o.server != nil {
 		opts.Entries = nil
 	}
-	var r embedded.Recovered
+	var r offline.Recovered
 	var err error
 	var stored []events.Stored
 	if i < 0 && o.server == nil {
@@ -543,20 +545,20 @@ func (o *simOperator) runRecover(n *deployedNode, flags []string) embedded.Recov
 	}
 	o.beside(n, func() {
 		if opts.Entries == nil && opts.AcceptLoss {
-			r, err = embedded.AdoptWithLoss(o.Context(), n.Opts)
+			r, err = offline.AdoptWithLoss(o.Context(), n.Opts)
 		} else {
-			r, err = embedded.Recover(o.Context(), opts)
+			r, err = offline.Recover(o.Context(), opts)
 		}
 	})
 	o.note(map[bool]string{false: "recover", true: "accept the loss"}[opts.AcceptLoss], n.data.name, " ", opts.From, fmt.Sprintf(": %v, %v", r.Unconfirmed, err))
 	switch {
-	case errors.Is(err, embedded.ErrIncomplete) && !opts.AcceptLoss:
+	case errors.Is(err, offline.ErrIncomplete) && !opts.AcceptLoss:
 		return o.runRecover(n, append(slices.Clone(flags), "--accept-loss"))
 	case err != nil && strings.Contains(err.Error(), "restore to servers whose stores are empty"):
 		o.stopAll()
 		o.whileServerIsDown(func() { o.stream.lose(o) })
 		return o.runRecover(n, flags)
-	case errors.Is(err, embedded.ErrAlreadyRestored):
+	case errors.Is(err, offline.ErrAlreadyRestored):
 	case err != nil:
 		o.failf("recover fails, want it to succeed or to name the next step: %v", err)
 	case r.Unconfirmed:
@@ -584,7 +586,7 @@ func (o *simOperator) runRecover(n *deployedNode, flags []string) embedded.Recov
 func (o *simOperator) keep(n *deployedNode) {
 	o.note("keep this copy", n.data.name)
 	var err error
-	o.beside(n, func() { _, err = embedded.KeepFork(o.Context(), n.Opts) })
+	o.beside(n, func() { _, err = offline.KeepFork(o.Context(), n.Opts) })
 	if err != nil {
 		o.failf("recover --fork keep fails, want it to succeed as printed: %v", err)
 	}
@@ -604,7 +606,7 @@ func (o *simOperator) protectEverything() {
 func (o *simOperator) confirm(n *deployedNode, allow ...events.OperationName) {
 	o.note("confirm-place", n.data.name, allow)
 	log := o.readLog(n)
-	r, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: n.Dir, External: o.server != nil, Allow: allow}, testnode.FoldAndCheck(o, log))
+	r, err := offline.ConfirmPlace(offline.PlaceOptions{Data: n.Dir, External: o.server != nil, Allow: allow}, testnode.FoldAndCheck(o, log))
 	if err != nil && strings.Contains(err.Error(), "run effectd recover first") {
 		return
 	}

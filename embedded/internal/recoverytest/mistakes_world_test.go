@@ -19,6 +19,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testhook"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -167,7 +168,7 @@ func newSimWorld(t *testing.T, rng *rand.Rand, seen *situations, layout simLayou
 	}
 	n := w.addNode(first, layout.isExternal, layout.hasAnchorDisk)
 	if layout.hasArchive {
-		_, err := embedded.EnableArchive(t.Context(), n.Opts)
+		_, err := offline.EnableArchive(t.Context(), n.Opts)
 		testnode.Must(t, err)
 	}
 	w.start(n)
@@ -219,7 +220,7 @@ func (w *simWorld) restoreNode(original *deployedNode) *deployedNode {
 	settings, err := os.ReadFile(filepath.Join(original.Dir, "effectd.yaml"))
 	testnode.Must(w, err)
 	r.WriteFile("effectd.yaml", string(settings))
-	_, err = embedded.Restore(w.Context(), r.Opts, original.backup.dir)
+	_, err = offline.Restore(w.Context(), r.Opts, original.backup.dir)
 	testnode.Must(w, err)
 	data := &disk{name: "restored node", dir: r.Dir, sends: maps.Clone(original.backup.sends)}
 	return &deployedNode{Fixture: r, data: data, anchor: data, backup: original.backup}
@@ -227,9 +228,9 @@ func (w *simWorld) restoreNode(original *deployedNode) *deployedNode {
 
 // readLog returns a node's log.
 func (w *simWorld) readLog(n *deployedNode) []events.Stored {
-	open := embedded.OpenLog
+	open := offline.OpenLog
 	if n.Node != nil {
-		open = embedded.OpenLogAsOwner
+		open = offline.OpenLogAsOwner
 	}
 	log, release, err := open(w.Context(), n.Opts)
 	testnode.Must(w, err)
@@ -251,7 +252,7 @@ func hasRequest(log []events.Stored, request string) bool {
 func (w *simWorld) join() error {
 	r := &testnode.Fixture{TB: w.T, Dir: filepath.Join(w.TempDir(), "data")}
 	url := w.server.Server.ClientURL()
-	if _, err := embedded.Join(w.Context(), embedded.JoinOptions{Data: r.Dir, NATSURL: url, NKeyFile: w.server.KeyFile}); err != nil {
+	if _, err := offline.Join(w.Context(), offline.JoinOptions{Data: r.Dir, NATSURL: url, NKeyFile: w.server.KeyFile}); err != nil {
 		return err
 	}
 	r.Opts = embedded.Options{Data: r.Dir, NATSURL: url, NKeyFile: w.server.KeyFile, Logger: testnode.NewLogger(), FailoverTimeout: testnode.LongFailoverTimeout}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
@@ -59,7 +60,7 @@ func TestFailedMoveLeavesOneWriter(t *testing.T) {
 		t.Cleanup(func() { _ = os.Chmod(parent, 0o700) })
 		dir := filepath.Join(parent, "next")
 		withFilePermissions(t, func() {
-			if _, err := embedded.Move(t.Context(), r.Opts, dir, dir); !errors.Is(err, os.ErrPermission) {
+			if _, err := offline.Move(t.Context(), r.Opts, dir, dir); !errors.Is(err, os.ErrPermission) {
 				t.Fatalf("%v, want a permission error", err)
 			}
 		})
@@ -85,7 +86,7 @@ func TestFailedMoveLeavesOneWriter(t *testing.T) {
 			}
 			_ = n.Stop(t.Context())
 		}
-		if _, err := embedded.Move(t.Context(), r.Opts, dir, dir); err != nil {
+		if _, err := offline.Move(t.Context(), r.Opts, dir, dir); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := embedded.Start(t.Context(), r.Opts); err == nil || !strings.Contains(err.Error(), dir) {

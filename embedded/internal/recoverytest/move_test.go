@@ -8,6 +8,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 )
 
 // When the `place` setting is configured, the node skips the checks of its machine ID and path. The
@@ -18,7 +19,7 @@ func TestPlaceSettingDoesNotOverrideTombstone(t *testing.T) {
 	r.WriteFile("effectd.yaml", "place: prod\n")
 	r.Restart()
 	r.Stop()
-	if _, err := embedded.Move(t.Context(), r.Opts, "newhost:/srv/effectd", ""); err != nil {
+	if _, err := offline.Move(t.Context(), r.Opts, "newhost:/srv/effectd", ""); err != nil {
 		t.Fatal(err)
 	}
 	dir := filepath.Join(t.TempDir(), "srv")
@@ -35,7 +36,7 @@ func TestPlaceSettingDoesNotOverrideTombstone(t *testing.T) {
 		t.Error("the copy is trusted before the owner confirms it")
 	}
 	r.Stop()
-	confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: dir}, state)
+	confirmed, err := offline.ConfirmPlace(offline.PlaceOptions{Data: dir}, state)
 	if err != nil || confirmed.HistoryMissing {
 		t.Fatalf("%+v, %v", confirmed, err)
 	}

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -40,7 +40,7 @@ func TestCorrectionThatARecoveryDeniesStillStopsItsRequest(t *testing.T) {
 
 	replace(oldStore, store)
 	testnode.Must(t, os.RemoveAll(filepath.Join(backup, "requests.jsonl")))
-	r, err := embedded.RecoverFromBackup(t.Context(), embedded.RecoverOptions{Options: s.Opts}, backup)
+	r, err := offline.RecoverFromBackup(t.Context(), offline.RecoverOptions{Options: s.Opts}, backup)
 	if err != nil || r.DeniedRequests != 1 {
 		t.Fatalf("recover = %+v, %v, want the correction denied", r, err)
 	}

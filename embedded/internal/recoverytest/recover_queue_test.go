@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -98,7 +98,7 @@ func (q *queueRollback) rollBack(pattern string) {
 
 func (q *queueRollback) recoverFrom(backup string, wantDenied int) {
 	q.Helper()
-	r, err := embedded.RecoverFromBackup(q.Context(), embedded.RecoverOptions{Options: q.Opts}, backup)
+	r, err := offline.RecoverFromBackup(q.Context(), offline.RecoverOptions{Options: q.Opts}, backup)
 	if err != nil || r.Unconfirmed || r.DeniedRequests != wantDenied {
 		q.Fatalf("recover = %+v, %v, want a complete log and %d denied requests", r, err, wantDenied)
 	}
@@ -202,9 +202,9 @@ func TestDenialBeforeGapAdvisesAskingOperator(t *testing.T) {
 	q := newQueueRollback(t)
 	q.denySecond()
 	q.removeStreams("*")
-	_, err := embedded.RecoverFromBackup(t.Context(), embedded.RecoverOptions{Options: q.Opts, AcceptLoss: true}, q.oldBackup)
+	_, err := offline.RecoverFromBackup(t.Context(), offline.RecoverOptions{Options: q.Opts, AcceptLoss: true}, q.oldBackup)
 	testnode.Must(t, err)
-	confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: q.Dir}, testnode.FoldAndCheck(t, q.ReadStoredLog()))
+	confirmed, err := offline.ConfirmPlace(offline.PlaceOptions{Data: q.Dir}, testnode.FoldAndCheck(t, q.ReadStoredLog()))
 	if err != nil || confirmed.RestoredRequests != 2 {
 		t.Fatalf("confirmation = %+v, %v, want 2 restored requests", confirmed, err)
 	}
@@ -283,7 +283,7 @@ func TestRepeatedRestoreBringsBackTheQueue(t *testing.T) {
 			cancel()
 		}
 	}
-	if _, err := embedded.Restore(ctx, killed, q.backup); err == nil {
+	if _, err := offline.Restore(ctx, killed, q.backup); err == nil {
 		t.Fatal("the canceled restore succeeded")
 	}
 	copyDir(t, left, filepath.Join(r.Dir, "nats.new"))

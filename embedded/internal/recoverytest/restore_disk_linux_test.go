@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 )
@@ -25,7 +25,7 @@ func TestRestoreOntoAFullDiskCanBeRepeated(t *testing.T) {
 	r := newRestoreTarget(t, l.Fixture, false)
 	r.Dir = filepath.Join(disk, "restored")
 	r.Opts.Data = r.Dir
-	if _, err := embedded.Restore(t.Context(), r.Opts, l.backup); !errors.Is(err, embedded.ErrNoRoom) || !strings.Contains(err.Error(), "the disk of "+r.Dir) {
+	if _, err := offline.Restore(t.Context(), r.Opts, l.backup); !errors.Is(err, offline.ErrNoRoom) || !strings.Contains(err.Error(), "the disk of "+r.Dir) {
 		t.Fatalf("error = %v, want ErrNoRoom for the disk", err)
 	}
 	testnode.Must(t, os.Remove(filler))

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/testkit/s3test"
 	"github.com/effectd/effectd/events/wire"
@@ -78,7 +78,7 @@ func TestExpiredPayloadsStayErasedAfterKeepIsRaised(t *testing.T) {
 				l.backup = s3test.New(t).URL
 			}
 			r.WriteFile("effectd.yaml", l.formatSettingsWithKeep("2h"))
-			testnode.Must(t, site.DiscardResult(embedded.ConfirmPlace(embedded.PlaceOptions{Data: r.Dir}, testnode.FoldAndCheck(t, r.ReadStoredLog()))))
+			testnode.Must(t, site.DiscardResult(offline.ConfirmPlace(offline.PlaceOptions{Data: r.Dir}, testnode.FoldAndCheck(t, r.ReadStoredLog()))))
 			r.Start()
 			r.BackUp()
 			r.Stop()
@@ -98,7 +98,7 @@ func TestRestoreIgnoresDamagedRecordOfExpiry(t *testing.T) {
 	later := bytes.Replace(intact, []byte(`"up_to":"20`), []byte(`"up_to":"21`), 1)
 	testnode.Must(t, os.WriteFile(file, later, 0o600))
 	state := testnode.FoldAndCheck(t, l.ReadStoredLog())
-	if _, err := embedded.CheckBackup(t.Context(), l.backup, testRootKeys, state); !errors.Is(err, backupstore.ErrDamaged) {
+	if _, err := offline.CheckBackup(t.Context(), l.backup, testRootKeys, state); !errors.Is(err, backupstore.ErrDamaged) {
 		t.Errorf("checking the backup = %v, want %v", err, backupstore.ErrDamaged)
 	}
 	r := newRestoreTarget(t, l.Fixture, true)

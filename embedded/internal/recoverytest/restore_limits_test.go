@@ -10,16 +10,18 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/embedded/site"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // confirm confirms the restore of an embedded store, and allows the given operations.
-func (r *restoreTarget) confirm(rules string, allow ...events.OperationName) embedded.ConfirmedPlace {
+func (r *restoreTarget) confirm(rules string, allow ...events.OperationName) offline.ConfirmedPlace {
 	r.Helper()
-	confirmed, err := embedded.ConfirmPlace(embedded.PlaceOptions{Data: r.Dir, Rules: rules, Allow: allow}, testnode.FoldAndCheck(r, r.ReadStoredLog()))
+	confirmed, err := offline.ConfirmPlace(offline.PlaceOptions{Data: r.Dir, Rules: rules, Allow: allow}, testnode.FoldAndCheck(r, r.ReadStoredLog()))
 	testnode.Must(r, err)
 	return confirmed
 }
@@ -137,7 +139,7 @@ func TestRestoreWithoutArchiveNamesTheSizeThatTheLogNeeds(t *testing.T) {
 		settings, err := os.ReadFile(filepath.Join(r.Dir, "effectd.yaml"))
 		testnode.Must(t, err)
 		// A recovery that has not surveyed the backup finds the same.
-		if _, err := embedded.RecoverFromBackup(t.Context(), embedded.RecoverOptions{Options: r.Opts, AcceptLoss: true}, backup); !errors.Is(err, embedded.ErrNoRoom) {
+		if _, err := offline.RecoverFromBackup(t.Context(), offline.RecoverOptions{Options: r.Opts, AcceptLoss: true}, backup); !errors.Is(err, offline.ErrNoRoom) {
 			t.Fatalf("error = %v, want ErrNoRoom", err)
 		}
 		r.WriteFile("effectd.yaml", strings.Replace(string(settings), "2MiB", size, 1))
@@ -147,7 +149,7 @@ func TestRestoreWithoutArchiveNamesTheSizeThatTheLogNeeds(t *testing.T) {
 		if isExternal {
 			return
 		}
-		_, err = embedded.ForgetMark(r.Dir, "archive")
+		_, err = trust.ForgetMark(r.Dir, "archive")
 		testnode.Must(t, err)
 		r.confirm("files", "charge")
 		r.copyUserKeys(original.Dir)

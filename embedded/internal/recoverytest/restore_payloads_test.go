@@ -17,6 +17,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -127,9 +128,9 @@ func newRestoreTarget(t *testing.T, original *testnode.Fixture, isExternal bool)
 	return r
 }
 
-func (r *restoreTarget) mustRestore(backup string) embedded.Restored {
+func (r *restoreTarget) mustRestore(backup string) offline.Restored {
 	r.Helper()
-	restored, err := embedded.Restore(r.Context(), r.Opts, backup)
+	restored, err := offline.Restore(r.Context(), r.Opts, backup)
 	testnode.Must(r, err)
 	return restored
 }
@@ -150,9 +151,9 @@ func (r *restoreTarget) wantPayloads(want map[string]string) {
 // wantNoRoom checks that a restore names a setting, and returns the size that it advises.
 func (r *restoreTarget) wantNoRoom(backup, setting string) string {
 	r.Helper()
-	_, err := embedded.Restore(r.Context(), r.Opts, backup)
+	_, err := offline.Restore(r.Context(), r.Opts, backup)
 	advice := regexp.MustCompile(`set ` + setting + ` to at least (\d+[MG]iB)`).FindStringSubmatch(fmt.Sprint(err))
-	if !errors.Is(err, embedded.ErrNoRoom) || advice == nil {
+	if !errors.Is(err, offline.ErrNoRoom) || advice == nil {
 		r.Fatalf("error = %v, want ErrNoRoom with a size for %s", err, setting)
 	}
 	return advice[1]
@@ -263,7 +264,7 @@ func TestInterruptedRecoveryOfPayloadsResumes(t *testing.T) {
 	for seq := uint64(2); seq <= 3; seq++ {
 		testnode.Must(t, stream.DeleteMsg(t.Context(), seq))
 	}
-	_, err = embedded.RecoverFromBackup(t.Context(), embedded.RecoverOptions{Options: r.Opts, AcceptLoss: true}, l.backup)
+	_, err = offline.RecoverFromBackup(t.Context(), offline.RecoverOptions{Options: r.Opts, AcceptLoss: true}, l.backup)
 	testnode.Must(t, err)
 	r.wantPayloads(want)
 }
@@ -283,7 +284,7 @@ func TestRecoveryAfterRollbackRepeatsShreds(t *testing.T) {
 	l.charge("later")
 	want := l.stopAndReadPayloads()
 	testnode.Must(t, errors.Join(os.RemoveAll(store), os.Rename(snapshot, store)))
-	_, err := embedded.RecoverFromBackup(t.Context(), embedded.RecoverOptions{Options: l.Opts, AcceptLoss: true}, l.backup)
+	_, err := offline.RecoverFromBackup(t.Context(), offline.RecoverOptions{Options: l.Opts, AcceptLoss: true}, l.backup)
 	testnode.Must(t, err)
 	(&restoreTarget{Fixture: l.Fixture}).wantPayloads(want)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
@@ -58,9 +59,9 @@ func newSpareTarget(t *testing.T, original *archivingFixture, isExternal bool) *
 	return s
 }
 
-func (s *spareTarget) update(backup string) embedded.UpdatedSpare {
+func (s *spareTarget) update(backup string) offline.UpdatedSpare {
 	s.Helper()
-	r, err := embedded.UpdateSpare(s.Context(), s.Opts, backup)
+	r, err := offline.UpdateSpare(s.Context(), s.Opts, backup)
 	testnode.Must(s, err)
 	return r
 }
@@ -77,7 +78,7 @@ func (s *spareTarget) wantNotice(text string) {
 func (s *spareTarget) wantFailure(backup, text string) {
 	s.Helper()
 	before := readFiles(s, s.Dir)
-	if _, err := embedded.UpdateSpare(s.Context(), s.Opts, backup); err == nil || !strings.Contains(err.Error(), text) {
+	if _, err := offline.UpdateSpare(s.Context(), s.Opts, backup); err == nil || !strings.Contains(err.Error(), text) {
 		s.Errorf("error = %v, want %q", err, text)
 	}
 	if !maps.Equal(readFiles(s, s.Dir), before) {
@@ -103,14 +104,14 @@ func readFiles(t testing.TB, dir string) map[string]string {
 // are complete. It returns the first entry in the stream.
 func (r *restoreTarget) checkRestored(backup string) uint64 {
 	r.Helper()
-	log, release, err := embedded.OpenLog(r.Context(), r.Opts)
+	log, release, err := offline.OpenLog(r.Context(), r.Opts)
 	testnode.Must(r, err)
 	status, err := log.Status(r.Context())
 	testnode.Must(r, err)
 	entries := testnode.ReadAll(r, log)
 	release()
 	testnode.MustAudit(r, entries)
-	last, err := embedded.OpenBackupLog(r.Context(), backup, status.LastSeq)
+	last, err := offline.OpenBackupLog(r.Context(), backup, status.LastSeq)
 	testnode.Must(r, err)
 	defer last.Close()
 	if end, err := last.Entry(); err != nil || end.SHA256 != entries[len(entries)-1].Prev {
@@ -228,7 +229,7 @@ func TestFinishedSpareKeepsEntriesThatTheArchiveHasLostSince(t *testing.T) {
 	text, err := os.ReadFile(file)
 	testnode.Must(t, err)
 	testnode.Must(t, os.WriteFile(file, bytes.Replace(text, []byte(`"account":"a-0"`), []byte(`"account":"a-9"`), 1), 0o600))
-	if _, err := embedded.Restore(t.Context(), beyondHole.Opts, backup); !errors.Is(err, eventlog.ErrUntrusted) {
+	if _, err := offline.Restore(t.Context(), beyondHole.Opts, backup); !errors.Is(err, eventlog.ErrUntrusted) {
 		t.Errorf("error = %v, want a refusal of the altered entry that the spare had audited", err)
 	}
 }
@@ -335,7 +336,7 @@ func TestSpareFindsHoleInEntriesThatItHasAudited(t *testing.T) {
 		bucket.Set(name, nil)
 	}
 	s.wantFailure(bucket.URL, "the object with entry 1 is missing")
-	if _, err := embedded.OpenBackupLog(t.Context(), bucket.URL, 1<<40); err == nil {
+	if _, err := offline.OpenBackupLog(t.Context(), bucket.URL, 1<<40); err == nil {
 		t.Error("OpenBackupLog succeeded, want the hole")
 	}
 }
@@ -350,12 +351,12 @@ func TestSpareExcludesOtherCommands(t *testing.T) {
 	var errs []error
 	running.Progress = func(step string, done, _ uint64) {
 		if step == "spare" && done == 1 {
-			_, updateErr := embedded.UpdateSpare(t.Context(), s.Opts, backup)
-			_, restoreErr := embedded.Restore(t.Context(), s.Opts, backup)
+			_, updateErr := offline.UpdateSpare(t.Context(), s.Opts, backup)
+			_, restoreErr := offline.Restore(t.Context(), s.Opts, backup)
 			errs = []error{updateErr, restoreErr}
 		}
 	}
-	_, err := embedded.UpdateSpare(t.Context(), running, backup)
+	_, err := offline.UpdateSpare(t.Context(), running, backup)
 	testnode.Must(t, err)
 	if len(errs) != 2 || strings.Count(fmt.Sprint(errs), "another command") != 2 {
 		t.Errorf("errors beside a run = %v, want two that name the other command", errs)
@@ -389,12 +390,12 @@ func TestBootstrapResumesUploadThatOmitsArchivedEntries(t *testing.T) {
 			cancel()
 		}
 	}
-	if _, err := embedded.Restore(ctx, interrupted, backup); !errors.Is(err, embedded.ErrPartlyRestored) {
+	if _, err := offline.Restore(ctx, interrupted, backup); !errors.Is(err, offline.ErrPartlyRestored) {
 		t.Fatalf("error = %v, want ErrPartlyRestored", err)
 	}
 	s.wantFailure(backup, "unfinished init or restore")
 	testnode.Must(t, os.Rename(a.archive, a.archive+".away"))
-	if _, err := embedded.Restore(t.Context(), s.Opts, backup); err == nil || !strings.Contains(err.Error(), "make the archive available") {
+	if _, err := offline.Restore(t.Context(), s.Opts, backup); err == nil || !strings.Contains(err.Error(), "make the archive available") {
 		t.Errorf("without the archive, error = %v, want one that names it", err)
 	}
 	testnode.Must(t, os.Rename(a.archive+".away", a.archive))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 )
 
@@ -40,7 +41,7 @@ func TestStartWaitsForRecover(t *testing.T) {
 		restarted <- err
 	}()
 	errInterrupted := errors.New("interrupted")
-	_, err = embedded.Recover(t.Context(), embedded.RecoverOptions{Options: o, Entries: func(context.Context, func(events.Stored) error) error {
+	_, err = offline.Recover(t.Context(), offline.RecoverOptions{Options: o, Entries: func(context.Context, func(events.Stored) error) error {
 		for path, want := range map[string]int{"/livez": http.StatusOK, "/readyz": http.StatusServiceUnavailable} {
 			testnode.Eventually(t, fmt.Sprintf("%s replies with %d", path, want), func() bool {
 				reply, err := http.Get("http://" + o.Metrics + path)

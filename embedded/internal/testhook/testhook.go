@@ -13,13 +13,11 @@ import (
 )
 
 var (
-	// Private returns the private part of an *embedded.Options.
-	Private func(options any) *site.Private
 	// Of returns the hooks of an *embedded.Node.
 	Of func(node any) Node
-	// Assemble builds a node from an embedded.Options, which compares its log with its marks. It
+	// Assemble builds a node from options, and compares its log with its marks. It
 	// calls `inspect`, and releases the node without having run it.
-	Assemble func(ctx context.Context, options any, inspect func()) error
+	Assemble func(ctx context.Context, options site.Options, inspect func()) error
 )
 
 // Node has the hooks of a running node.

@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/porttest"
 	"github.com/effectd/effectd/events/wire"
@@ -246,7 +247,7 @@ func newClusterFixture(t testing.TB, stores [3]string, announces bool, s *Servic
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	begin := embedded.InitOptions{Data: dir, NATSURL: "nats://127.0.0.1:1", Logger: NewLogger()}
-	if _, err := embedded.Init(t.Context(), begin); !errors.Is(err, embedded.ErrServer) {
+	if _, err := embedded.Init(t.Context(), begin); !errors.Is(err, site.ErrServer) {
 		t.Fatal(err)
 	}
 	h, err := home.OpenBegun(dir)

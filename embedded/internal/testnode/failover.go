@@ -10,7 +10,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/ledger/peer"
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/internal/testhook"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -36,7 +36,7 @@ func (es *ExternalServer) Join(r *Fixture) *Fixture {
 		AwaitLeader(es, es.Connect().Conn(), r.OpenHome().LedgerID())
 	}
 	dir := filepath.Join(es.TempDir(), "joined")
-	joined, err := embedded.Join(es.Context(), embedded.JoinOptions{Data: dir, NATSURL: es.Server.ClientURL(), NKeyFile: es.KeyFile, Logger: NewLogger()})
+	joined, err := offline.Join(es.Context(), offline.JoinOptions{Data: dir, NATSURL: es.Server.ClientURL(), NKeyFile: es.KeyFile, Logger: NewLogger()})
 	if err != nil {
 		es.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func (es *ExternalServer) Join(r *Fixture) *Fixture {
 	}
 	j := &Fixture{TB: es, Dir: dir, Opts: embedded.Options{Data: dir, NATSURL: es.Server.ClientURL(), NKeyFile: es.KeyFile, Logger: NewLogger(), ShutdownBudget: 10 * time.Second}}
 	j.Opts.FailoverTimeout = r.Opts.FailoverTimeout
-	testhook.Private(&j.Opts).Clock = testhook.Private(&r.Opts).Clock
+	j.Opts.Private.Clock = r.Opts.Private.Clock
 	j.Start()
 	es.Cleanup(j.Stop)
 	return j

@@ -13,13 +13,13 @@ import (
 
 // OnStep registers f to be called after each step of archiving, migration or creation. If f returns an error,
 // the operation stops.
-func OnStep(o *embedded.Options, f func(step string) error) { testhook.Private(o).Step = f }
+func OnStep(o *embedded.Options, f func(step string) error) { o.Private.Step = f }
 
 // UseSkippingClock gives the ledger a clock that `skip` advances, as if the machine had slept.
 // It takes effect at the next start. Sends and queries still time out by the real clock.
 func UseSkippingClock(o *embedded.Options) (skip func(time.Duration)) {
 	var skipped atomic.Int64
-	testhook.Private(o).Clock = func() ledger.Reading {
+	o.Private.Clock = func() ledger.Reading {
 		r, d := site.Now(), time.Duration(skipped.Load())
 		return ledger.Reading{Wall: r.Wall.Add(d), Mono: r.Mono + d}
 	}
@@ -40,7 +40,7 @@ func (r *Fixture) UseSkippingClock() (skip func(time.Duration)) {
 
 // UseWrongClock sets the ledger's wall clock ahead, from the next start on.
 func UseWrongClock(o *embedded.Options, ahead time.Duration) {
-	testhook.Private(o).Clock = func() ledger.Reading {
+	o.Private.Clock = func() ledger.Reading {
 		r := site.Now()
 		return ledger.Reading{Wall: r.Wall.Add(ahead), Mono: r.Mono}
 	}
@@ -49,7 +49,7 @@ func UseWrongClock(o *embedded.Options, ahead time.Duration) {
 // UseSteppingClock gives the ledger a wall clock that `step` moves, from the next start on.
 func UseSteppingClock(o *embedded.Options) (step func(time.Duration)) {
 	var stepped atomic.Int64
-	testhook.Private(o).Clock = func() ledger.Reading {
+	o.Private.Clock = func() ledger.Reading {
 		r := site.Now()
 		return ledger.Reading{Wall: r.Wall.Add(time.Duration(stepped.Load())), Mono: r.Mono}
 	}
@@ -58,7 +58,7 @@ func UseSteppingClock(o *embedded.Options) (step func(time.Duration)) {
 
 // SetFinalBackupTimeout sets how long a stopping node may take to update its backup.
 func SetFinalBackupTimeout(o *embedded.Options, d time.Duration) {
-	testhook.Private(o).FinalBackupTimeout = d
+	o.Private.FinalBackupTimeout = d
 }
 
 // CountDuringAssembly returns the value of `count` once a node has compared its log with its marks.

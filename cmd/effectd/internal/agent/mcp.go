@@ -8,7 +8,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/mcpserver"
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 )
@@ -60,7 +60,7 @@ func (c *MCPCmd) Run(e *cli.Env) error {
 		run, prefix = mcpserver.RunOf(who.Principal, events.TaskID(c.Task)), mcpserver.RunPrefixOf(who.Principal)
 	}
 	server, err := mcpserver.New(mcpserver.Config{Client: ledger, Task: events.TaskID(c.Task), Run: run, RunPrefix: prefix, Profile: c.Profile, Wrapped: c.Server,
-		Version: embedded.Version, Logger: slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: level}))})
+		Version: site.Version, Logger: slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: level}))})
 	if err != nil {
 		return clierr.Usage(err.Error(), "effectd mcp --help")
 	}

@@ -17,6 +17,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
@@ -39,7 +41,7 @@ type VerifyCmd struct {
 	Verified string `placeholder:"DIR" type:"path" help:"Save progress in this directory, so that the next run checks only new entries."`
 	FromHead string `placeholder:"FILE|latest" help:"Like --head, but check only the entries added since you last verified this ledger. Progress is saved in the --verified directory (default: your cache directory)."`
 
-	backup *embedded.BackupReport // set once the backup that --from names has been checked
+	backup *offline.BackupReport // set once the backup that --from names has been checked
 	// verdict is set once a data directory has been judged, and verdictErr if that has failed.
 	verdict    *verdictReport
 	verdictErr error
@@ -47,7 +49,7 @@ type VerifyCmd struct {
 
 type verdictReport struct {
 	Trusted bool `json:"trusted"`
-	embedded.Verdict
+	trust.Verdict
 }
 
 // Run implements the command.
@@ -79,7 +81,7 @@ func (c *VerifyCmd) Run(e *cli.Env) error {
 	}
 	e.Show(struct {
 		audit.Report
-		Backup *embedded.BackupReport `json:"backup,omitzero"`
+		Backup *offline.BackupReport `json:"backup,omitzero"`
 		*verdictReport
 	}{report, c.backup, c.verdict}, func(p *cli.Page) {
 		PrintReport(p, &report)
@@ -152,9 +154,9 @@ func (c *VerifyCmd) audit(e *cli.Env) (audit.Report, error) {
 		if err != nil {
 			return audit.New().Report(), err
 		}
-		o.OpenAt = func(seq uint64) (*archive.Reader, error) { return embedded.OpenBackupLog(e.Ctx, c.From, seq) }
+		o.OpenAt = func(seq uint64) (*archive.Reader, error) { return offline.OpenBackupLog(e.Ctx, c.From, seq) }
 		o.CheckEnd = func(end *aggregate.State) error {
-			r, err := embedded.CheckBackup(e.Ctx, c.From, rootKeys, end)
+			r, err := offline.CheckBackup(e.Ctx, c.From, rootKeys, end)
 			c.backup = &r
 			return err
 		}
@@ -195,7 +197,7 @@ func (c *VerifyCmd) judge(e *cli.Env, log eventlog.Log, damage error) {
 	if c.verdictErr != nil {
 		return
 	}
-	v, err := embedded.Inspect(e.Ctx, o, log, damage)
+	v, err := offline.Inspect(e.Ctx, o, log, damage)
 	c.verdictErr = err
 	if err == nil {
 		c.verdict = &verdictReport{v.MayWrite(), v}
@@ -205,7 +207,7 @@ func (c *VerifyCmd) judge(e *cli.Env, log eventlog.Log, damage error) {
 // openEntries opens the source that the flags select.
 func (c *VerifyCmd) openEntries(e *cli.Env) (*logsource.Entries, error) {
 	if c.From != "" {
-		log, err := embedded.OpenBackup(e.Ctx, c.From)
+		log, err := offline.OpenBackup(e.Ctx, c.From)
 		if err != nil {
 			return nil, err
 		}
@@ -266,7 +268,7 @@ func PrintReport(p *cli.Page, r *audit.Report) {
 }
 
 // printBackupReport prints how far a backup reaches and whether a restore can use its keyring.
-func printBackupReport(p *cli.Page, r *embedded.BackupReport) {
+func printBackupReport(p *cli.Page, r *offline.BackupReport) {
 	if r == nil {
 		return
 	}

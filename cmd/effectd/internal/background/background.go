@@ -29,8 +29,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/nodefile"
 )
@@ -124,7 +124,7 @@ func (n Node) IsInBackground(info nodefile.Info) bool {
 
 // IsOlder reports whether the program in a node's status is of an earlier version than this one.
 func IsOlder(program string) bool {
-	return semver.Compare("v"+strings.TrimPrefix(program, "effectd/"), "v"+embedded.Version) < 0
+	return semver.Compare("v"+strings.TrimPrefix(program, "effectd/"), "v"+site.Version) < 0
 }
 
 func openLog(path string) (log *os.File, size int, err error) {

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events/testkit/s3test"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -155,7 +156,7 @@ func BenchmarkBackup(b *testing.B) {
 		}
 		location += "/" + rand.Text()
 		result := runRound(b, inFlight, embedded.Options{}, "backup: "+location+"\nbackup_every: 250ms\n")
-		log, err := embedded.OpenBackup(b.Context(), location)
+		log, err := offline.OpenBackup(b.Context(), location)
 		if err != nil {
 			b.Fatal(err)
 		}

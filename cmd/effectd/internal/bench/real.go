@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -70,7 +71,7 @@ func (lp *ledgerPipeline) serve(ctx context.Context) error {
 		return err
 	}
 	if lp.archives {
-		if _, err := embedded.EnableArchive(ctx, embedded.Options{Data: lp.data}); err != nil {
+		if _, err := offline.EnableArchive(ctx, embedded.Options{Data: lp.data}); err != nil {
 			return err
 		}
 	}

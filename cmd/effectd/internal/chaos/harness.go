@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/payments"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -95,7 +96,7 @@ const builtInToken = "chaos"
 // initLedger creates the ledger on a NATS server that is configured with the ledger's keys.
 func (hn *harness) initLedger(ctx context.Context, dir string) (err error) {
 	init := embedded.InitOptions{Data: hn.data, NATSURL: "nats://127.0.0.1:1"}
-	if _, err = embedded.Init(ctx, init); !errors.Is(err, embedded.ErrServer) {
+	if _, err = embedded.Init(ctx, init); !errors.Is(err, site.ErrServer) {
 		return errors.Join(errors.New("expected init to fail because no NATS server is running, but got a different result"), err)
 	}
 	h, err := home.OpenBegun(hn.data)

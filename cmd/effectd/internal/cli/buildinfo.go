@@ -5,7 +5,7 @@ import (
 	"runtime/debug"
 	"strings"
 
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/site"
 )
 
 // BuildInfo is the build information that the Go toolchain embeds in the binary.
@@ -22,7 +22,7 @@ type BuildInfo struct {
 // NewBuildInfo returns the build information for this binary. The info argument is nil if the
 // toolchain did not embed any.
 func NewBuildInfo(info *debug.BuildInfo) BuildInfo {
-	b := BuildInfo{Version: embedded.Version, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	b := BuildInfo{Version: site.Version, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	if info == nil {
 		return b
 	}

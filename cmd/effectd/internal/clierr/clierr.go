@@ -4,14 +4,14 @@ package clierr
 import (
 	"fmt"
 
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/base/hint"
 )
 
 // These hints are shared by several commands.
 const (
 	// StartNewer is the hint to show when data was written by a newer version of effectd.
-	StartNewer = "upgrade to that version of effectd or later; you are running version " + embedded.Version
+	StartNewer = "upgrade to that version of effectd or later; you are running version " + site.Version
 	// SpecifyDirectory is the hint for a directory that contains no ledger, which usually means
 	// that the path is mistyped.
 	SpecifyDirectory = "specify the ledger's directory with --data DIR or EFFECTD_DATA"

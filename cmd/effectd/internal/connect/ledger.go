@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/nodefile"
@@ -63,6 +64,6 @@ func (s Server) OpenLog(ctx context.Context, h *home.Home) (eventlog.Log, func()
 	if s.NKey == "" {
 		return nil, nil, clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), home.ErrNoLedgerKey), "copy it to %s, and repeat the command", filepath.Join(h.KeysDir(), "ledger.nk"))
 	}
-	return embedded.OpenLogAsOwner(ctx, embedded.Options{Data: h.Dir(), Config: h.ConfigDir(), NATSURL: s.URL, NKeyFile: s.NKey, NATS: s.Settings,
+	return offline.OpenLogAsOwner(ctx, embedded.Options{Data: h.Dir(), Config: h.ConfigDir(), NATSURL: s.URL, NKeyFile: s.NKey, NATS: s.Settings,
 		Logger: slog.New(slog.DiscardHandler)})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/base/hint"
@@ -40,7 +41,7 @@ type Target struct {
 	// their files were expected to be readable.
 	OnFallback func(cause error)
 	// IsOwner allows reading the log of a running node without an auditor's key, as
-	// [embedded.OpenLogAsOwner] does. The log may then end before the node's anchor.
+	// [offline.OpenLogAsOwner] does. The log may then end before the node's anchor.
 	IsOwner bool
 }
 
@@ -200,7 +201,7 @@ func (t Target) OpenLog(ctx context.Context) (eventlog.Log, func(), error) {
 		return t.openLogWithoutKey(ctx, err)
 	}
 	if errors.Is(err, ErrNotRunning) {
-		return embedded.OpenLog(ctx, embedded.Options{Data: t.Data, Logger: slog.New(slog.DiscardHandler)})
+		return offline.OpenLog(ctx, embedded.Options{Data: t.Data, Logger: slog.New(slog.DiscardHandler)})
 	}
 	if t.As == "" && (errors.Is(err, home.ErrNoKeyFile) || err != nil && t.lacksUserList()) {
 		return t.openLogWithoutKey(ctx, err)
@@ -266,7 +267,7 @@ func (t Target) openLogWithoutKey(ctx context.Context, noKey error) (eventlog.Lo
 		return nil, nil, noKey
 	case isRunning:
 	case !h.Elsewhere():
-		return embedded.OpenLog(ctx, o)
+		return offline.OpenLog(ctx, o)
 	default:
 		restored, err := h.Restoration()
 		if err != nil || restored == nil || restored.Server == "" {
@@ -279,7 +280,7 @@ func (t Target) openLogWithoutKey(ctx context.Context, noKey error) (eventlog.Lo
 	if o.NATSURL != "" && o.NKeyFile == "" {
 		return nil, nil, noKey
 	}
-	return embedded.OpenLogAsOwner(ctx, o)
+	return offline.OpenLogAsOwner(ctx, o)
 }
 
 // OpenLiveLog is like [Target.OpenLog], but returns [ErrNotRunning] if no node is running.

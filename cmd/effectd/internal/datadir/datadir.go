@@ -14,8 +14,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/nodefile"
@@ -31,10 +31,10 @@ import (
 func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error) {
 	var (
 		once    sync.Once // needed because the files are compiled concurrently
-		known   map[embedded.OperationVersion]events.Digest
+		known   map[rulesync.OperationVersion]events.Digest
 		readErr error
 	)
-	contracts, err := embedded.LoadKnownContracts(h, func(v embedded.OperationVersion) events.Digest {
+	contracts, err := rulesync.LoadContracts(h, func(v rulesync.OperationVersion) events.Digest {
 		once.Do(func() { known, readErr = readRegisteredVersions(ctx, h) })
 		return known[v]
 	})
@@ -50,9 +50,9 @@ func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error)
 // warnings for the other findings. It also returns those versions.
 func CheckNewVersions(ctx context.Context, h *home.Home, contracts []*operation.Contract) (added []*operation.Contract, warnings []string, err error) {
 	known, _ := readRegisteredVersions(ctx, h) // if the log cannot be read, every version is examined
-	errs := []error{embedded.SameVersions(contracts, func(v embedded.OperationVersion) events.Digest { return known[v] })}
+	errs := []error{rulesync.CheckVersions(contracts, func(v rulesync.OperationVersion) events.Digest { return known[v] })}
 	for _, c := range contracts {
-		if known[embedded.OperationVersion{Name: c.Name, Number: c.Version}] != "" {
+		if known[rulesync.OperationVersion{Name: c.Name, Number: c.Version}] != "" {
 			continue
 		}
 		added = append(added, c)
@@ -68,11 +68,11 @@ func CheckNewVersions(ctx context.Context, h *home.Home, contracts []*operation.
 
 // readRegisteredVersions asks the running node for the registered versions. If that fails, it reads
 // them from the log.
-func readRegisteredVersions(ctx context.Context, h *home.Home) (map[embedded.OperationVersion]events.Digest, error) {
+func readRegisteredVersions(ctx context.Context, h *home.Home) (map[rulesync.OperationVersion]events.Digest, error) {
 	if listed, err := listOperations(ctx, connect.Target{Data: h.Dir()}); err == nil {
-		found := map[embedded.OperationVersion]events.Digest{}
+		found := map[rulesync.OperationVersion]events.Digest{}
 		for _, o := range listed {
-			found[embedded.OperationVersion{Name: o.Name, Number: o.Version}] = o.Digest
+			found[rulesync.OperationVersion{Name: o.Name, Number: o.Version}] = o.Digest
 		}
 		return found, nil
 	}
@@ -86,12 +86,12 @@ func readRegisteredVersions(ctx context.Context, h *home.Home) (map[embedded.Ope
 
 // RegisteredIn returns the digest of each operation version that is registered in the log. If
 // reading the log fails, it returns the versions that it has read so far along with the error.
-func RegisteredIn(ctx context.Context, log eventlog.Log) (map[embedded.OperationVersion]events.Digest, error) {
-	found := map[embedded.OperationVersion]events.Digest{}
+func RegisteredIn(ctx context.Context, log eventlog.Log) (map[rulesync.OperationVersion]events.Digest, error) {
+	found := map[rulesync.OperationVersion]events.Digest{}
 	return found, logsource.ReadAll(ctx, log, 1, func(uint64, uint64) {}, func(s events.Stored) error {
 		for _, ev := range s.Events {
 			if r, ok := ev.Data.(events.OperationRegistered); ok {
-				found[embedded.OperationVersion{Name: ev.Operation, Number: r.Version}] = r.Digest
+				found[rulesync.OperationVersion{Name: ev.Operation, Number: r.Version}] = r.Digest
 			}
 		}
 		return nil

@@ -8,12 +8,13 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/rulesync"
 )
 
-// CompareVersions returns [embedded.UnappliedOperations] and the other [embedded.VersionWarnings] for the
-// running node, or else for the log. It returns none if neither can be read.
+// CompareVersions returns the operations whose version in force is newer than their files or has
+// no file, and the other warnings about versions. It asks the running node, or else reads the log, and
+// returns none if neither can be read.
 func CompareVersions(ctx context.Context, h *home.Home, contracts []*operation.Contract) (unapplied, warnings []string) {
 	if !h.HoldsRules() {
 		return nil, nil
@@ -37,12 +38,14 @@ func CompareVersions(ctx context.Context, h *home.Home, contracts []*operation.C
 	if err != nil {
 		return nil, nil
 	}
-	unapplied = embedded.UnappliedOperations(h, contracts, registered)
-	return unapplied, slices.DeleteFunc(embedded.VersionWarnings(h, contracts, registered), func(w string) bool { return slices.Contains(unapplied, w) })
+	retired, _ := h.Retired() // rulesync.LoadRetired reports the error
+	found := rulesync.CompareVersions(contracts, retired, registered)
+	unapplied = found.Unapplied()
+	return unapplied, slices.DeleteFunc(append(found.Older, found.Weaker...), func(w string) bool { return slices.Contains(unapplied, w) })
 }
 
 // IsRegistered reports whether the running node, or else the log, shows that a version is registered.
-func IsRegistered(ctx context.Context, h *home.Home, v embedded.OperationVersion) bool {
+func IsRegistered(ctx context.Context, h *home.Home, v rulesync.OperationVersion) bool {
 	known, _ := readRegisteredVersions(ctx, h) // after an error, it has the versions that were read
 	return known[v] != ""
 }

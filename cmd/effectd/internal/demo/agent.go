@@ -15,7 +15,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/cmd/effectd/internal/mcpserver"
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -57,7 +57,7 @@ type scriptedAgent struct {
 // connectAgent starts the MCP server and connects to it, as an agent's host program does.
 func (s *demoState) connectAgent() error {
 	transport := &lossyTransport{Transport: &sdk.CommandTransport{Command: exec.Command(s.Program, "mcp", "--data", s.data, "--task", string(billsTask))}}
-	session, err := sdk.NewClient(&sdk.Implementation{Name: "demo", Version: embedded.Version}, nil).Connect(s.ctx, transport, nil)
+	session, err := sdk.NewClient(&sdk.Implementation{Name: "demo", Version: site.Version}, nil).Connect(s.ctx, transport, nil)
 	if err != nil {
 		return fmt.Errorf("connect the agent: %w", err)
 	}

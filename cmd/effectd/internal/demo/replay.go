@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/projector"
 )
@@ -70,7 +71,7 @@ func (s *demoState) stopNode() error {
 
 // applyLog applies the entries of the stopped node's stream, up to the given one.
 func (s *demoState) applyLog(p *projector.Projection, last uint64) error {
-	log, closeLog, err := embedded.OpenLog(s.ctx, embedded.Options{Data: s.data, Logger: slog.New(slog.DiscardHandler)})
+	log, closeLog, err := offline.OpenLog(s.ctx, embedded.Options{Data: s.data, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return err
 	}

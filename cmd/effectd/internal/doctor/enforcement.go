@@ -17,6 +17,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/eventlog"
@@ -35,8 +36,8 @@ func checkPermissions(ctx context.Context, h *home.Home, o embedded.Options) (fo
 		next = nextStep{"revoke any JWT whose permissions differ from those defined by the ledger, run the script printed by \"",
 			hint.New("nats-config", "--nsc"), "\", and then push both NATS accounts"}
 	}
-	r, err := embedded.CheckPermissions(ctx, o)
-	if errors.Is(err, embedded.ErrCrossAccountAPI) {
+	r, err := offline.CheckPermissions(ctx, o)
+	if errors.Is(err, offline.ErrCrossAccountAPI) {
 		found, err = append(found, newFaultDiagnosis("replies", err.Error(), remedyForCrossAccountAPI(o)...)), nil
 	}
 	for _, excess := range r.Excess {

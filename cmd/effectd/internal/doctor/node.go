@@ -21,6 +21,10 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/rulesync"
+	"github.com/effectd/effectd/embedded/site"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/eventlog"
@@ -106,9 +110,9 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	if err != nil {
 		return append(found, newFaultDiagnosis("versions", err.Error(), ""))
 	}
-	registered := map[embedded.OperationVersion]events.Digest{}
+	registered := map[rulesync.OperationVersion]events.Digest{}
 	for _, o := range list.Items {
-		registered[embedded.OperationVersion{Name: o.Name, Number: o.Version}] = o.Digest
+		registered[rulesync.OperationVersion{Name: o.Name, Number: o.Version}] = o.Digest
 	}
 	found = append(found, doc.checkSoftLimits(ctx, h, tenants, list.Items, s.WallTime())...)
 	return append(found, append(checkHistoryGap(list.Items, s.WallTime()), checkVersions(h, contracts, registered))...)
@@ -123,7 +127,7 @@ func checkProgram(program string, isInBackground bool, dir string) []Diagnosis {
 	if isInBackground {
 		next = nextStep{"restart your MCP clients, which start the node when they need it, and run: ", hint.New("stop", "--data %s", dir)}
 	}
-	return []Diagnosis{newWarningDiagnosis("program", "the node still runs "+cmp.Or(program, "an earlier version")+", but this program is "+embedded.Program, next...)}
+	return []Diagnosis{newWarningDiagnosis("program", "the node still runs "+cmp.Or(program, "an earlier version")+", but this program is "+site.Program, next...)}
 }
 
 // maxStatusRequests makes it very unlikely that one of a few nodes is never chosen to reply.
@@ -252,8 +256,8 @@ func withNodeFlags(h *home.Home, c hint.Command) hint.Command {
 // checkStoppedLog reads the whole log in an embedded store. It does not take the operation versions
 // from the projection, which may be incomplete if the node was killed.
 func checkStoppedLog(ctx context.Context, h *home.Home, o embedded.Options, contracts []*operation.Contract) []Diagnosis {
-	var registered map[embedded.OperationVersion]events.Digest
-	log, closeLog, err := embedded.OpenLog(ctx, o)
+	var registered map[rulesync.OperationVersion]events.Digest
+	log, closeLog, err := offline.OpenLog(ctx, o)
 	if err == nil {
 		defer closeLog()
 		registered, err = datadir.RegisteredIn(ctx, log)
@@ -286,7 +290,7 @@ func checkStoppedLog(ctx context.Context, h *home.Home, o embedded.Options, cont
 
 // inspect reports why a stopped node would not write, if there is a reason.
 func inspect(ctx context.Context, o embedded.Options, log eventlog.Log, damage error) []Diagnosis {
-	switch v, err := embedded.Inspect(ctx, o, log, damage); {
+	switch v, err := offline.Inspect(ctx, o, log, damage); {
 	case err != nil:
 		return []Diagnosis{newFaultDiagnosis("ledger", "a node could not start: "+err.Error(), "")}
 	case !v.MayWrite():
@@ -296,7 +300,7 @@ func inspect(ctx context.Context, o embedded.Options, log eventlog.Log, damage e
 }
 
 // diagnoseVerdict reports why a node does not write. A node of an earlier release gives only a reason.
-func diagnoseVerdict(v embedded.Verdict) Diagnosis {
+func diagnoseVerdict(v trust.Verdict) Diagnosis {
 	d := newFaultDiagnosis("ledger", "NOT TRUSTED: "+v.Reason, cmp.Or(strings.Join(v.Choices(), "\n"), "the node will not write or send anything; see docs/operations/recovery.md"))
 	if v.Cause == wire.CauseNewer {
 		d.Says, d.Do = "read only: "+v.Reason, "no data has been lost, but the node will not write or send anything; "+clierr.StartNewer
@@ -314,7 +318,7 @@ func checkPublishedVerdict(h *home.Home) []Diagnosis {
 	if err != nil || node.Cause == "" || home.Unlocked(h.Dir()) == nil {
 		return nil
 	}
-	return []Diagnosis{diagnoseVerdict(embedded.Verdict{Cause: node.Cause, Reason: node.Reason, Remedy: node.Remedy})}
+	return []Diagnosis{diagnoseVerdict(trust.Verdict{Cause: node.Cause, Reason: node.Reason, Remedy: node.Remedy})}
 }
 
 // checkMoved reports whether the ledger or its log has been moved to another location, which
@@ -348,10 +352,10 @@ func checkMoved(h *home.Home) (bool, Diagnosis) {
 
 // checkVersions looks for two mistakes that would prevent `serve` from starting: editing an
 // operation version that is already registered, and retiring a version that was never registered.
-func checkVersions(h *home.Home, contracts []*operation.Contract, registered map[embedded.OperationVersion]events.Digest) Diagnosis {
-	logged := func(v embedded.OperationVersion) events.Digest { return registered[v] }
-	err := embedded.SameVersions(contracts, logged)
-	if _, unknown := embedded.LoadRetired(h, contracts, logged); unknown != nil {
+func checkVersions(h *home.Home, contracts []*operation.Contract, registered map[rulesync.OperationVersion]events.Digest) Diagnosis {
+	logged := func(v rulesync.OperationVersion) events.Digest { return registered[v] }
+	err := rulesync.CheckVersions(contracts, logged)
+	if _, unknown := rulesync.LoadRetired(h, contracts, logged); unknown != nil {
 		return newFaultDiagnosis("versions", strings.ReplaceAll(errors.Join(err, unknown).Error(), "\n", "; "), "the node will not start until you fix "+h.RetiredFile())
 	}
 	if err != nil {
@@ -383,9 +387,9 @@ func checkClock(ledger events.Instant, now time.Time) Diagnosis {
 func checkTrust(s *wire.Status) Diagnosis {
 	switch {
 	case s.Newer:
-		return diagnoseVerdict(embedded.Verdict{Cause: wire.CauseNewer, Reason: s.Reason})
+		return diagnoseVerdict(trust.Verdict{Cause: wire.CauseNewer, Reason: s.Reason})
 	case !s.Trusted:
-		return diagnoseVerdict(embedded.Verdict{Cause: s.Cause, Reason: s.Reason, Remedy: s.Remedy})
+		return diagnoseVerdict(trust.Verdict{Cause: s.Cause, Reason: s.Reason, Remedy: s.Remedy})
 	case !s.ClockTrusted:
 		d := newFaultDiagnosis("ledger", "writes are blocked, because the system clock jumped", "check the system clock, then run ", hint.New("ledger confirm-clock", ""))
 		d.Unavailable = true

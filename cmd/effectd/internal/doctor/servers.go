@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events/natsconn"
 )
 
@@ -32,9 +33,9 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 		return nil
 	}
 	o := embedded.Options{Data: doc.Data, Config: doc.Config, NATSURL: url, NKeyFile: key, NATS: settings, Logger: slog.New(slog.DiscardHandler)}
-	report, err := embedded.CheckServers(ctx, o, doc.Replicas)
+	report, err := offline.CheckServers(ctx, o, doc.Replicas)
 	if report.Limits != nil {
-		found = append(found, newFaultDiagnosis("account", report.Limits.Error(), embedded.AccountRemedy))
+		found = append(found, newFaultDiagnosis("account", report.Limits.Error(), offline.AccountRemedy))
 	}
 	found = append(found, describeServerVersion(report)...)
 	unchecked := newWarningDiagnosis

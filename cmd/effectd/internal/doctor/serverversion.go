@@ -1,9 +1,9 @@
 package doctor
 
-import "github.com/effectd/effectd/embedded"
+import "github.com/effectd/effectd/embedded/offline"
 
 // describeServerVersion reports the faults of an outdated external server.
-func describeServerVersion(report embedded.ServerReport) (found []Diagnosis) {
+func describeServerVersion(report offline.ServerReport) (found []Diagnosis) {
 	if report.Compression != nil {
 		found = append(found, newFaultDiagnosis("compression", report.Compression.Error(), ""))
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/base/hint"
 )
 
@@ -22,7 +22,7 @@ const certExpiryWarningPeriod = 14 * 24 * time.Hour
 func checkTLS(h *home.Home, t home.TLSConfig, now time.Time) []Diagnosis {
 	if t.Cert == "" {
 		node, err := connect.Node(h)
-		if err == nil && !node.External && embedded.Exposed(node.NATSURL) {
+		if err == nil && !node.External && site.Exposed(node.NATSURL) {
 			return []Diagnosis{newWarningDiagnosis("tls", "the node listens on "+node.NATSURL+" without TLS, so traffic from other machines can be intercepted and modified",
 				"configure \"tls\" in "+h.ConfigFile()+" and restart the node")}
 		}

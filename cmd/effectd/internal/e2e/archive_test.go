@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/owner"
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -46,7 +46,7 @@ func TestLedgersInOlderFormatsCanBeArchived(t *testing.T) {
 			do("archive", "enable").want(t, 1).wantStderr(t, "archive: {dir")
 			segments := addArchive(t, data, "36500d")
 			do("archive", "status").want(t, 1).wantStdout(t, "effectd archive enable")
-			m := decodeJSON[embedded.Migration](t, do("archive", "enable", "--json").want(t, 0))
+			m := decodeJSON[offline.Migration](t, do("archive", "enable", "--json").want(t, 0))
 			if m.Repeat || m.OldFingerprint == m.NewFingerprint || exists(filepath.Join(data, "nats.new")) || m.Former != "" {
 				t.Fatalf("%+v", m)
 			}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -186,8 +187,8 @@ func TestRotateLedgerKeyOnExternalServer(t *testing.T) {
 	do("watch", "--from", "1", "--type", "key-changed", "--count", "1", "--json").want(t, 0).wantStdout(t, `"ledger"`)
 	loads(config())
 	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
-		err := embedded.LetsIn(t.Context(), embedded.Options{Data: dir, NATSURL: url, NKeyFile: former, Logger: slog.New(slog.DiscardHandler)})
-		if errors.Is(err, embedded.ErrServer) {
+		err := site.LetsIn(t.Context(), embedded.Options{Data: dir, NATSURL: url, NKeyFile: former, Logger: slog.New(slog.DiscardHandler)})
+		if errors.Is(err, site.ErrServer) {
 			break
 		}
 		if time.Now().After(deadline) {

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -155,7 +156,7 @@ func (d *processDeployment) whileServersAreDown(f func()) {
 		c.startServer(i)
 	}
 	eventually(d.T, "the cluster has formed", func() bool {
-		_, release, err := embedded.OpenLog(d.Context(), embedded.Options{Data: c.data, NATSURL: c.url, NKeyFile: c.flags()[3], Logger: slog.New(slog.DiscardHandler)})
+		_, release, err := offline.OpenLog(d.Context(), embedded.Options{Data: c.data, NATSURL: c.url, NKeyFile: c.flags()[3], Logger: slog.New(slog.DiscardHandler)})
 		if err == nil {
 			release()
 		}

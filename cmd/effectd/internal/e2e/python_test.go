@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -79,7 +79,7 @@ func installWheel(t *testing.T, dist, dir string) {
 	t.Helper()
 	runPython(t, findPythonInterpreter(t, "client"), dir, "-m", "venv", "--without-pip", "--system-site-packages", ".venv")
 	runPython(t, filepath.Join(dir, ".venv/bin/python"), dir,
-		"-m", "pip", "install", "--no-index", "--find-links", dist, "effectd=="+embedded.Version)
+		"-m", "pip", "install", "--no-index", "--find-links", dist, "effectd=="+site.Version)
 }
 
 // The Python clients pass the shared client test cases, and work against a real node.
@@ -128,7 +128,7 @@ func TestPythonWheelWithBinary(t *testing.T) {
 	t.Parallel()
 	dist, dir := t.TempDir(), t.TempDir()
 	build := exec.CommandContext(t.Context(), "go", "run", programDir+"/release", "--wheel", pythonClientDir,
-		"--binary", testkit.Effectd(t), "--version", embedded.Version, "--out", dist)
+		"--binary", testkit.Effectd(t), "--version", site.Version, "--out", dist)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the wheel: %v\n%s", err, out)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -177,7 +178,7 @@ func TestRecover(t *testing.T) {
 				t.Fatal(err)
 			}
 			checkDamaged(t, dir, all, known)
-			r := decodeJSON[embedded.Recovered](t, effectd(t, append([]string{"recover", "--json", "--data", dir}, sources[c.from]...)...).want(t, 0))
+			r := decodeJSON[offline.Recovered](t, effectd(t, append([]string{"recover", "--json", "--data", dir}, sources[c.from]...)...).want(t, 0))
 			if r.From != c.from || r.LastGood.Seq != last.Seq || (r.Damaged == "") != (name == "no store at all") || r.Damaged != "" && !exists(r.Damaged) {
 				t.Errorf("report = %+v, want a recovery from %q up to entry %d that keeps the damaged store, if any", r, c.from, last.Seq)
 			}
@@ -248,7 +249,7 @@ func TestRecoverFromIncompleteCopy(t *testing.T) {
 	forged.Events[0].Data = events.NodeStopped{Node: "never-started", Writer: forged.Writer}
 	effectd(t, "recover", "--data", torn, "--export", writeTempFile(t, "log", all+string(events.Seal(forged.Entry).Body)+"\n")).want(t, 4).wantStderr(t, fmt.Sprint("entry ", forged.Seq))
 
-	r := decodeJSON[embedded.Recovered](t, effectd(t, "recover", "--json", "--data", broken, "--export", writeTempFile(t, "log", older)).want(t, 0))
+	r := decodeJSON[offline.Recovered](t, effectd(t, "recover", "--json", "--data", broken, "--export", writeTempFile(t, "log", older)).want(t, 0))
 	if r.Own != 3 || r.LastGood.Seq != uint64(len(lines)) {
 		t.Errorf("report = %+v, want 3 own entries and a log up to entry %d", r, len(lines))
 	}

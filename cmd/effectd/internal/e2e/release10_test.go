@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -77,10 +77,10 @@ func TestRelease10SpareIsRebuilt(t *testing.T) {
 		return in.run(t, "recover", "--spare", "--json", "--data", "spare", "--from", "backup").want(t, 0)
 	}
 	entries := uint64(strings.Count(readFile(t, filepath.Join(in.dir, "backup", "log.jsonl")), "\n"))
-	if got := decodeJSON[embedded.UpdatedSpare](t, update().wantStderr(t, release10SpareNotice)); got.Seq != entries || got.NewEntries != entries {
+	if got := decodeJSON[offline.UpdatedSpare](t, update().wantStderr(t, release10SpareNotice)); got.Seq != entries || got.NewEntries != entries {
 		t.Errorf("first update = %+v, want all %d entries", got, entries)
 	}
-	if got := decodeJSON[embedded.UpdatedSpare](t, update()); got.Seq != entries || got.NewEntries != 0 {
+	if got := decodeJSON[offline.UpdatedSpare](t, update()); got.Seq != entries || got.NewEntries != 0 {
 		t.Errorf("second update = %+v, want no new entries", got)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -181,7 +182,7 @@ func TestBisectFindsProjectionDamage(t *testing.T) {
 // returns the sequence number of the log entry that opened the task.
 func corruptProjection(t *testing.T, dir string, task events.TaskID) (seq uint64) {
 	t.Helper()
-	log, closeLog, err := embedded.OpenLog(t.Context(), embedded.Options{Data: dir})
+	log, closeLog, err := offline.OpenLog(t.Context(), embedded.Options{Data: dir})
 	if err != nil {
 		t.Fatal(err)
 	}

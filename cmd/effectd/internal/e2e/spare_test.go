@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 )
 
 func TestSpareCommand(t *testing.T) {
@@ -17,7 +17,7 @@ func TestSpareCommand(t *testing.T) {
 		return effectd(t, append([]string{"recover", "--spare", "--data", spare, "--from", l.backup}, args...)...)
 	}
 	update().want(t, 0).wantStdout(t, "The spare ends at entry", " old.")
-	if again := decodeJSON[embedded.UpdatedSpare](t, update("--json").want(t, 0)); again.Seq == 0 || again.NewEntries != 0 {
+	if again := decodeJSON[offline.UpdatedSpare](t, update("--json").want(t, 0)); again.Seq == 0 || again.NewEntries != 0 {
 		t.Errorf("second run = %+v, want a last entry and no new ones", again)
 	}
 	update("--accept-loss").want(t, 2)

@@ -18,7 +18,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/certtest"
@@ -126,8 +126,8 @@ func TestTypeScriptClientIsUpToDate(t *testing.T) {
 	if err == nil {
 		err = json.Unmarshal(text, &packed, json.MatchCaseInsensitiveNames(true))
 	}
-	if err != nil || packed.Version != embedded.Version {
-		t.Errorf("%v: version %s, the program is %s", err, packed.Version, embedded.Version)
+	if err != nil || packed.Version != site.Version {
+		t.Errorf("%v: version %s, the program is %s", err, packed.Version, site.Version)
 	}
 	declared, err := os.ReadFile(filepath.Join(typeScriptClientDir, "wire.d.ts"))
 	if err != nil || effectd(t, "schema", "--typescript").want(t, 0).out != string(declared) {

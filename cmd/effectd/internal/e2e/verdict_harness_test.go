@@ -24,10 +24,10 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/doctor"
 	"github.com/effectd/effectd/cmd/effectd/internal/node"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/embedded/payments"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/nodefile"
@@ -185,7 +185,7 @@ func (l *harmedLedger) startIn(s ledgerState) {
 		l.wantSame("verify of the stopped node", l.askVerify(s.verifyCode), predicted)
 	}
 	r := parseReadyLine(l.T, serve(l.T, l.dir, l.serverFlags()...))
-	l.wantSame("doctor of the stopped node", predicted, embedded.Verdict{Cause: r.Cause, Reason: r.Reason, Remedy: r.Remedy})
+	l.wantSame("doctor of the stopped node", predicted, trust.Verdict{Cause: r.Cause, Reason: r.Reason, Remedy: r.Remedy})
 }
 
 func awaitCause(t *testing.T, dir string, cause wire.Cause) (node nodefile.Info) {
@@ -198,23 +198,23 @@ func awaitCause(t *testing.T, dir string, cause wire.Cause) (node nodefile.Info)
 	return node
 }
 
-func (l *harmedLedger) wantSame(who string, got, want embedded.Verdict) {
+func (l *harmedLedger) wantSame(who string, got, want trust.Verdict) {
 	if l.Helper(); got.Cause != want.Cause || got.Remedy != want.Remedy {
 		l.Errorf("%s: verdict = %+v, want %+v", who, got, want)
 	}
 }
 
-func (l *harmedLedger) askDoctor() embedded.Verdict {
+func (l *harmedLedger) askDoctor() trust.Verdict {
 	r := effectd(l.T, append([]string{"doctor", "--json", "--data", l.dir}, l.serverFlags()...)...)
 	for line := range strings.Lines(r.out) {
 		if d := decodeJSON[doctor.Diagnosis](l.T, cmdResult{out: line}); d.Cause != "" && r.code != 0 {
-			return embedded.Verdict{Cause: d.Cause, Reason: d.Says, Remedy: d.Remedy}
+			return trust.Verdict{Cause: d.Cause, Reason: d.Says, Remedy: d.Remedy}
 		}
 	}
-	return embedded.Verdict{Reason: r.out}
+	return trust.Verdict{Reason: r.out}
 }
 
-func (l *harmedLedger) askVerify(code int) (v embedded.Verdict) {
+func (l *harmedLedger) askVerify(code int) (v trust.Verdict) {
 	l.Helper()
 	l.must(json.Unmarshal([]byte(effectd(l.T, "verify", "--json", "--data", l.dir).want(l.T, code).out), &v))
 	return v
@@ -222,15 +222,15 @@ func (l *harmedLedger) askVerify(code int) (v embedded.Verdict) {
 
 // wantAgreement checks that the running node refuses a payment, and that every report has the same
 // verdict, which it returns.
-func (l *harmedLedger) wantAgreement(cause wire.Cause, verifyCode int) embedded.Verdict {
+func (l *harmedLedger) wantAgreement(cause wire.Cause, verifyCode int) trust.Verdict {
 	// After an upgrade, the projection is rebuilt from the log. If that is lost, no user can connect.
 	if node, err := nodefile.Read(l.dir); err == nil && l.program != "" && node.UsersRevision == 0 {
 		v := l.askDoctor()
-		l.wantSame("doctor", v, embedded.Verdict{Cause: cause, Remedy: node.Remedy})
+		l.wantSame("doctor", v, trust.Verdict{Cause: cause, Remedy: node.Remedy})
 		return v
 	}
 	s := l.status()
-	v := embedded.Verdict{Cause: s.Cause, Reason: s.Reason, Remedy: s.Remedy}
+	v := trust.Verdict{Cause: s.Cause, Reason: s.Reason, Remedy: s.Remedy}
 	if l.Log(v.Reason); s.Trusted || s.Cause != cause {
 		l.Fatalf("status: trusted = %v with %+v, want the cause %s", s.Trusted, v, cause)
 	}
@@ -275,6 +275,6 @@ func (l *harmedLedger) wantPayments(s ledgerState) {
 	}
 	submitPayment(l.T, l.dir, "next")
 	wantAliceCharged(l.T, l.service, 2)
-	l.wantSame("doctor", l.askDoctor(), embedded.Verdict{})
-	l.wantSame("verify", l.askVerify(0), embedded.Verdict{})
+	l.wantSame("doctor", l.askDoctor(), trust.Verdict{})
+	l.wantSame("verify", l.askVerify(0), trust.Verdict{})
 }

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events/nodefile"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -211,7 +211,7 @@ func TestRecoverBesideANode(t *testing.T) {
 	serve(t, l.dir)
 	effectd(t, "recover", "--data", l.dir, "--export", old).want(t, 4).wantStderr(t, "nothing was changed")
 	effectd(t, "ledger", "restart", "--data", l.dir).want(t, 0).wantStdout(t, "behind")
-	r := decodeJSON[embedded.Recovered](t, effectd(t, "recover", "--json", "--data", l.dir, "--accept-loss").want(t, 0))
+	r := decodeJSON[offline.Recovered](t, effectd(t, "recover", "--json", "--data", l.dir, "--accept-loss").want(t, 0))
 	l.wantSame("recover", r.Verdict, l.wantAgreement(wire.CauseGap, 0))
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 )
 
@@ -107,7 +107,7 @@ func (c *ChaosCmd) buildOptions(e *cli.Env) (o chaos.Options, err error) {
 	if o.Program, err = os.Executable(); err != nil {
 		return o, fmt.Errorf("chaos: %w", err)
 	}
-	o.Secrets, o.Version, o.Now = c.Secrets, embedded.Version, e.Now
+	o.Secrets, o.Version, o.Now = c.Secrets, site.Version, e.Now
 	if c.Contract != "" {
 		text, err := home.ReadText(c.Contract)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
@@ -62,9 +63,9 @@ func (s Source) Open(ctx context.Context) (*Entries, error) {
 		return nil, err
 	}
 	entries := FromLog(log, closeLog)
-	if _, isCopy := log.(embedded.LogSnapshot); s.Ledger.NATS == "" && !isCopy {
+	if _, isCopy := log.(offline.LogSnapshot); s.Ledger.NATS == "" && !isCopy {
 		entries.checkSeen = func(ctx context.Context) error {
-			return embedded.CheckSeen(ctx, embedded.Options{Data: s.Ledger.Data}, log)
+			return offline.CheckSeen(ctx, embedded.Options{Data: s.Ledger.Data}, log)
 		}
 	}
 	return entries, nil
@@ -79,7 +80,7 @@ func (s Source) openCopy(ctx context.Context) (*archive.Reader, error) {
 	}
 	switch cmp.Or(KindOf(location), named) {
 	case ContinuousBackup:
-		return embedded.OpenBackup(ctx, location)
+		return offline.OpenBackup(ctx, location)
 	case StreamBackup:
 		return archive.OpenBackupWith(location, archive.NewSegments(s.Ledger.Archive))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -38,12 +39,12 @@ func (c *archiveEnableCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	m, err := embedded.EnableArchive(e.Ctx, o)
+	m, err := offline.EnableArchive(e.Ctx, o)
 	bars.Close()
 	switch {
 	case errors.Is(err, home.ErrLocked):
 		return clierr.Hint(err, "stop all of the ledger's nodes, then run the command again")
-	case errors.Is(err, embedded.ErrMigrating):
+	case errors.Is(err, offline.ErrMigrating):
 		return clierr.Hint(err, "do not delete the data directory, because it may contain the only copy of the log; fix the "+
 			"cause, and run the same command again")
 	case err != nil:
@@ -121,7 +122,7 @@ func (c *archiveStatusCmd) Run(e *cli.Env) error {
 		return err
 	})
 	if errors.Is(err, connect.ErrNotRunning) {
-		s, err = embedded.ArchiveStatus(e.Ctx, embedded.Options{Data: c.Data})
+		s, err = offline.ArchiveStatus(e.Ctx, embedded.Options{Data: c.Data})
 	}
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 )
 
 // A bootstrapMode is the value of a flag that is either a switch or "create".
@@ -45,7 +46,7 @@ func (m bootstrapMode) prepare(e *cli.Env, o embedded.Options) error {
 	o.Progress = logProgress(o.Logger)
 	var last string
 	var logged time.Time
-	return embedded.Bootstrap(e.Ctx, embedded.BootstrapOptions{Options: o, Create: m.mayCreate, Waiting: func(reason error) {
+	return offline.Bootstrap(e.Ctx, offline.BootstrapOptions{Options: o, Create: m.mayCreate, Waiting: func(reason error) {
 		if reason.Error() != last || time.Since(logged) >= time.Minute {
 			last, logged = reason.Error(), time.Now()
 			o.Logger.Warn("waiting to prepare the data directory", "reason", reason)

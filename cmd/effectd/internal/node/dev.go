@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 )
 
@@ -31,7 +32,7 @@ type DevCmd struct {
 // Validate is called by kong.
 func (c *DevCmd) Validate() error {
 	for _, address := range []string{c.Listen, c.Console} {
-		if address != "" && embedded.Exposed("http://"+address) {
+		if address != "" && site.Exposed("http://"+address) {
 			return clierr.Usage(address+" is not a loopback address; to serve other machines, use effectd serve", "effectd dev --help")
 		}
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/eventlog"
@@ -51,7 +53,7 @@ func (c *InitCmd) Validate() error {
 // Run implements the command.
 func (c *InitCmd) Run(e *cli.Env) error {
 	o := embedded.InitOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings(), Profile: c.Profile}
-	existing, err := embedded.FindExisting(e.Ctx, o)
+	existing, err := offline.FindExisting(e.Ctx, o)
 	if err != nil {
 		return err
 	}
@@ -164,10 +166,10 @@ func (c *InitCmd) withSetupHint(err error) error {
 	retry := "effectd init --data " + hint.Quote(c.Data) + c.FormatFlags(c.NATS, c.NKey)
 	replicas := fmt.Sprintf("replicas: 1 in %s/effectd.yaml", c.Data)
 	switch {
-	case c.Creds != "" && (errors.Is(err, embedded.ErrServer) || errors.Is(err, eventlog.ErrUnavailable)):
+	case c.Creds != "" && (errors.Is(err, site.ErrServer) || errors.Is(err, eventlog.ErrUnavailable)):
 		return clierr.Hint(err, `run the script printed by effectd nats-config --nsc, push both accounts to the server with nsc push, then retry:
       %s`, retry)
-	case errors.Is(err, embedded.ErrServer), errors.Is(err, eventlog.ErrUnavailable):
+	case errors.Is(err, site.ErrServer), errors.Is(err, eventlog.ErrUnavailable):
 		return clierr.Hint(err, `the keys were generated and will be reused; configure the server with them, then retry:
       effectd nats-config --data %s%s --store STREAMS-DIR > effectd.conf
       nats-server -c effectd.conf
@@ -176,13 +178,13 @@ func (c *InitCmd) withSetupHint(err error) error {
     if you run a single server, it can store only one copy of the log, so first set %s
     if the server already has a configuration or runs in operator mode, see --accounts-only and --nsc in effectd nats-config --help
     %s`, hint.Quote(c.Data), key, retry, replicas, calloutHint)
-	case errors.Is(err, embedded.ErrReplicas):
+	case errors.Is(err, offline.ErrReplicas):
 		return clierr.Hint(err, `use a cluster with at least one server per replica, or set %s if one copy of the log is enough; then retry:
       %s`, replicas, retry)
-	case errors.Is(err, embedded.ErrAccountLimits):
+	case errors.Is(err, offline.ErrAccountLimits):
 		return clierr.Hint(err, `%s; then retry:
-      %s`, embedded.AccountRemedy, retry)
-	case errors.Is(err, embedded.ErrPayload):
+      %s`, offline.AccountRemedy, retry)
+	case errors.Is(err, site.ErrPayload):
 		return clierr.Hint(err, `after making this change, reload the servers and retry:
       %s`, retry)
 	case errors.Is(err, eventlog.ErrExists):

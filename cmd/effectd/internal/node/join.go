@@ -6,6 +6,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/eventlog"
 )
@@ -26,16 +27,16 @@ func (c *JoinCmd) Run(e *cli.Env) error {
 	if err := c.CheckWithCredentials(c.NATS, c.NKey); err != nil {
 		return err
 	}
-	existing, err := embedded.FindExisting(e.Ctx, embedded.InitOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings()})
+	existing, err := offline.FindExisting(e.Ctx, embedded.InitOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings()})
 	if err != nil {
 		return err
 	}
-	var joined embedded.JoinResult
+	var joined offline.JoinResult
 	if existing != nil {
-		joined = embedded.JoinResult{LedgerID: existing.LedgerID, Data: existing.Data, Checked: existing.Anchored}
+		joined = offline.JoinResult{LedgerID: existing.LedgerID, Data: existing.Data, Checked: existing.Anchored}
 	} else {
 		bars := cli.NewProgress(e.Err)
-		joined, err = embedded.Join(e.Ctx, embedded.JoinOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, CA: c.TLSCA, NATS: c.Settings(), Archive: c.Archive, Progress: bars.UpdateBar})
+		joined, err = offline.Join(e.Ctx, offline.JoinOptions{Data: c.Data, NATSURL: c.NATS, NKeyFile: c.NKey, CA: c.TLSCA, NATS: c.Settings(), Archive: c.Archive, Progress: bars.UpdateBar})
 		bars.Close()
 	}
 	if errors.Is(err, eventlog.ErrUntrusted) {
@@ -46,7 +47,7 @@ func (c *JoinCmd) Run(e *cli.Env) error {
 		return err
 	}
 	e.Show(struct {
-		embedded.JoinResult
+		offline.JoinResult
 		Existing bool `json:"existing,omitzero"`
 	}{joined, existing != nil}, func(p *cli.Page) {
 		p.Field("ledger", joined.LedgerID)

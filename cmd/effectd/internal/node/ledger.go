@@ -11,8 +11,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -102,7 +102,7 @@ func PrintStatus(p *cli.Page, s *wire.Status) {
 	}
 	p.Field("trusted", trusted)
 	p.Field("cause", string(s.Cause))
-	view.PrintChoices(p, embedded.Verdict{Cause: s.Cause, Remedy: s.Remedy})
+	view.PrintChoices(p, trust.Verdict{Cause: s.Cause, Remedy: s.Remedy})
 	if !s.ClockTrusted {
 		p.Field("clock", "NOT TRUSTED: writes are blocked until an operator confirms that the system time is correct")
 	}

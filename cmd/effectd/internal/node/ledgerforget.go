@@ -13,6 +13,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/objectstore"
@@ -40,7 +42,7 @@ func (c *ledgerForgetMarkCmd) Run(e *cli.Env) error {
 		return err
 	}
 	isRunning := errors.Is(home.Unlocked(h.Dir()), home.ErrLocked)
-	isPending, err := embedded.ForgetMark(c.Data, c.Mark)
+	isPending, err := trust.ForgetMark(c.Data, c.Mark)
 	if err != nil {
 		return err
 	}
@@ -123,7 +125,7 @@ func findBackupLocation(e *cli.Env, h *home.Home) string {
 }
 
 func countBackupEntries(ctx context.Context, location string) (count uint64, err error) {
-	log, err := embedded.OpenBackup(ctx, location)
+	log, err := offline.OpenBackup(ctx, location)
 	if err != nil {
 		return 0, err
 	}

@@ -14,8 +14,9 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/wire"
@@ -38,7 +39,7 @@ type ledgerConfirmPlaceCmd struct {
 
 // confirmPlaceResult is the command's JSON output.
 type confirmPlaceResult struct {
-	embedded.ConfirmedPlace
+	offline.ConfirmedPlace
 	Confirmed bool              `json:"confirmed"`
 	Position  events.Position   `json:"position"`
 	Users     []events.User     `json:"users"`
@@ -61,7 +62,7 @@ func (c *ledgerConfirmPlaceCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	o := embedded.PlaceOptions{Data: c.Data, External: c.NATS != "" || h.Elsewhere(), Show: c.Show, Rules: c.Rules, TakeBackup: c.TakeBackup}
+	o := offline.PlaceOptions{Data: c.Data, External: c.NATS != "" || h.Elsewhere(), Show: c.Show, Rules: c.Rules, TakeBackup: c.TakeBackup}
 	node, err := connect.Node(h)
 	if err == nil {
 		o.Config, o.External = node.Config, node.External
@@ -81,7 +82,7 @@ func (c *ledgerConfirmPlaceCmd) Run(e *cli.Env) error {
 	if damage != nil {
 		return e.ReportDamage(damage)
 	}
-	if errors.Is(err, embedded.ErrRulesDiffer) {
+	if errors.Is(err, offline.ErrRulesDiffer) {
 		return clierr.Hint(err, "nothing was confirmed; pass --rules log to keep the log's rules, or --rules files to load the files")
 	}
 	if err != nil {
@@ -97,7 +98,7 @@ func (c *ledgerConfirmPlaceCmd) Run(e *cli.Env) error {
 }
 
 // confirm changes nothing if a record of the state is unreadable.
-func (c *ledgerConfirmPlaceCmd) confirm(o embedded.PlaceOptions, end cli.LogEnd) (r confirmPlaceResult, err error) {
+func (c *ledgerConfirmPlaceCmd) confirm(o offline.PlaceOptions, end cli.LogEnd) (r confirmPlaceResult, err error) {
 	s := end.State
 	r = confirmPlaceResult{Confirmed: !c.Show, Position: s.Head().Last, Users: s.Users(), allowed: c.Allow, removed: c.NotSent,
 		endsAt: end.Time, clock: s.Head().Clock, rules: c.Rules}
@@ -110,7 +111,7 @@ func (c *ledgerConfirmPlaceCmd) confirm(o embedded.PlaceOptions, end cli.LogEnd)
 		return r, err
 	}
 	o.EachEntry = end.EachRevisionEntry
-	r.ConfirmedPlace, err = embedded.ConfirmPlace(o, s)
+	r.ConfirmedPlace, err = offline.ConfirmPlace(o, s)
 	return r, err
 }
 
@@ -124,7 +125,7 @@ func (c *ledgerConfirmPlaceCmd) formatConnectionFlags() string {
 }
 
 // setKeyOptions applies --already-sent and --not-sent.
-func (c *ledgerConfirmPlaceCmd) setKeyOptions(o *embedded.PlaceOptions) error {
+func (c *ledgerConfirmPlaceCmd) setKeyOptions(o *offline.PlaceOptions) error {
 	// Ignoring a file, or an unset shell variable, would allow the operation without its keys.
 	if len(c.AlreadySent) > 1 || slices.Contains(c.AlreadySent, "") {
 		return clierr.Usage("--already-sent takes the name of one file", "join the files of one operation, and run the command once for each operation")
@@ -170,7 +171,7 @@ func resumeWritesAndWait(e *cli.Env, h *home.Home, takeBackup bool) error {
 		// On an external server, another node may still remove the cause.
 		isBlocked := readErr == nil && now.Cause != "" && now.Cause != wire.CauseGap && now.Cause != wire.CauseCopy
 		if isBlocked && (hasRestarted && !now.External || ctx.Err() != nil) {
-			verdict := embedded.Verdict{Cause: now.Cause, Reason: now.Reason, Remedy: now.Remedy}
+			verdict := trust.Verdict{Cause: now.Cause, Reason: now.Reason, Remedy: now.Remedy}
 			return clierr.Hint(fmt.Errorf("the location is confirmed, but the running node does not write: %s", now.Reason),
 				"%s", cmp.Or(cli.Sanitize(strings.Join(verdict.Choices(), "; ")), "see docs/operations/recovery.md"))
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 )
 
@@ -208,9 +208,9 @@ func printRuleDifferences(p *cli.Page, r *confirmPlaceResult) {
 			p.Line(d.File + " belongs to a newer revision, so the node loads it if all files are valid, regardless of --rules. That removes (-) and adds (+):")
 		case d.Outdated:
 			p.Line(d.File + " is outdated, so the log's rules hold. Loading it would have removed (-) and added (+):")
-		case r.rules == embedded.RulesFromLog:
+		case r.rules == offline.RulesFromLog:
 			p.Line(d.File + " differs from the log, and the log's rules hold. Loading it would have removed (-) and added (+):")
-		case r.rules == embedded.RulesFromFiles:
+		case r.rules == offline.RulesFromFiles:
 			p.Line(d.File + " differs from the log, and the node loads it. That removes (-) and adds (+):")
 		default:
 			p.Line(d.File + " differs from the log, so confirming requires --rules log or --rules files. Loading it would remove (-) and add (+):")

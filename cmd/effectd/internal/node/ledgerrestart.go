@@ -11,8 +11,9 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/nodefile"
 )
@@ -30,14 +31,14 @@ func (c *ledgerRestartCmd) Run(e *cli.Env) error {
 		return clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), connect.ErrNotRunning), "start a node: %s; "+
 			"if the directory was replaced while a node was running, first stop that process", connect.ServeCommand(h))
 	}
-	if err := embedded.RestartWaiting(e.Ctx, c.Data); err != nil {
+	if err := offline.RestartWaiting(e.Ctx, c.Data); err != nil {
 		return err
 	}
 	node, ok := awaitRestart(e, c.Data)
 	if !ok {
 		return errors.New("the node has stopped, and has not started again yet; check its log")
 	}
-	v := embedded.Verdict{Cause: node.Cause, Reason: node.Reason, Remedy: node.Remedy}
+	v := trust.Verdict{Cause: node.Cause, Reason: node.Reason, Remedy: node.Remedy}
 	e.Show(v, func(p *cli.Page) { p.Line("The node has restarted."); view.PrintVerdict(p, v) })
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events/base/hint"
 )
 
@@ -29,7 +30,7 @@ func (c *MoveCmd) Run(e *cli.Env) error {
 		to = dir
 	}
 	log := slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: slog.LevelError}))
-	r, err := embedded.Move(e.Ctx, embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, Logger: log}, to, dir)
+	r, err := offline.Move(e.Ctx, embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, Logger: log}, to, dir)
 	if err != nil {
 		return err
 	}

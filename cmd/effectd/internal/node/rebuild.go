@@ -4,7 +4,7 @@ import (
 	"log/slog"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 )
 
 // RebuildCmd deletes the projection of a stopped node and rebuilds it from the log.
@@ -21,7 +21,7 @@ func (c *RebuildCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	if err := embedded.Rebuild(e.Ctx, o); err != nil {
+	if err := offline.Rebuild(e.Ctx, o); err != nil {
 		return err
 	}
 	bars.Close()

@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/base/hint"
@@ -91,29 +92,29 @@ func (c *RecoverCmd) Run(e *cli.Env) error {
 func (c *RecoverCmd) nextStep(err error) string {
 	const page = `see "The ledger is not trusted" in docs/operations/recovery.md`
 	unchanged := "nothing was changed; "
-	if errors.Is(err, embedded.ErrConflictRecorded) {
+	if errors.Is(err, offline.ErrConflictRecorded) {
 		unchanged = "nothing was changed in the log; "
 	}
 	var damage *eventlog.Distrust
 	switch {
-	case errors.Is(err, embedded.ErrPartlyRestored):
+	case errors.Is(err, offline.ErrPartlyRestored):
 		return "fix the cause, then run the same command again to resume"
-	case errors.Is(err, embedded.ErrNoRoom):
+	case errors.Is(err, offline.ErrNoRoom):
 		return "nothing was replaced; make room, then run the same command again"
-	case errors.Is(err, embedded.ErrForked):
+	case errors.Is(err, offline.ErrForked):
 		return unchanged + "if another copy of the ledger has taken the backup, pass --fork keep or --fork retire instead of a source; " +
 			`see "Another copy has taken the backup" in docs/operations/recovery.md`
-	case errors.Is(err, embedded.ErrAlreadyRestored):
+	case errors.Is(err, offline.ErrAlreadyRestored):
 		return unchanged + "start the node by running effectd serve with the same --nats and --nkey flags"
-	case errors.Is(err, embedded.ErrLeaderRunning):
+	case errors.Is(err, offline.ErrLeaderRunning):
 		return unchanged + "stop every node, and any client that subscribes to effects.node.>, and run this command again; if only this node's anchor is lost, leave " +
 			"the others running, and run it without --accept-loss and without a source"
-	case errors.Is(err, embedded.ErrReplicas):
+	case errors.Is(err, offline.ErrReplicas):
 		return "nothing was changed on the server; use a cluster, or set \"replicas: 1\" in effectd.yaml if one replica is enough"
-	case errors.Is(err, embedded.ErrOutdatedAnchor):
+	case errors.Is(err, offline.ErrOutdatedAnchor):
 		return unchanged + "recover the most recent leader first, and then run recover here without --export, --backup " +
 			"or --mirror. If no node has a newer anchor, pass --accept-loss; " + page
-	case errors.Is(err, embedded.ErrIncomplete):
+	case errors.Is(err, offline.ErrIncomplete):
 		return unchanged + "if you do not have a newer copy of the log, pass --accept-loss to recover from this copy; " + page
 	case c.NATS != "" && !c.hasRecoverySource() && errors.Is(err, eventlog.ErrUntrusted):
 		return unchanged + "to restore a copy of the log to this server, add --export, --backup or --mirror; " + page
@@ -127,7 +128,7 @@ func (c *RecoverCmd) hasRecoverySource() bool {
 	return c.Backup != "" || c.Export != "" || c.Mirror != ""
 }
 
-func (c *RecoverCmd) recover(e *cli.Env, bars *cli.Progress) (r embedded.Recovered, err error) {
+func (c *RecoverCmd) recover(e *cli.Env, bars *cli.Progress) (r offline.Recovered, err error) {
 	// Fall back to `--tls-ca`, which was used for the mirror before `--mirror-tls-ca` existed.
 	if c.Mirror != "" && c.MirrorServer.TLSCA == "" {
 		c.MirrorServer.TLSCA, c.TLSCA = c.TLSCA, ""
@@ -155,20 +156,20 @@ func (c *RecoverCmd) recover(e *cli.Env, bars *cli.Progress) (r embedded.Recover
 		return r, err
 	}
 	if c.Fork == "keep" {
-		return embedded.KeepFork(e.Ctx, opts)
+		return offline.KeepFork(e.Ctx, opts)
 	}
 	if c.NATS != "" && !c.hasRecoverySource() && c.AcceptLoss {
-		return embedded.AdoptWithLoss(e.Ctx, opts)
+		return offline.AdoptWithLoss(e.Ctx, opts)
 	}
 	if c.NATS != "" && !c.hasRecoverySource() {
-		return embedded.Adopt(e.Ctx, opts)
+		return offline.Adopt(e.Ctx, opts)
 	}
 	if !c.hasRecoverySource() {
-		return embedded.Recover(e.Ctx, embedded.RecoverOptions{Options: opts, From: "damaged store", AcceptLoss: true,
+		return offline.Recover(e.Ctx, offline.RecoverOptions{Options: opts, From: "damaged store", AcceptLoss: true,
 			Entries: func(context.Context, func(events.Stored) error) error { return nil }})
 	}
 	if isBackupLocation(c.Export) {
-		return embedded.RecoverFromBackup(e.Ctx, embedded.RecoverOptions{Options: opts, AcceptLoss: c.AcceptLoss}, c.Export)
+		return offline.RecoverFromBackup(e.Ctx, offline.RecoverOptions{Options: opts, AcceptLoss: c.AcceptLoss}, c.Export)
 	}
 	copied, from, err := c.openSource(e)
 	if err != nil {
@@ -179,7 +180,7 @@ func (c *RecoverCmd) recover(e *cli.Env, bars *cli.Progress) (r embedded.Recover
 	if c.Export != "" {
 		exportDir = filepath.Dir(c.Export)
 	}
-	return embedded.Recover(e.Ctx, embedded.RecoverOptions{Options: opts, From: from, AcceptLoss: c.AcceptLoss, Beside: exportDir, Entries: func(ctx context.Context, use func(events.Stored) error) error {
+	return offline.Recover(e.Ctx, offline.RecoverOptions{Options: opts, From: from, AcceptLoss: c.AcceptLoss, Beside: exportDir, Entries: func(ctx context.Context, use func(events.Stored) error) error {
 		err := copied.EachAgain(ctx, 1, func(done, total uint64) { opts.Progress("recover", done, total) }, use)
 		if archive.IsTorn(err) && isBackupLog(c.Export) {
 			return nil // the node was killed while it appended this line, which is not part of the backup
@@ -229,7 +230,7 @@ func (c *RecoverCmd) formatNodeFlags(data string) string {
 	return flags + c.FormatFlags(c.NATS, c.NKey)
 }
 
-func printRecovered(p *cli.Page, r *embedded.Recovered, by *RecoverCmd) {
+func printRecovered(p *cli.Page, r *offline.Recovered, by *RecoverCmd) {
 	p.Field("ledger", r.LedgerID)
 	p.Field("last good", r.LastGood.String())
 	printMissingPayloads(p, r.MissingPayloads)

@@ -15,6 +15,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/objectstore"
@@ -81,18 +83,18 @@ func (c *RecoverCmd) restore(e *cli.Env, bars *cli.Progress) error {
 		return err
 	}
 	log := slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: slog.LevelError}))
-	r, err := embedded.Restore(e.Ctx, embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings(),
+	r, err := offline.Restore(e.Ctx, embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS, NKeyFile: c.NKey, NATS: c.Settings(),
 		RootKeys: rootKeys, Logger: log, Progress: showProgress(e, bars), Notice: showNotice(e)}, c.From)
 	bars.Close()
 	switch {
-	case errors.Is(err, embedded.ErrServer):
+	case errors.Is(err, site.ErrServer):
 		return clierr.Hint(err, "start the servers with the output of effectd nats-config --data %s, then run the same command again\n    %s",
 			hint.Quote(c.Data), calloutHint)
-	case errors.Is(err, embedded.ErrReplicas):
+	case errors.Is(err, offline.ErrReplicas):
 		return clierr.Hint(err, "use a cluster, or set \"replicas: 1\" in the restored effectd.yaml if one replica is enough; then run the same command again")
-	case errors.Is(err, embedded.ErrNoRoom):
+	case errors.Is(err, offline.ErrNoRoom):
 		return clierr.Hint(err, "make room, then run the same command again")
-	case errors.Is(err, embedded.ErrRestoreUnfinished):
+	case errors.Is(err, offline.ErrRestoreUnfinished):
 		return clierr.Hint(err, "fix the cause, then run the same command again")
 	case err != nil:
 		return err
@@ -108,7 +110,7 @@ const readersNote = "Tell the log's readers: they may hold events that the log h
 
 const takeBackupWarning = "Warning: " + home.TakeBackupWarning + ". Leave that flag out in a drill."
 
-func (c *RecoverCmd) printRestored(p *cli.Page, r *embedded.Restored) {
+func (c *RecoverCmd) printRestored(p *cli.Page, r *offline.Restored) {
 	p.Field("ledger", r.LedgerID)
 	p.Field("last good", r.LastGood.String())
 	printMissingPayloads(p, r.MissingPayloads)

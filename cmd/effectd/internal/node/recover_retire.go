@@ -5,7 +5,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events/base/hint"
 )
 
@@ -19,7 +19,7 @@ func (c *RecoverCmd) retire(e *cli.Env, bars *cli.Progress) error {
 	if opts.Backup, err = e.BackupFromEnvironment(); err != nil {
 		return err
 	}
-	r, err := embedded.RetireFork(e.Ctx, opts)
+	r, err := offline.RetireFork(e.Ctx, opts)
 	if err != nil {
 		return err
 	}

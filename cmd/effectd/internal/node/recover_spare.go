@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/offline"
 )
 
 // updateSpare implements --spare.
@@ -24,7 +25,7 @@ func (c *RecoverCmd) updateSpare(e *cli.Env, bars *cli.Progress) error {
 	if logsource.KindOf(c.Data) == logsource.ContinuousBackup {
 		return clierr.Usage(c.Data+" is a backup, and a spare needs a directory of its own", "pass another directory to --data")
 	}
-	r, err := embedded.UpdateSpare(e.Ctx, embedded.Options{Data: c.Data, Progress: showProgress(e, bars), Notice: showNotice(e)}, c.From)
+	r, err := offline.UpdateSpare(e.Ctx, embedded.Options{Data: c.Data, Progress: showProgress(e, bars), Notice: showNotice(e)}, c.From)
 	bars.Close()
 	if err != nil { // only the text is kept, so that every failure has the same exit code
 		return errors.New("the spare was not updated: " + err.Error())

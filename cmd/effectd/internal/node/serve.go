@@ -21,6 +21,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/dev"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -170,7 +171,7 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 			return err
 		}
 		if first {
-			if c.NATS == "" && embedded.Exposed(node.Ready().NATSURL) {
+			if c.NATS == "" && site.Exposed(node.Ready().NATSURL) {
 				log.Warn("accepting remote connections without TLS, so traffic can be read and modified in transit; " +
 					"configure \"tls\" in effectd.yaml")
 			}

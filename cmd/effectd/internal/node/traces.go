@@ -14,7 +14,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/site"
 )
 
 // newTracerProvider returns a tracer provider that is configured from the OpenTelemetry environment
@@ -45,7 +45,7 @@ func newTracerProvider(e *cli.Env, log *slog.Logger) *trace.TracerProvider {
 	// The environment variables are applied last, so they override the defaults. If there is an
 	// error, res still contains the attributes that were valid.
 	res, err := resource.New(e.Ctx, resource.WithTelemetrySDK(), resource.WithAttributes(attribute.String("service.name", "effectd"),
-		attribute.String("service.version", embedded.Version)), resource.WithFromEnv())
+		attribute.String("service.version", site.Version)), resource.WithFromEnv())
 	if err != nil {
 		log.Warn("ignoring invalid attributes", "variable", "OTEL_RESOURCE_ATTRIBUTES", "error", err)
 	}

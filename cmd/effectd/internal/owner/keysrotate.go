@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/natsconn"
 )
@@ -164,7 +165,7 @@ func (c *keysRotateCmd) checkServerAcceptsKey(e *cli.Env, h *home.Home, next str
 	if err != nil {
 		return err
 	}
-	err = embedded.LetsIn(e.Ctx, embedded.Options{Data: c.Data, Config: node.Config, NATSURL: node.NATSURL, NKeyFile: next, NATS: node.Settings(), Logger: slog.New(slog.DiscardHandler)})
+	err = site.LetsIn(e.Ctx, embedded.Options{Data: c.Data, Config: node.Config, NATSURL: node.NATSURL, NKeyFile: next, NATS: node.Settings(), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return clierr.Hint(fmt.Errorf("connect with the new key: %w", err), "first reload the NATS servers with the configuration printed by "+
 			"effectd nats-config %s, so that they accept both the old and the new key", repeatFlagsReminder)

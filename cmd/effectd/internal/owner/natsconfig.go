@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 )
@@ -93,7 +94,7 @@ func (c *NATSConfigCmd) openOrPrepare(e *cli.Env) (*home.Home, error) {
 	switch {
 	case errors.Is(err, home.ErrUnfinished):
 		if h, err = home.OpenBegun(c.Data); err != nil || c.Config != "" {
-			h, err = embedded.PrepareKeys(c.Data, c.Config)
+			h, err = offline.PrepareKeys(c.Data, c.Config)
 		}
 	case !errors.Is(err, home.ErrNotLedger):
 		return h, err
@@ -101,7 +102,7 @@ func (c *NATSConfigCmd) openOrPrepare(e *cli.Env) (*home.Home, error) {
 		if h, err = home.OpenKeys(c.Data); !errors.Is(err, home.ErrNotLedger) {
 			return h, err
 		}
-		h, err = embedded.PrepareKeys(c.Data, c.Config)
+		h, err = offline.PrepareKeys(c.Data, c.Config)
 	}
 	if err == nil {
 		_, _ = fmt.Fprintf(e.Err, "%s has no ledger, so this configuration is for a new ledger, whose keys are now in %s. If you meant an "+
@@ -113,7 +114,7 @@ func (c *NATSConfigCmd) openOrPrepare(e *cli.Env) (*home.Home, error) {
 func (c *NATSConfigCmd) restoreFiles(e *cli.Env) error {
 	rootKeys, err := home.ReadRootKeys(e.Getenv)
 	if err == nil {
-		err = embedded.RestoreFiles(e.Ctx, embedded.Options{Data: c.Data, RootKeys: rootKeys}, c.From)
+		err = offline.RestoreFiles(e.Ctx, embedded.Options{Data: c.Data, RootKeys: rootKeys}, c.From)
 	}
 	if errors.Is(err, home.ErrExists) {
 		return clierr.Hint(err, "nothing was changed; specify an empty directory with --data, or omit --from to configure the servers for that ledger")

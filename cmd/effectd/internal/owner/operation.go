@@ -16,8 +16,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -212,7 +212,7 @@ func (c *operationRetireCmd) applyRetirement(e *cli.Env, h *home.Home, retired h
 			return false, nil
 		}
 	}
-	if datadir.IsRegistered(e.Ctx, h, embedded.OperationVersion{Name: retired.Operation, Number: retired.Version}) {
+	if datadir.IsRegistered(e.Ctx, h, rulesync.OperationVersion{Name: retired.Operation, Number: retired.Version}) {
 		return false, nil
 	}
 	return false, errors.New("no node is running, and no file in " + h.OperationsDir() + " defines this version")

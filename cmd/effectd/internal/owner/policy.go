@@ -20,8 +20,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/nodefile"
@@ -192,7 +192,7 @@ func (pf *policyFileFlags) read(e *cli.Env, h *home.Home, file string) (*policy.
 	if err != nil {
 		return nil, nil, err
 	}
-	p, err := embedded.ReadPolicyFor(contracts, file)
+	p, err := rulesync.ReadPolicy(contracts, file)
 	if err == nil {
 		err = datadir.CheckAnnotations(h, file, p)
 	}

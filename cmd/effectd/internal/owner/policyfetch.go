@@ -15,8 +15,8 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/events/eventlog"
@@ -89,8 +89,8 @@ func (c *policyFetchCmd) openLog(ctx context.Context, h *home.Home) (eventlog.Lo
 type fetchedRules struct {
 	access    events.AccessChanged
 	policy    events.PolicyChanged
-	contracts map[embedded.OperationVersion]events.OperationRegistered
-	retired   map[embedded.OperationVersion]bool
+	contracts map[rulesync.OperationVersion]events.OperationRegistered
+	retired   map[rulesync.OperationVersion]bool
 }
 
 func (c *policyFetchCmd) readRules(ctx context.Context, h *home.Home) (*fetchedRules, error) {
@@ -99,7 +99,7 @@ func (c *policyFetchCmd) readRules(ctx context.Context, h *home.Home) (*fetchedR
 		return nil, err
 	}
 	defer closeLog()
-	r := &fetchedRules{contracts: map[embedded.OperationVersion]events.OperationRegistered{}, retired: map[embedded.OperationVersion]bool{}}
+	r := &fetchedRules{contracts: map[rulesync.OperationVersion]events.OperationRegistered{}, retired: map[rulesync.OperationVersion]bool{}}
 	err = logsource.ReadAll(ctx, log, 1, func(uint64, uint64) {}, func(s events.Stored) error {
 		for _, ev := range s.Events {
 			switch d := ev.Data.(type) {
@@ -108,9 +108,9 @@ func (c *policyFetchCmd) readRules(ctx context.Context, h *home.Home) (*fetchedR
 			case events.PolicyChanged:
 				r.policy = d
 			case events.OperationRegistered:
-				r.contracts[embedded.OperationVersion{Name: ev.Operation, Number: d.Version}] = d
+				r.contracts[rulesync.OperationVersion{Name: ev.Operation, Number: d.Version}] = d
 			case events.OperationRetired:
-				r.retired[embedded.OperationVersion{Name: ev.Operation, Number: d.Version}] = true
+				r.retired[rulesync.OperationVersion{Name: ev.Operation, Number: d.Version}] = true
 			default:
 			}
 		}
@@ -181,23 +181,23 @@ func (r *fetchedRules) writePolicyAndOperations(h *home.Home) (changed []string,
 // written only if withRetired is set, because the owner may have deleted them.
 func (r *fetchedRules) writeOperations(h *home.Home, withRetired bool) (written []string, err error) {
 	// An invalid file counts as missing. It is reported when the files are applied.
-	local, _ := embedded.LoadKnownContracts(h, func(v embedded.OperationVersion) events.Digest { return r.contracts[v].Digest })
+	local, _ := rulesync.LoadContracts(h, func(v rulesync.OperationVersion) events.Digest { return r.contracts[v].Digest })
 	retiring, _ := h.Retired() // a load reports the error
 	newest, newestActive := map[events.OperationName]int64{}, map[events.OperationName]int64{}
 	for _, c := range local {
 		newest[c.Name] = max(newest[c.Name], c.Version)
-		if !r.retired[embedded.OperationVersion{Name: c.Name, Number: c.Version}] && !slices.Contains(retiring, home.Retired{Operation: c.Name, Version: c.Version}) {
+		if !r.retired[rulesync.OperationVersion{Name: c.Name, Number: c.Version}] && !slices.Contains(retiring, home.Retired{Operation: c.Name, Version: c.Version}) {
 			newestActive[c.Name] = max(newestActive[c.Name], c.Version)
 		}
 	}
-	var missing []embedded.OperationVersion
+	var missing []rulesync.OperationVersion
 	for v := range r.contracts {
 		isActive := !r.retired[v] && !slices.Contains(retiring, home.Retired{Operation: v.Name, Version: v.Number})
 		if isActive && v.Number > newestActive[v.Name] || v.Number > newest[v.Name] && (withRetired || !r.retired[v]) {
 			missing = append(missing, v)
 		}
 	}
-	slices.SortFunc(missing, func(a, b embedded.OperationVersion) int { // the newest version gets the plain name
+	slices.SortFunc(missing, func(a, b rulesync.OperationVersion) int { // the newest version gets the plain name
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Number, a.Number))
 	})
 	written = []string{}
@@ -220,7 +220,7 @@ func (r *fetchedRules) writeOperations(h *home.Home, withRetired bool) (written 
 	return written, nil
 }
 
-func chooseOperationFile(h *home.Home, v embedded.OperationVersion) (file string, err error) {
+func chooseOperationFile(h *home.Home, v rulesync.OperationVersion) (file string, err error) {
 	for _, suffix := range []int64{0, v.Number} {
 		if file, err = h.OperationFile(v.Name, suffix); err != nil {
 			return "", err

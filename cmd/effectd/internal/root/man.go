@@ -9,7 +9,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/site"
 )
 
 // manCmd prints the manual page, which is generated from the command-line help.
@@ -30,7 +30,7 @@ type manPageBuilder struct{ strings.Builder }
 
 func renderManual(app *kong.Application) string {
 	var m manPageBuilder
-	m.writeMacro("TH", "EFFECTD", "1", "", "effectd "+embedded.Version)
+	m.writeMacro("TH", "EFFECTD", "1", "", "effectd "+site.Version)
 	m.writeMacro("SH", "NAME")
 	m.writeParagraph("effectd - a gateway for actions that cannot be undone")
 	m.writeMacro("SH", "SYNOPSIS")

@@ -11,7 +11,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/schema"
 )
 
@@ -34,13 +34,13 @@ func (c *schemaCmd) Run(e *cli.Env) error {
 	case c.OpenAPI && c.Name != "":
 		return clierr.Usage("--openapi does not accept a schema name", "effectd schema --openapi")
 	case c.OpenAPI:
-		return printSchema(e, schema.OpenAPI(embedded.Version))
+		return printSchema(e, schema.OpenAPI(site.Version))
 	case c.TypeScript && c.Name != "":
 		return clierr.Usage("--typescript does not accept a schema name", "effectd schema --typescript")
 	case c.TypeScript:
 		e.Printf("%s", strings.TrimSuffix(schema.TypeScript(), "\n"))
 	case c.AsyncAPI:
-		return printSchema(e, schema.AsyncAPI(embedded.Version))
+		return printSchema(e, schema.AsyncAPI(site.Version))
 	case c.List && e.JSON:
 		e.PrintJSON(names)
 	case c.List:

@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/base/workers"
@@ -80,10 +81,10 @@ func (ar *auditRun) auditLog(ctx context.Context, a *audit.Audit) error {
 	if err != nil || ar.Anchor == nil {
 		return err
 	}
-	if err := embedded.CheckAnchor(ctx, *ar.Anchor, ar.Log); err != nil {
+	if err := offline.CheckAnchor(ctx, *ar.Anchor, ar.Log); err != nil {
 		return MarkError{err}
 	}
-	if err := embedded.CheckMarks(ctx, *ar.Anchor, ar.Log); err != nil {
+	if err := offline.CheckMarks(ctx, *ar.Anchor, ar.Log); err != nil {
 		return MarkError{err}
 	}
 	return nil

@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // PrintVerdict prints why a node does not write, and nothing if it may.
-func PrintVerdict(p *cli.Page, v embedded.Verdict) {
+func PrintVerdict(p *cli.Page, v trust.Verdict) {
 	if !v.MayWrite() {
 		p.Field("trusted", "NO: "+v.Reason)
 		p.Field("cause", string(v.Cause))
@@ -20,7 +20,7 @@ func PrintVerdict(p *cli.Page, v embedded.Verdict) {
 }
 
 // PrintChoices prints the remedies of a verdict.
-func PrintChoices(p *cli.Page, v embedded.Verdict) {
+func PrintChoices(p *cli.Page, v trust.Verdict) {
 	for _, choice := range v.Choices() {
 		p.Field("remedy", choice)
 	}

@@ -11,8 +11,8 @@ import (
 	"strconv"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/importer"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/events/wire"
@@ -48,16 +48,16 @@ func (j *journal) undo() (err error) {
 // CheckApplied returns an error if an operation file is not registered, because [Plan.Install]
 // would register it.
 func CheckApplied(h *home.Home, registered []wire.Operation) error {
-	digests := map[embedded.OperationVersion]events.Digest{}
+	digests := map[rulesync.OperationVersion]events.Digest{}
 	for _, o := range registered {
-		digests[embedded.OperationVersion{Name: o.Name, Number: o.Version}] = o.Digest
+		digests[rulesync.OperationVersion{Name: o.Name, Number: o.Version}] = o.Digest
 	}
-	contracts, err := embedded.LoadKnownContracts(h, func(v embedded.OperationVersion) events.Digest { return digests[v] })
+	contracts, err := rulesync.LoadContracts(h, func(v rulesync.OperationVersion) events.Digest { return digests[v] })
 	if err != nil {
 		return err
 	}
 	for _, c := range contracts {
-		if digests[embedded.OperationVersion{Name: c.Name, Number: c.Version}] != c.Digest {
+		if digests[rulesync.OperationVersion{Name: c.Name, Number: c.Version}] != c.Digest {
 			return fmt.Errorf("the file of %s in %s is not in force, and this command would apply it", c.Name, h.OperationsDir())
 		}
 	}

@@ -18,8 +18,8 @@ import (
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -89,9 +89,9 @@ func (p *project) createLedger(dir string) {
 
 // apply validates and registers the files, as a node would.
 func (p *project) apply([]events.OperationName) error {
-	contracts, err := embedded.LoadContracts(p.home)
+	contracts, err := rulesync.LoadContracts(p.home, rulesync.NothingRegistered)
 	if err == nil {
-		_, err = embedded.ReadPolicyFor(contracts, p.home.PolicyFile())
+		_, err = rulesync.ReadPolicy(contracts, p.home.PolicyFile())
 	}
 	retired, retiredErr := p.home.Retired()
 	if err := errors.Join(err, retiredErr, p.applyErr); err != nil {
@@ -317,7 +317,9 @@ func TestOtherProducersCannotCallWrappedTools(t *testing.T) {
 	p := newProject(t)
 	p.edit(p.home.PolicyFile(), "\n@id(", "\npermit (principal, action, resource);\n@id(")
 	p.want(Choices{TrustHints: true}, "get1 put1", "get")
-	rules, _, err := embedded.ReadPolicy(p.home, p.home.PolicyFile())
+	contracts, err := rulesync.LoadContracts(p.home, rulesync.NothingRegistered)
+	p.check(err)
+	rules, err := rulesync.ReadPolicy(contracts, p.home.PolicyFile())
 	p.check(err)
 	for request, want := range map[string]bool{
 		"agent-shop commit my-shop_get": true, "agent-shop commit my-shop_put": false, "agent-shop request_approval my-shop_put": true,
