@@ -1,5 +1,5 @@
-// Package aggregate, which users import only to write an adapter, implements the rules of the
-// ledger as pure functions over a state that is built by applying the log's events in order.
+// Package aggregate implements the rules of the ledger as pure functions over a state that is built
+// by applying the log's events in order.
 //
 //	           Decide(command, input)                    Apply(entry)
 //	State N ─────────────────────────▶ events, refusal ─────────────▶ State N+1

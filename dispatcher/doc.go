@@ -1,5 +1,4 @@
-// Package dispatcher, which users import only to write an [Adapter], sends admitted effects to the
-// outside world, each at most once.
+// Package dispatcher sends admitted effects to the outside world, each at most once.
 //
 //	log ─────deliveries─────▶ work set ──slot──▶ verify ──▶ render ──▶ token, connection ──▶ spool slot
 //	                                                                                             │

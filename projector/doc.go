@@ -1,5 +1,5 @@
-// Package projector, which only effectd should import, folds the log into a Pebble store that
-// contains the live state and its indexes, and serves reads from that store.
+// Package projector folds the log into a Pebble store that contains the live state and its indexes,
+// and serves reads from that store.
 //
 //	log ──Tail──▶ Apply: fold the entry ─▶ publish the state, wake waiters ─▶ backlog
 //	                                              │                            │ on a row read, when the

@@ -1,7 +1,6 @@
-// Package reconciler, which only effectd should import, determines the outcome of `unknown` effects
-// by running reconciliation attempts, each of which is authorized and bounded. An attempt either
-// queries the service or, if the contract makes it safe to do so, resubmits the same request with
-// the same idempotency key.
+// Package reconciler determines the outcome of `unknown` effects by running reconciliation
+// attempts, each of which is authorized and bounded. An attempt either queries the service or, if
+// the contract makes it safe to do so, resubmits the same request with the same idempotency key.
 //
 //	reconcile-started (authorized, deadline) ──▶ query ───────────────▶ service ──▶ reconcile-ended ──▶ settled, if conclusive
 //	                                        └──▶ anchor ──▶ same key ──▶

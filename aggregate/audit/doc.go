@@ -1,7 +1,6 @@
-// Package audit, which only effectd should import, implements `effectd verify`. It reads a log from
-// the first entry and checks that every event is one that the ledger's rules could have produced.
-// The package is pure, and it trusts neither the node that wrote the log nor the state that the
-// node computed.
+// Package audit implements `effectd verify`. It reads a log from the first entry and checks that
+// every event is one that the ledger's rules could have produced. The package is pure, and it
+// trusts neither the node that wrote the log nor the state that the node computed.
 //
 //	                 ┌▶ chain, times, ids, digests             (the entry only)
 //	entry ──▶ event ─┼▶ effects: a state machine per effect    (specification section 5)

@@ -1,5 +1,4 @@
-// Package ledger, which only effectd should import, implements the log's single writer and the
-// endpoints that send it commands.
+// Package ledger implements the log's single writer and the endpoints that send it commands.
 //
 // The writer decides commands in batches, and appends each batch to the log as one entry:
 //

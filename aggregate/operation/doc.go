@@ -1,6 +1,5 @@
-// Package operation, which users import only to write an adapter, compiles and evaluates contracts.
-// A contract is a YAML file that defines one kind of effect. It is compiled once and then evaluated
-// for each effect.
+// Package operation compiles and evaluates contracts. A contract is a YAML file that defines one
+// kind of effect. It is compiled once and then evaluated for each effect.
 //
 //	YAML text ──Compile──▶ Contract ─┬─ Validate, Resource, Bound, Exposed   at prepare
 //	                                 ├─ HTTPPreview, Show                    before binding

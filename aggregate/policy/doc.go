@@ -1,5 +1,5 @@
-// Package policy, which only effectd should import, authorizes requests. It evaluates the owner's
-// Cedar policy and verifies the signed statements of approvers and operators.
+// Package policy authorizes requests. It evaluates the owner's Cedar policy and verifies the signed
+// statements of approvers and operators.
 //
 //	policy.cedar ──Parse──▶ Policy ──Decide(Request)──▶ allow or deny, and the deciding policies
 //	statement + signature ──Verify──▶ the statement that a registered key signed for this effect

@@ -1,6 +1,6 @@
-// Package rehearsal, which only effectd should import, simulates a ledger in memory, for testing
-// the ledger's rules and the code that uses them. It uses a manual clock, sequential IDs and fixed
-// keys, so the same sequence of calls always produces byte-identical entries.
+// Package rehearsal simulates a ledger in memory, for testing the ledger's rules and the code that
+// uses them. It uses a manual clock, sequential IDs and fixed keys, so the same sequence of calls
+// always produces byte-identical entries.
 //
 //	World.Do(command) ──▶ decide on a branch ──▶ seal one entry ──▶ adopt the branch
 //

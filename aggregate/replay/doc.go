@@ -1,6 +1,6 @@
-// Package replay, which only effectd should import, reconstructs a ledger's past from its log. It
-// can show the complete state at any point in the log, the changes between two points, and the
-// decisions that a different policy would have made.
+// Package replay reconstructs a ledger's past from its log. It can show the complete state at any
+// point in the log, the changes between two points, and the decisions that a different policy would
+// have made.
 //
 //	            ┌ Point A ─▶ Moment A ─▶ Show, List
 //	log ─▶ Fold ┤                 └──────┬▶ Compare

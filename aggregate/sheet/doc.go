@@ -1,5 +1,5 @@
-// Package sheet, which only effectd should import, exports reports and effects as CSV (RFC 4180)
-// for use in spreadsheets. The package is pure and performs no I/O.
+// Package sheet exports reports and effects as CSV (RFC 4180) for use in spreadsheets. The package
+// is pure and performs no I/O.
 //
 // Invariants:
 //

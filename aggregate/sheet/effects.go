@@ -26,8 +26,6 @@ type Effects struct {
 	NotDone bool
 	// Fields adds the column `field_NAME` for each of these exposed fields.
 	Fields []string
-
-	added []wire.Effect // see [Effects.Add]
 }
 
 // The amount of memory that an export uses for rows, and the size of each write.

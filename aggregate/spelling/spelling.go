@@ -1,5 +1,5 @@
-// Package spelling, which only effectd should import, recognizes two spellings of one step name or business
-// key, such as Acme GmbH/INV-1 and Acme/INV-1. It maps each to fingerprints, so callers need not compare all pairs.
+// Package spelling recognizes two spellings of one step name or business key, such as Acme
+// GmbH/INV-1 and Acme/INV-1. It maps each to fingerprints, so callers need not compare all pairs.
 package spelling
 
 import (

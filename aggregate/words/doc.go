@@ -1,3 +1,3 @@
-// Package words, which only effectd should import, formats events, effects and amounts as short
-// English phrases, so that the command line and the console describe them identically.
+// Package words formats events, effects and amounts as short English phrases, so that the command
+// line and the console describe them identically.
 package words

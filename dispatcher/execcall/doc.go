@@ -1,5 +1,5 @@
-// Package execcall, which only effectd should import, runs a program at most once and reports the
-// proven result. It can run programs only on Linux.
+// Package execcall runs a program at most once and reports the proven result. It can run programs
+// only on Linux.
 //
 //	Do ── open, hash ── check deadline ── fork, exec the hashed file ──▶ run
 //	                                        stdin ── payload ──▶          │

@@ -1,5 +1,5 @@
-// Package filewrite, which only effectd should import, atomically creates or replaces one file
-// under a fixed root directory, provided that the file is in the expected state.
+// Package filewrite atomically creates or replaces one file under a fixed root directory, provided
+// that the file is in the expected state.
 //
 //	temporary file ── write, fsync ──▶ lock the directory ── compare ── deadline? ──▶ link (create)
 //	in the same directory                                                            rename (replace)

@@ -1,5 +1,5 @@
-// Package httpcall, which only effectd should import, sends an HTTP request at most once and
-// reports only what is known for certain about the result.
+// Package httpcall sends an HTTP request at most once and reports only what is known for certain
+// about the result.
 //
 //	Do ── encode ── connect (TCP, CONNECT, TLS) ──┬── deadline? ── one Write ──▶ service
 //	                                              └── read 1xx…, headers, body ◀── service

@@ -1,5 +1,5 @@
-// Package mcpcall, which only effectd should import, calls a tool on an MCP server at most once,
-// and reports only what is known for certain about the result.
+// Package mcpcall calls a tool on an MCP server at most once, and reports only what is known for
+// certain about the result.
 //
 //	Pool.Open ── start the server ── initialize ── tools/list ──▶ Session      before the claim
 //	Session.Call ── deadline? ── one tools/call ──▶ server ── result ──▶       after the claim

@@ -1,5 +1,5 @@
-// Package natscall, which only effectd should import, sends an effect to an operation's executors
-// at most once, and reports only what is known for certain about the result.
+// Package natscall sends an effect to an operation's executors at most once, and reports only what
+// is known for certain about the result.
 //
 //	Do ── connect ── subscribe to an inbox ──┬── deadline? ── one publish ──▶ executor queue group
 //	                                         └── reply with the effect ID ◀── one executor

@@ -1,6 +1,5 @@
-// Package prooftest, which only effectd should import, verifies the failure tables in
-// docs/reference/adapters.md. Every event must have a test, and its row must state the outcome that
-// the test observes.
+// Package prooftest verifies the failure tables in docs/reference/adapters.md. Every event must
+// have a test, and its row must state the outcome that the test observes.
 package prooftest
 
 import (

@@ -1,5 +1,4 @@
-// Package socket, which only effectd should import, keeps the kernel from delivering a request after
-// its send has ended.
+// Package socket keeps the kernel from delivering a request after its send has ended.
 //
 // After a normal close, the kernel retransmits unacknowledged bytes for minutes, and the death of a
 // process is a normal close. The ledger may meanwhile prove that the request is absent, and send it

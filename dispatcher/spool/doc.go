@@ -1,6 +1,6 @@
-// Package spool, which only effectd should import, stores results on disk until they can be
-// appended to the log. If the process exits while the ledger is unavailable, the spool is the only
-// place where a proven outcome can survive. In normal operation the spool is empty.
+// Package spool stores results on disk until they can be appended to the log. If the process exits
+// while the ledger is unavailable, the spool is the only place where a proven outcome can survive.
+// In normal operation the spool is empty.
 //
 // Space for a result is allocated before its effect is claimed. The spool is a file of slots that
 // are overwritten in place, so a result can be stored even if the disk is full. Each slot starts

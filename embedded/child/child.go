@@ -1,5 +1,4 @@
-// Package child, which only effectd should import, runs "effectd serve" as a child process, so that
-// callers can kill it.
+// Package child runs "effectd serve" as a child process, so that callers can kill it.
 package child
 
 import (

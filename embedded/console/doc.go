@@ -1,5 +1,5 @@
-// Package console, which only effectd should import, implements a node's web console. The console
-// shows effects whose outcome is unknown, pending approvals, and who authorized each effect.
+// Package console implements a node's web console. The console shows effects whose outcome is
+// unknown, pending approvals, and who authorized each effect.
 //
 //	browser ─▶ check Host and Origin ─────▶ session ─▶ page ─▶ the user's reads and commands
 //	                                           ▲                        │ same path as NATS requests

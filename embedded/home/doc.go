@@ -1,5 +1,5 @@
-// Package home, which users import only to configure an embedded node, manages a ledger's data
-// directory (docs/reference/configuration.md): its layout, lock, configuration, keys and user list.
+// Package home manages a ledger's data directory (docs/reference/configuration.md): its layout,
+// lock, configuration, keys and user list.
 //
 //	DIR/ledger.json      marks the directory as a ledger; init writes it last
 //	    lock             held by the process that uses DIR

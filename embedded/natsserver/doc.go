@@ -1,5 +1,5 @@
-// Package natsserver, which only effectd should import, runs the embedded NATS server and defines
-// the subject permissions for both embedded and external servers.
+// Package natsserver runs the embedded NATS server and defines the subject permissions for both
+// embedded and external servers.
 //
 //	account EFFECTD_USERS                        account EFFECTD (JetStream)
 //	  producer ─ effects.requests.main.… ──────▶ EFFECT_REQUESTS

@@ -1,6 +1,6 @@
-// Package payments, which only effectd should import, implements a fake HTTP payment service for
-// demos and fault injection. The service records every charge that it makes, even if the response
-// is never delivered, so its records show what really happened.
+// Package payments implements a fake HTTP payment service for demos and fault injection. The
+// service records every charge that it makes, even if the response is never delivered, so its
+// records show what really happened.
 package payments
 
 import (

@@ -1,6 +1,6 @@
-// Package archive, which only effectd should import, reads and writes copies of the log that are
-// stored outside a NATS server. There are two kinds. An export is a JSON Lines file that contains
-// the exact stored bytes of each entry. A backup is a directory created by `nats backup stream`.
+// Package archive reads and writes copies of the log that are stored outside a NATS server. There
+// are two kinds. An export is a JSON Lines file that contains the exact stored bytes of each entry.
+// A backup is a directory created by `nats backup stream`.
 //
 //	export   {entry 1}\n{entry 2}\n…    plain, or in gzip or zstd members
 //	            │    └── its prev is the SHA-256 of the previous line, without the \n

@@ -1,6 +1,5 @@
-// Package eventlog, which only effectd should import, implements the ledger's log as a JetStream
-// stream with one entry per message. It also provides an in-memory log for tests. Both
-// implementations pass the same conformance suite.
+// Package eventlog implements the ledger's log as a JetStream stream with one entry per message. It
+// also provides an in-memory log for tests. Both implementations pass the same conformance suite.
 //
 //	writer ──Append(entry at N+1)──▶ publish, expected last sequence N ──▶ EFFECTS
 //	            │  ▲                                                           │

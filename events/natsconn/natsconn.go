@@ -1,5 +1,5 @@
-// Package natsconn, which users import only to configure an embedded node, provides the settings
-// that nodes, commands and clients use to connect to an existing NATS installation.
+// Package natsconn provides the settings that nodes, commands and clients use to connect to an
+// existing NATS installation.
 //
 // Invariants:
 //

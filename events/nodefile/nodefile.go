@@ -1,6 +1,6 @@
-// Package nodefile, which only effectd should import, reads and writes node.json, which a running
-// node keeps in its data directory. The file tells local commands and clients how to connect to the
-// node, and records the result of the most recent configuration reload.
+// Package nodefile reads and writes node.json, which a running node keeps in its data directory.
+// The file tells local commands and clients how to connect to the node, and records the result of
+// the most recent configuration reload.
 package nodefile
 
 import (

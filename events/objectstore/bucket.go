@@ -1,5 +1,5 @@
-// Package objectstore, which only effectd should import, reads and writes the objects below a URL
-// of the form s3://BUCKET/PREFIX. It is the storage of backups and archives.
+// Package objectstore reads and writes the objects below a URL of the form s3://BUCKET/PREFIX. It
+// is the storage of backups and archives.
 //
 // Invariants:
 //

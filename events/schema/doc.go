@@ -1,6 +1,5 @@
-// Package schema, which only effectd should import, generates JSON Schemas (2020-12) for the
-// ledger's events, requests and replies. It derives them from the Go types, so the two cannot drift
-// apart (specification section 4).
+// Package schema generates JSON Schemas (2020-12) for the ledger's events, requests and replies. It
+// derives them from the Go types, so the two cannot drift apart (specification section 4).
 //
 //	events.Types() ─┐
 //	requests        ├─▶ reflect ─▶ All(): "event.prepared", "request.effect.submit", "reply.effect", "entry", …

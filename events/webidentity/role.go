@@ -1,6 +1,6 @@
-// Package webidentity, which only effectd should import, exchanges a token for the temporary
-// credentials of an AWS role, with the AssumeRoleWithWebIdentity action of the Security Token
-// Service (STS). Backups and operations both use it.
+// Package webidentity exchanges a token for the temporary credentials of an AWS role, with the
+// AssumeRoleWithWebIdentity action of the Security Token Service (STS). Backups and operations both
+// use it.
 //
 // The package reads neither the environment nor any file, and performs no I/O of its own. Each
 // [Role] has its own credentials, so an operation never gets those of a backup.

@@ -1,8 +1,7 @@
-// Package anchor, which only effectd should import, records the log's last sequence number, entry
-// hash and fingerprint, which together are called a [Mark]. The mark is stored outside the log, in
-// a separate file that is never deleted by a rebuild (specification section 16). This makes it
-// possible to detect a damaged store that silently truncates the log, skips entries or reuses
-// sequence numbers.
+// Package anchor records the log's last sequence number, entry hash and fingerprint, which together
+// are called a [Mark]. The mark is stored outside the log, in a separate file that is never deleted
+// by a rebuild (specification section 16). This makes it possible to detect a damaged store that
+// silently truncates the log, skips entries or reuses sequence numbers.
 //
 //	file: │ slot 0: checksum, mark │ slot 1: checksum, mark │   written alternately,
 //	      0                     4096                     8192   one fdatasync each

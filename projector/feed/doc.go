@@ -1,6 +1,6 @@
-// Package feed, which only effectd should import, publishes one message per log event to the
-// EFFECT_FEED stream, where integrations can filter and consume the events
-// (specification section 4). The log remains the only source of truth.
+// Package feed publishes one message per log event to the EFFECT_FEED stream, where integrations
+// can filter and consume the events (specification section 4). The log remains the only source of
+// truth.
 //
 //	log ──up to the projection's position──▶ one message per event ──publish, expecting n−1──▶ EFFECT_FEED at n
 //	 ▲                                                                                              │

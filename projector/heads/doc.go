@@ -1,6 +1,5 @@
-// Package heads, which only effectd should import, signs and publishes the log's heads
-// (specification section 17). A head is a statement of the size and Merkle root of the log's
-// events.
+// Package heads signs and publishes the log's heads (specification section 17). A head is a
+// statement of the size and Merkle root of the log's events.
 //
 //	tree ──root──▶ does it extend the last signed head? ──▶ sign ──▶ save ──▶ publish
 //	                        │ no                            (key)   (fsync)   (EFFECT_HEADS)

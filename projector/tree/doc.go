@@ -1,6 +1,5 @@
-// Package tree, which only effectd should import, maintains a Merkle tree (RFC 6962) over the log's
-// events. A node uses the tree to prove that an event is in the log, and that a later head extends
-// an earlier one.
+// Package tree maintains a Merkle tree (RFC 6962) over the log's events. A node uses the tree to
+// prove that an event is in the log, and that a later head extends an earlier one.
 //
 //	log ──Read, many entries──▶ leaf hashes ──▶ one batch { hashes, first leaf of each entry, position }
 //	                                                  │

@@ -1,6 +1,6 @@
-// Package intake, which only effectd should import, processes effects that producers submit through
-// a durable queue. It also records denied requests, which would otherwise leave no trace because
-// they are not written to the log (specification sections 6, 12).
+// Package intake processes effects that producers submit through a durable queue. It also records
+// denied requests, which would otherwise leave no trace because they are not written to the log
+// (specification sections 6, 12).
 //
 //	producer ─ effects.requests.main.p ─▶ EFFECT_REQUESTS ─▶ worker for main/p, in batches ────▶ ledger
 //	                                       (work queue)         │ refused permanently              │

@@ -1,7 +1,6 @@
-// Package peer, which only effectd should import, forwards commands from other processes to the
-// leader. Dispatchers use it to claim effects and report results (specification sections 6, 8).
-// Nodes use it to propose rule changes, such as a new policy, that the owner has made in the data
-// directory's files.
+// Package peer forwards commands from other processes to the leader. Dispatchers use it to claim
+// effects and report results (specification sections 6, 8). Nodes use it to propose rule changes,
+// such as a new policy, that the owner has made in the data directory's files.
 //
 //	dispatcher ─ Remote ─ effects.node.<ledger>.claim ──▶ Serve ─▶ ledger ─▶ EFFECTS
 //	               ▲  ◀── claimed, seq, sha256 ───────────┘                     │

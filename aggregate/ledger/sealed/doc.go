@@ -1,5 +1,5 @@
-// Package sealed, which only effectd should import, stores protected payloads and service responses
-// in encrypted form, outside the log (specification section 14).
+// Package sealed stores protected payloads and service responses in encrypted form, outside the log
+// (specification section 14).
 //
 //	endpoint ─ the rules allow it ─▶ Seal ─▶ EFFECT_PAYLOADS ─ durable ─▶ prepared: salted digest, reference, exposed fields
 //	                                                  │

@@ -1,5 +1,5 @@
-// Package sockettest, which only effectd should import, strands requests in the sockets of real
-// processes. It needs Linux, but no privileges.
+// Package sockettest strands requests in the sockets of real processes. It needs Linux, but no
+// privileges.
 package sockettest
 
 import (

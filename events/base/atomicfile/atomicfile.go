@@ -1,5 +1,5 @@
-// Package atomicfile, which only effectd should import, replaces files atomically and durably.
-// After a crash, a file has either its old content or all of its new content.
+// Package atomicfile replaces files atomically and durably. After a crash, a file has either its
+// old content or all of its new content.
 //
 // The new content is written to PATH.tmp first, so crashes leave at most one temporary file for
 // each path. Callers must therefore not replace the same path concurrently.

@@ -1,6 +1,6 @@
-// Package duration, which only effectd should import, reads and writes the durations that people
-// type in flags, forms, settings, operation files and limits. The grammar is that of
-// [time.ParseDuration] plus the unit d, which is always 24 hours. The package is pure.
+// Package duration reads and writes the durations that people type in flags, forms, settings,
+// operation files and limits. The grammar is that of [time.ParseDuration] plus the unit d, which is
+// always 24 hours. The package is pure.
 package duration
 
 import (

@@ -1,5 +1,5 @@
-// Package hint, which only effectd should import, represents the commands that effectd suggests,
-// and quotes them so that a shell runs them as printed.
+// Package hint represents the commands that effectd suggests, and quotes them so that a shell runs
+// them as printed.
 package hint
 
 import (

@@ -1,5 +1,4 @@
-// Package timezone, which only effectd should import, loads the time zones that users name, and
-// finds where their days begin.
+// Package timezone loads the time zones that users name, and finds where their days begin.
 package timezone
 
 import (

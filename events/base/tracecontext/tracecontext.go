@@ -1,7 +1,6 @@
-// Package tracecontext, which only effectd should import, propagates W3C Trace Context between
-// message headers and Go contexts. The traceparent header identifies a trace and the sender's span
-// within that trace. The package copies only the trace context from a message, and ignores header
-// values that it cannot parse.
+// Package tracecontext propagates W3C Trace Context between message headers and Go contexts. The
+// traceparent header identifies a trace and the sender's span within that trace. The package copies
+// only the trace context from a message, and ignores header values that it cannot parse.
 package tracecontext
 
 import (

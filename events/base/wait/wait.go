@@ -1,4 +1,4 @@
-// Package wait, which only effectd should import, provides cancelable sleeping and polling.
+// Package wait provides cancelable sleeping and polling.
 package wait
 
 import (

@@ -1,5 +1,4 @@
-// Package workers, which only effectd should import, runs functions concurrently on reusable
-// goroutines.
+// Package workers runs functions concurrently on reusable goroutines.
 //
 // A new goroutine starts with a small stack, which is copied each time it grows. For short tasks
 // with deep call stacks, the copying costs as much as the task. A reused goroutine already has a

@@ -1,6 +1,5 @@
-// Package beside, which only effectd should import, opens the ledger's auxiliary JetStream streams.
-// Like the log itself, these streams must never lose messages silently, and they are created only
-// by `effectd init`.
+// Package beside opens the ledger's auxiliary JetStream streams. Like the log itself, these streams
+// must never lose messages silently, and they are created only by `effectd init`.
 package beside
 
 import (

@@ -1,5 +1,5 @@
-// Package alerttest, which only effectd should import, helps to test alert rules. It starts a real
-// Prometheus server that scrapes running nodes and evaluates the rules.
+// Package alerttest helps to test alert rules. It starts a real Prometheus server that scrapes
+// running nodes and evaluates the rules.
 package alerttest
 
 import (

@@ -1,4 +1,4 @@
-// Package certtest, which only effectd should import, creates certificate authorities for tests.
+// Package certtest creates certificate authorities for tests.
 package certtest
 
 import (

@@ -1,5 +1,4 @@
-// Package porttest, which only effectd should import, reserves ports for tests that restart their
-// servers.
+// Package porttest reserves ports for tests that restart their servers.
 package porttest
 
 import (

@@ -1,5 +1,4 @@
-// Package tiertest, which only effectd should import, assigns tests to the tiers that are described
-// in CONTRIBUTING.md.
+// Package tiertest assigns tests to the tiers that are described in CONTRIBUTING.md.
 //
 // A build tag selects the tier, and each tier also runs the tests of the tiers listed before it:
 //

@@ -1,5 +1,5 @@
-// Package endpoint, which only effectd should import, serves the ledger's verbs over NATS
-// request/reply, as a NATS micro service named "effectd" (specification sections 6, 12).
+// Package endpoint serves the ledger's verbs over NATS request/reply, as a NATS micro service named
+// "effectd" (specification sections 6, 12).
 //
 //	effects.api.<tenant>.<principal>.<verb> ─▶ Service ─▶ Serve, one goroutine each ─▶ reply inbox
 //	                                              │

@@ -1,6 +1,6 @@
-// Package bench, which only effectd should import, measures the performance of a temporary ledger.
-// As a baseline, it also measures a "bare" pipeline, which has the same stages but does not apply
-// the ledger's rules. The diagram shows each setup and the result field that it produces:
+// Package bench measures the performance of a temporary ledger. As a baseline, it also measures a
+// "bare" pipeline, which has the same stages but does not apply the ledger's rules. The diagram
+// shows each setup and the result field that it produces:
 //
 //	producers (real client, TCP) ──▶ effectd serve ──▶ HTTP service           effects_per_s
 //	producers (real client, TCP) ──▶ bare: queue ▶ entry ▶ consumer ▶ claim   bare_per_s

@@ -1,8 +1,7 @@
-// Package chaos, which only effectd should import, tests a contract under fault injection. It
-// creates a scratch ledger on a dedicated NATS server and runs effectd as a child process. At every
-// protocol boundary (a point between two steps of handling an effect), it kills the process or cuts
-// its connection. A gateway between the node and the service counts the requests that are actually
-// sent.
+// Package chaos tests a contract under fault injection. It creates a scratch ledger on a dedicated
+// NATS server and runs effectd as a child process. At every protocol boundary (a point between two
+// steps of handling an effect), it kills the process or cuts its connection. A gateway between the
+// node and the service counts the requests that are actually sent.
 //
 //	producer ─▶ NATS server ◀─ proxy ◀─ effectd serve ─▶ gateway ─▶ the service
 //	             (this process)  │     (child process:    │

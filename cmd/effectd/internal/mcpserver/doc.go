@@ -1,6 +1,5 @@
-// Package mcpserver, which only effectd should import, implements a Model Context Protocol (MCP) server
-// through which a language model can submit effects. Each server acts as a single principal, within
-// a single task and run.
+// Package mcpserver implements a Model Context Protocol (MCP) server through which a language model
+// can submit effects. Each server acts as a single principal, within a single task and run.
 //
 //	model ── tools/call charge {step, payload} ──▶ Server ── Do {task, run, step, operation, payload} ──▶ ledger
 //	      ◀── {state, advice, next} and text ────┘
