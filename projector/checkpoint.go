@@ -8,11 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/gofrs/flock"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/wait"
@@ -273,25 +273,13 @@ func thinCheckpoints(all []checkpointName) (kept []checkpointName) {
 // removeCheckpoint removes a checkpoint, unless it is being read.
 func removeCheckpoint(dir string, n checkpointName) error {
 	path, unfinished := checkpointPath(dir, n), filepath.Join(dir, CheckpointDir, unfinishedName)
-	lock, err := lockCheckpoint(path, syscall.LOCK_EX)
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return nil
-	}
-	if err != nil {
+	lock := newCheckpointLock(path)
+	if isLocked, err := lock.TryLock(); !isLocked {
 		return err
 	}
-	defer lock.Close()
+	defer func() { _ = lock.Unlock() }()
 	return errors.Join(os.RemoveAll(unfinished), os.Rename(path, unfinished), os.RemoveAll(unfinished))
 }
 
-// lockCheckpoint locks a checkpoint's directory until the file is closed. That needs no write permission.
-func lockCheckpoint(path string, mode int) (*os.File, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	if err := syscall.Flock(int(f.Fd()), mode|syscall.LOCK_NB); err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
-}
+// newCheckpointLock returns the lock on a checkpoint's directory, which needs no write permission.
+func newCheckpointLock(path string) *flock.Flock { return flock.New(path, flock.SetFlag(os.O_RDONLY)) }

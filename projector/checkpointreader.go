@@ -1,6 +1,7 @@
 package projector
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,10 +11,10 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/gofrs/flock"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/replay"
@@ -73,8 +74,8 @@ func precedesAll(seq uint64, at events.Instant, points []replay.Point) bool {
 type openedCheckpoint struct {
 	*scratchStore
 	path  string
-	lock  *os.File  // keeps the node from removing the checkpoint
-	clone Directory // nil unless path is temporary
+	lock  *flock.Flock // keeps the node from removing the checkpoint
+	clone Directory    // nil unless path is temporary
 	state *aggregate.State
 
 	readOnly      *pebble.DB
@@ -93,8 +94,9 @@ func (c *openedCheckpoint) open(ctx context.Context, l reader, in func() (Direct
 		return cloneStore(in, c.path)
 	})
 	c.writeThreshold, c.resident, c.readOnlyViews = firstWriteRecords, resident, &viewRegistry{dicts: c.views.dicts}
-	if c.lock, err = lockCheckpoint(c.path, syscall.LOCK_SH); err != nil {
-		return err
+	c.lock = newCheckpointLock(c.path)
+	if isLocked, err := c.lock.TryRLock(); !isLocked {
+		return cmp.Or(err, errors.New("the node is removing it"))
 	}
 	monitor := newStoreMonitor(Options{FS: readOnlyFS{vfs.Default}}.withDefaults())
 	if c.readOnly, err = openStore(c.path, monitor, checkpointConfig); err != nil {
@@ -130,7 +132,7 @@ func (c *openedCheckpoint) Close() (err error) {
 			err = errors.Join(err, c.readOnly.Close())
 		}
 		if c.lock != nil {
-			err = errors.Join(err, c.lock.Close())
+			err = errors.Join(err, c.lock.Unlock())
 		}
 		if c.clone != nil {
 			err = errors.Join(err, c.clone.Remove())

@@ -71,7 +71,8 @@ func describeLockHolder(dir string) string {
 	return ""
 }
 
-// flock opens a file or directory and locks it. Unlock it with [Lock.Release].
+// flock opens a file or directory and locks it. Unlock it with [Lock.Release]. Unlike gofrs/flock, it
+// returns the file, because SMB refuses a write to a locked file through another descriptor.
 func flock(path string, flag, how int) (*os.File, error) {
 	f, err := os.OpenFile(path, flag, secretMode)
 	if err != nil {

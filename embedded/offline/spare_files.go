@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/go-json-experiment/json"
-	"golang.org/x/sys/unix"
+	"github.com/gofrs/flock"
 
 	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/projector"
@@ -26,8 +26,8 @@ import (
 //	next/
 type spareFiles struct {
 	dir  string
-	lock *os.File // nil until it has been acquired
-	run  uint64   // the number of the newest committed run, or 0
+	lock *flock.Flock // nil until it has been acquired
+	run  uint64       // the number of the newest committed run, or 0
 	sums map[string]fileSum
 	// readsAll also checks the files whose size and time are unchanged.
 	readsAll bool
@@ -47,26 +47,20 @@ func (f *spareFiles) workDir() string { return filepath.Join(f.dir, spareWorkNam
 // acquire excludes other commands. Unlike [home.Acquire], it writes nothing, so that a run that fails
 // leaves every file as it was.
 func (f *spareFiles) acquire() error {
-	lock, err := os.OpenFile(filepath.Join(f.dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
-	}
-	err = unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-	if errors.Is(err, unix.EWOULDBLOCK) {
+	lock := flock.New(filepath.Join(f.dir, "lock"))
+	isLocked, err := lock.TryLock()
+	if err == nil && !isLocked {
 		err = errors.New("another command is updating or restoring it; wait for that command, or stop it")
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("lock the spare in %s: %w", f.dir, err), lock.Close())
+		return fmt.Errorf("lock the spare in %s: %w", f.dir, err)
 	}
 	f.lock = lock
 	return nil
 }
 
 // unlock ignores errors, because the end of the process releases the lock too.
-func (f *spareFiles) unlock() {
-	_ = unix.Flock(int(f.lock.Fd()), unix.LOCK_UN) // a child process may share the file
-	_ = f.lock.Close()
-}
+func (f *spareFiles) unlock() { _ = f.lock.Unlock() }
 
 // read checks the files of the newest run, and returns its spare.json. It returns nil if no run has
 // been committed.

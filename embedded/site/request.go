@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/gofrs/flock"
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/base/wait"
@@ -16,9 +16,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A command requests a data directory from its node by holding a shared lock on this file. The
+// A command requests a data directory from its node by holding this lock in shared mode. The
 // request therefore ends with the command, even if that is killed.
-const requestLockFile = "ledger.json"
+func newRequestLock(dir string) *flock.Flock {
+	return flock.New(filepath.Join(dir, "ledger.json"), flock.SetFlag(os.O_RDONLY))
+}
 
 const (
 	// RequestPollInterval is how often a command and a node check whether the other has finished.
@@ -33,28 +35,10 @@ func CanYield(cause wire.Cause) bool { return cause != "" && cause != wire.Cause
 
 // IsRequested reports whether a command has requested a data directory.
 func IsRequested(dir string) bool {
-	unlock, err := lockRequestFile(dir, unix.LOCK_EX|unix.LOCK_NB)
-	if err == nil {
-		unlock()
-	}
-	return errors.Is(err, unix.EWOULDBLOCK)
-}
-
-func lockRequestFile(dir string, how int) (unlock func(), err error) {
-	f, err := os.Open(filepath.Join(dir, requestLockFile))
-	if err != nil {
-		return nil, err
-	}
-	// A forked child shares the open file until it calls exec, so closing it may not unlock it.
-	unlock = func() { _, _ = unix.Flock(int(f.Fd()), unix.LOCK_UN), f.Close() }
-	for err = unix.EINTR; errors.Is(err, unix.EINTR); {
-		err = unix.Flock(int(f.Fd()), how)
-	}
-	if err != nil {
-		unlock()
-		return nil, fmt.Errorf("lock %s: %w", f.Name(), err)
-	}
-	return unlock, nil
+	lock := newRequestLock(dir)
+	isFree, err := lock.TryLock()
+	_ = lock.Unlock() // closes a file that was only read
+	return !isFree && err == nil
 }
 
 // RequestDirectory is like [OpenDirectory], but takes the directory from a node that is not writing.
@@ -70,10 +54,11 @@ func RequestDirectory(ctx context.Context, o Options) (*Directory, error) {
 	case !CanYield(node.Cause):
 		return nil, fmt.Errorf("%w; that node is not waiting for a repair, so check effectd ledger status, or stop it first", err)
 	}
-	withdraw, err := lockRequestFile(o.Data, unix.LOCK_SH)
-	if err != nil {
-		return nil, err
+	request := newRequestLock(o.Data)
+	if err := request.RLock(); err != nil {
+		return nil, fmt.Errorf("lock %s: %w", request.Path(), err)
 	}
+	withdraw := func() { _ = request.Unlock() }
 	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
 	defer cancel()
 	for d, err = OpenDirectory(o); errors.Is(err, home.ErrLocked) && wait.For(ctx, RequestPollInterval); {

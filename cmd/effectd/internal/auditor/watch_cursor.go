@@ -7,9 +7,9 @@ import (
 	"io/fs"
 	"os"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/go-json-experiment/json"
+	"github.com/gofrs/flock"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -39,18 +39,14 @@ func lockCursor(file string) (unlock func(), err error) {
 	if file == "" {
 		return func() {}, nil
 	}
-	f, err := os.OpenFile(file+".lock", os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return nil, fmt.Errorf("--cursor-file: %w", err)
-	}
-	if err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err == nil {
-		return func() { _, _ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN), f.Close() }, nil
-	}
-	_ = f.Close() // nothing was written
-	if errors.Is(err, syscall.EWOULDBLOCK) {
+	lock := flock.New(file + ".lock")
+	switch isLocked, err := lock.TryLock(); {
+	case err != nil:
+		return nil, fmt.Errorf("--cursor-file: lock %s: %w", file, err)
+	case !isLocked:
 		return nil, clierr.Hint(fmt.Errorf("--cursor-file: another effectd watch is using %s", file), "give each reader its own file")
 	}
-	return nil, fmt.Errorf("--cursor-file: lock %s: %w", f.Name(), err)
+	return func() { _ = lock.Unlock() }, nil
 }
 
 // readCursor returns nil if there is no file. A damaged file is an error, because any guess could skip
