@@ -5,38 +5,29 @@ import (
 	"os"
 	"regexp"
 	"strings"
-	"unicode"
 
-	"golang.org/x/sys/unix"
-	"golang.org/x/text/width"
+	"github.com/mattn/go-runewidth"
+	"golang.org/x/term"
 )
 
-// terminalSize returns the size of the terminal that a stream is connected to, or nil if it is not
-// a terminal.
-func terminalSize(stream any) *unix.Winsize {
+// descriptorOf returns the file descriptor of a stream, or -1 if it is not a file.
+func descriptorOf(stream any) int {
 	if s, ok := stream.(*ErrorRecordingWriter); ok {
 		stream = s.W
 	}
-	f, ok := stream.(*os.File)
-	if !ok {
-		return nil
+	if f, ok := stream.(*os.File); ok {
+		return int(f.Fd())
 	}
-	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
-	if err != nil {
-		return nil
-	}
-	return size
+	return -1
 }
 
 // IsTerminal reports whether a stream is a terminal.
-func IsTerminal(stream any) bool { return terminalSize(stream) != nil }
+func IsTerminal(stream any) bool { return term.IsTerminal(descriptorOf(stream)) }
 
 // terminalWidth returns the terminal's width in columns, or 0 if w is not a terminal.
 func terminalWidth(w io.Writer) int {
-	if size := terminalSize(w); size != nil {
-		return int(size.Col)
-	}
-	return 0
+	columns, _, _ := term.GetSize(descriptorOf(w)) // 0 after an error
+	return columns
 }
 
 const columnGap = 2 // spaces between columns
@@ -110,18 +101,9 @@ func fitColumns(rows [][]string, width int, parts *regexp.Regexp) (columns []int
 // visibleWidth is like [textWidth], but ignores trailing spaces.
 func visibleWidth(text string) int { return textWidth(strings.TrimRight(text, " ")) }
 
-// textWidth returns the number of columns that text occupies on a terminal.
-func textWidth(text string) (columns int) {
-	for _, r := range text {
-		switch kind := width.LookupRune(r).Kind(); {
-		case kind == width.EastAsianWide || kind == width.EastAsianFullwidth:
-			columns += 2
-		case !unicode.Is(unicode.Mn, r):
-			columns++
-		}
-	}
-	return columns
-}
+// textWidth returns the number of columns that text occupies on a terminal. Unlike the library's
+// default, it ignores the locale, so that a table is the same for every user.
+var textWidth = (&runewidth.Condition{StrictEmojiNeutral: true}).StringWidth
 
 // wrapCells wraps each cell that is wider than its column, adding extra lines for the text that does
 // not fit.
