@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strings"
 
@@ -145,14 +146,13 @@ func (h *Home) PayloadKey() ([]byte, error) {
 	if err == nil {
 		return bytes.TrimSpace(text), nil
 	}
-	if errors.Is(err, events.ErrUTF16) {
-		return nil, fmt.Errorf("read payload key: %w", err)
+	if seed, err := Credential(filepath.Base(h.PayloadKeyFile())); err == nil {
+		return []byte(strings.TrimSpace(seed)), nil
 	}
-	seed, err := Credential(filepath.Base(h.PayloadKeyFile()))
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.New("the key file keys/payload.xk is missing")
 	}
-	return []byte(strings.TrimSpace(seed)), nil
+	return nil, fmt.Errorf("read payload key: %w", err)
 }
 
 // ensurePayloadKey creates the payload key unless it exists. Replacing the key would make existing
