@@ -1,5 +1,6 @@
 // Package objectstore reads and writes the objects below a URL of the form s3://BUCKET/PREFIX. It
-// is the storage of backups and archives.
+// is the storage of backups and archives. It uses only the signer of the AWS SDK, whose S3 client
+// takes any page with the status 200 for an empty listing or a finished copy.
 //
 // Invariants:
 //

@@ -191,6 +191,7 @@ func TestCopySucceedsOnlyWithItsResult(t *testing.T) {
 		"copied slowly":       {http.StatusOK, `<?xml version="1.0" encoding="UTF-8"?>` + "\n  <CopyObjectResult/>", nil},
 		"failed while copied": {http.StatusOK, " <Error><Code>InternalError</Code></Error>", ErrUnavailable},
 		"taken for an upload": {http.StatusOK, "", ErrUnavailable},
+		"a proxy's page":      {http.StatusOK, "<html><body>Sign in</body></html>", ErrUnavailable},
 		"cut off":             {http.StatusOK, "<CopyObjectResult><ETag>", ErrUnavailable},
 		"source is missing":   {http.StatusNotFound, "<Error><Code>NoSuchKey</Code></Error>", fs.ErrNotExist},
 		"source is cold":      {http.StatusForbidden, "<Error><Code>InvalidObjectState</Code></Error>", ErrColdStorage},
