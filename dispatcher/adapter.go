@@ -20,8 +20,6 @@ import (
 //  4. Wire up the adapter in embedded/sender.go.
 //  5. Add a table of the adapter's failure cases to docs/reference/adapters.md. Package prooftest runs
 //     a test for each event in that table.
-//
-// A program that embeds a node can instead pass its own adapters in `Options.Adapters`.
 
 // A Send is an adapter's only input: the effect's immutable payload, idempotency key, context and
 // binding. An adapter has no access to the caller's request or connection, or to the ledger's

@@ -4,12 +4,15 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/keys"
+	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/listener"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/embedded/trust"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/nodefile"
 )
 
@@ -17,20 +20,10 @@ import (
 type announcer struct {
 	dir         *site.Directory
 	connections *site.Connections
-	state       func() *aggregate.State
-	hasWriter   func() bool
-	keyring     *keyringKeeper
-	certificate func() *site.ServerCert
-
-	// The console URLs are set before node.json is first written. Both are empty if the node does
-	// not serve the console.
-	consoleURL      string // the URL that users open
-	localConsoleURL string // the URL to use from this machine
-	// servedConsoleURL holds consoleURL for requests, which may arrive before it is set.
-	servedConsoleURL atomic.Pointer[string]
-
-	apiURL string // empty if the HTTP API is not served
-	waits  bool   // the node has started without the owner's confirmation
+	ledger      *leadership.Authority
+	keyring     *keys.Keeper
+	listeners   *listener.Set // started before node.json is first written
+	waits       bool          // the node has started without the owner's confirmation
 
 	mu      sync.Mutex
 	info    *nodefile.Info // nil until node.json is first written
@@ -39,14 +32,14 @@ type announcer struct {
 
 // writeNodeFile writes node.json with the result of the last reload.
 func (a *announcer) writeNodeFile(last nodefile.Reload) error {
-	d, state := a.dir, a.state()
+	d, state := a.dir, a.ledger.State()
 	_, _, last.PolicyRevision = state.Policy()
 	last.UsersRevision, last.LimitsRevision = state.AccessRevision(), state.Head().LimitsRevision
-	info := nodefile.Info{NATSURL: a.connections.URL, Console: a.consoleURL, LocalURL: a.localConsoleURL,
+	info := nodefile.Info{NATSURL: a.connections.URL, Console: a.listeners.ConsoleURL, LocalURL: a.listeners.LocalConsoleURL,
 		PID: os.Getpid(), LedgerID: string(d.Home.LedgerID()), Config: d.Options.Config, Data: d.Home.Dir(), Waits: a.waits,
-		External: a.connections.IsShared(), Standby: !a.hasWriter(),
-		Secrets: os.Getenv(home.CredentialsEnv), Passkeys: passkeysByUser(state), Tokens: state.Tokens(), APIURL: a.apiURL, Reload: last}
-	info.Restored, info.KeyWithheld = d.Config.IsRestored(), a.keyring.withheldReason()
+		External: a.connections.IsShared(), Standby: !a.ledger.HasWriter(),
+		Secrets: os.Getenv(home.CredentialsEnv), Passkeys: passkeysByUser(state), Tokens: state.Tokens(), APIURL: a.listeners.APIURL, Reload: last}
+	info.Restored, info.KeyWithheld = d.Config.IsRestored(), a.keyring.WithheldReason()
 	info.TakesRequests, info.Watch = true, d.Options.Watch
 	if info.External {
 		s := a.connections.Settings
@@ -89,7 +82,7 @@ func (a *announcer) publishCertificate() {
 }
 
 func (a *announcer) write() error {
-	switch cert := a.certificate(); {
+	switch cert := a.listeners.Certificate(); {
 	case cert == nil:
 	case a.info.External:
 		a.info.WebCert = cert.Current.Load().PEM()
@@ -102,4 +95,16 @@ func (a *announcer) write() error {
 	}
 	a.info.Cause, a.info.Reason, a.info.Remedy = a.verdict.Cause, a.verdict.Reason, a.verdict.Remedy
 	return a.dir.WriteNodeFile(*a.info)
+}
+
+// passkeysByUser returns the passkeys of every user. They are written to node.json so that local
+// commands can read them.
+func passkeysByUser(s *aggregate.State) map[events.Actor][]events.Passkey {
+	all := map[events.Actor][]events.Passkey{}
+	for _, u := range s.Users() {
+		if has := s.Passkeys(u); len(has) > 0 {
+			all[events.ActorOf(u.Tenant, u.Principal)] = has
+		}
+	}
+	return all
 }

@@ -1,10 +1,13 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
-	"maps"
+	"fmt"
+	"io"
+	"net/http"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -15,21 +18,27 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/dispatcher/spool"
+	"github.com/effectd/effectd/embedded/internal/api"
+	"github.com/effectd/effectd/embedded/internal/archiver"
+	"github.com/effectd/effectd/embedded/internal/capacity"
 	"github.com/effectd/effectd/embedded/internal/checkpointer"
-	"github.com/effectd/effectd/embedded/internal/holdreason"
+	"github.com/effectd/effectd/embedded/internal/keys"
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/listener"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/notify"
 	"github.com/effectd/effectd/embedded/internal/provision"
+	"github.com/effectd/effectd/embedded/internal/queue"
 	"github.com/effectd/effectd/embedded/internal/safeguard"
+	"github.com/effectd/effectd/embedded/internal/store"
+	"github.com/effectd/effectd/embedded/internal/webhook"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/base/tracecontext"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/effectd/effectd/events/wire/endpoint"
 	"github.com/effectd/effectd/projector"
 	"github.com/effectd/effectd/projector/feed"
 )
@@ -37,10 +46,10 @@ import (
 // assembleNode creates and wires up a node's components without starting them. The components are
 // closed when the data directory d is released.
 func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
-	n := &Node{dir: d, logger: d.Options.Logger, done: make(chan struct{}), leadingDone: make(chan struct{})}
+	n := &Node{dir: d, logger: d.Options.Logger, life: &lifetime{}}
 	n.self = events.Dispatcher{Node: d.Name(), Incarnation: events.Incarnation(site.NewID())}
-	n.monitor = monitor.New(n.healthSnapshot)
-	n.loadEnds()
+	n.monitor = monitor.New(func() monitor.View { return n.health.snapshot() })
+	growth := loadEnds(d, &n.monitor.Credentials)
 	n.ledger = leadership.NewAuthority(d.Options.Private.Clock, newDecisionObserver(d.Options, n.monitor))
 	if err := n.connect(ctx); err != nil {
 		return nil, err
@@ -54,97 +63,83 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 
 	bounds, replicas := d.StreamLimits(), n.connections.Replicas(d.Config)
 	denials := intake.NewDenials(ctx, n.js, site.IntakeConfig(bounds, replicas), n.ledger.Instant, n.logger)
-	n.keyring = n.newKeyringKeeper()
+	n.keyring = &keys.Keeper{Dir: d, Problems: &n.monitor.Problems, State: func() *aggregate.State { return n.store.Projection.State() },
+		UseNewKeys: func() { n.checkpoints.ReloadKeys(); n.payloads.Renew() },
+		MayWrite:   func() bool { b := n.backups.current; return b != nil && b.IsWriter() }}
+	n.keyring.Open()
 	payloads := site.SealedStoreConfig(bounds, replicas)
 	if own := n.connections.Server; own != nil {
 		payloads.Embedded = own
 	}
-	n.payloads = sealed.New(n.js, payloads, n.keyring.loadPayloadKey, n.logger)
+	n.payloads = sealed.New(n.js, payloads, n.keyring.LoadPayloadKey, n.logger)
 	if err := safeguard.ReplaceLostAnchor(ctx, d, n.connections, n.js); err != nil {
 		return nil, err
 	}
-	if n.store, err = openStore(ctx, d, n.connections, n.js, n.ledger, n.monitor); err != nil {
+	if n.store, err = store.Open(ctx, d, n.connections, n.js, n.ledger, n.monitor); err != nil {
 		return nil, err
 	}
-	n.keys = n.newKeyFollower()
-	if n.store.isConsistent() {
-		n.keys.fetch(ctx)
+	n.keys = keys.NewFollower(d, n.connections, n.js, n.self.Incarnation, n.store.Projection, &n.monitor.Problems)
+	if n.store.IsConsistent() {
+		n.keys.Fetch(ctx)
 	}
-	n.announcer = &announcer{dir: d, connections: n.connections, state: n.ledger.State, hasWriter: n.ledger.HasWriter, keyring: n.keyring,
-		certificate: n.certificate}
-	if n.marks, err = n.newMarkGuard(); err != nil {
+	n.listeners = &listener.Set{Dir: d, Connections: n.connections, Monitor: n.monitor, State: n.store.Projection.State}
+	n.announcer = &announcer{dir: d, connections: n.connections, ledger: n.ledger, keyring: n.keyring, listeners: n.listeners}
+	n.marks, err = safeguard.NewGuard(safeguard.Config{Dir: d, Node: n.self.Node, Connections: n.connections, JetStream: n.js,
+		Ledger: n.ledger, Problems: &n.monitor.Problems, Publish: n.announcer.publishVerdict, Store: n.store.Guarded()})
+	if err != nil {
 		return nil, err
 	}
+	n.backups = &backups{dir: d, js: n.js, ledger: n.ledger, marks: n.marks, keyring: n.keyring, problems: &n.monitor.Problems, life: n.life}
 	distrust, err := n.marks.JudgeAtStart(ctx)
 	if err != nil {
 		return nil, err
 	}
-	log, projection := n.store.log, n.store.projection
-	n.capacity = &capacityMonitor{home: d.Home, config: d.Config, noFeed: d.Options.NoFeed, logger: n.logger, server: n.connections.Server,
-		ledger: n.ledger, log: log, projection: projection, health: &n.store.health, payloads: n.payloads, spool: results, problems: &n.monitor.Problems}
+	log, projection := n.store.Log, n.store.Projection
+	n.capacity = &capacity.Meter{Home: d.Home, Config: d.Config, NoFeed: d.Options.NoFeed, Logger: n.logger, Server: n.connections.Server,
+		Ledger: n.ledger, Store: n.store, Payloads: n.payloads, Spool: results, Monitor: n.monitor}
 	n.checkpoints = &checkpointer.Checkpointer{Home: d.Home, Settings: d.Config, Logger: n.logger, Incarnation: n.self.Incarnation,
-		Ledger: n.ledger, Log: log, Projection: projection, Mark: n.store.Mark, JetStream: n.js, WithheldKeys: n.keyring.withheldKeys}
+		Ledger: n.ledger, Log: log, Projection: projection, Mark: n.store.Mark, JetStream: n.js, WithheldKeys: n.keyring.WithheldKeys}
 	n.checkpoints.Open(d, replicas)
 	if n.marks.IsIntact() {
-		n.keys.report(func() {}, func() {}) // the keys are loaded after the fetch
-		n.capacity.growLog(ctx, int64(d.Config.Limits.LogBytes))
+		n.keys.Report(func() {}, func() {}) // the keys are loaded after the fetch
+		n.capacity.GrowLog(ctx, int64(d.Config.Limits.LogBytes))
 	}
 	n.incarnation = &incarnation{olderNodes: n.listOlderNodes, self: n.self, home: d.Home, config: d.Config, log: log, describe: n.connections.DescribeStore, ledger: n.ledger, marks: n.marks,
-		logger: n.logger, keepsFormat: d.Options.Dev != nil}
-	n.queue = &requestQueue{dir: d.Home.Dir(), logger: n.logger, ledger: n.ledger, projection: projection, denials: denials, problems: &n.monitor.Problems}
-	n.consumers = provision.Load(d.Home.Dir(), n.logger)
-	n.rules = n.newRuleSyncer()
-	n.secret = newSecretReader(d.Options.Config, d.Config, func(name string) bool { return n.ledger.State().RenewsSecret(name) }, n.logger)
-	n.secret = hideExpiredPrevious(n.secret, n.ledger.State)
+		logger: n.logger}
+	n.queue = &queue.Queue{Dir: d, Connections: n.connections, JetStream: n.js, Ledger: n.ledger, Store: n.store, Monitor: n.monitor, Denials: denials}
+	consumers := provision.Load(d.Home.Dir(), n.logger)
+	n.rules = n.newRuleSyncer(consumers)
 	if n.sending, err = n.newSender(results); err != nil {
 		return nil, err
 	}
-	n.held = &holdreason.Annotator{Dispatcher: n.sending.effects, State: n.newestState, HasWriter: n.ledger.HasWriter, Conn: n.connections.Ledger,
-		Subject: wire.NodeSubject(d.Home.LedgerID(), holdreason.Verb), Logger: n.logger, Fingerprint: n.sending.currentFingerprint,
-		Holds: n.sending.effects.Holds, IsBlocked: n.isBlocked, InvalidCertificate: n.describeInvalidCertificate}
 	if n.connections.IsShared() {
 		n.peers = &peerHealth{conn: n.connections.Ledger, subject: wire.NodeSubject(d.Home.LedgerID(), site.VerbHealth),
-			self: n.self.Incarnation, own: n.buildReport, credentials: &n.monitor.Credentials, now: n.ledger.Instant, sightings: loadSightings(d.Home.Dir()),
+			self: n.self.Incarnation, own: func() nodeReport { return n.health.report() }, credentials: &n.monitor.Credentials, now: n.ledger.Instant, sightings: loadSightings(d.Home.Dir()),
 			reports: map[events.Incarnation]nodeReport{}}
 	}
+	n.backups.peers, n.backups.isSending = n.peers, n.sending.effects.Active
 	n.member = n.newMember(ctx, distrust)
 	n.announcer.waits = n.marks.Place().NeedsConfirmation()
 	if err = errors.Join(d.Home.RememberConfigDir(d.Options.Watch), n.rules.AuthorizeUnchanged()); err != nil {
 		return nil, err
 	}
-	traces := &feed.Traces{Asked: n.effectTraceparent}
-	if n.feed, err = n.newFeed(traces); err != nil {
+	if n.feed, err = n.newFeed(); err != nil {
 		return nil, err
 	}
 	commands := ledger.NewEndpoints(n.ledger, projection, n.sending.reconciler, n.payloads, n.self)
-	queue := site.IntakeConfig(bounds, replicas)
-	if !n.connections.IsShared() {
-		queue.Listener = n.connections.Replies
-	}
-	if own := n.connections.Server; own != nil {
-		queue.Purger = own
-	}
-	n.queue.intake = intake.New(ctx, n.js, queue, commands, denials, n.logger)
-	n.queue.indexRestoredRequests()
-	n.loadRefusals()
-	if own := n.connections.Server; own != nil {
-		own.OnExpiredUser(n.noteExpiredUser)
-	}
-	if off := n.queue.intake.Off(); off != "" {
-		n.logger.Warn("the request queue is disabled", "reason", off)
-	}
-	n.notifier = n.newNotifier()
-	// Commands normally wait for a takeover to finish. A node that has just stepped down is not
-	// about to take over, so it refuses commands immediately instead.
-	taken := func() bool { return n.ledger.HasTakenOver() || !n.ledger.HasWriter() }
-	n.requests = &requestServer{ledger: n.ledger, hasTakenOver: taken, currentState: n.currentState, traces: traces, tracer: tracer(d.Options),
-		hasStoppedWork: func() bool { return n.working.Err() != nil }, isStillLeader: n.isStillLeader, awaitsBackup: n.awaitsBackupGeneration,
-		denials: denials.Noting, dropped: n.denyUnanswerable, replied: n.observeReply, log: n.logger}
-	n.queries = projector.NewQueries(projection, n.store.reader(), sharedStanding{n})
-	n.formerTokens = newFormerTokens()
+	n.queue.Open(ctx, site.IntakeConfig(bounds, replicas), commands)
 	n.archiver = n.newArchiver()
+	attention := &attentionFinder{dir: d, conn: n.connections.Ledger, ledger: n.ledger, store: n.store, capacity: n.capacity, queue: n.queue,
+		sending: n.sending, backups: n.backups, peers: n.peers}
+	n.health = n.newHealth(attention, consumers, growth)
+	n.notifier = n.newNotifier(consumers)
+	n.queries = projector.NewQueries(projection, n.store.Reader(), n.standing())
+	n.api = api.New(api.Config{Self: n.self.Incarnation, Dir: d, Connections: n.connections, JetStream: n.js, Ledger: n.ledger, Store: n.store,
+		Queries: n.queries, Queue: n.queue, Rules: n.rules, Monitor: n.monitor, Tracer: tracer(d.Options),
+		HasStoppedWork: n.life.hasStoppedWork, AwaitsBackup: n.backups.awaitsGeneration, ConsoleHealth: n.health.describeForConsole})
 	n.assistant = n.newAssistant(commands.Serve()[wire.TaskOpen])
-	n.handlers = n.newHandlers(commands)
+	n.api.Handle(n.newHandlers(commands, attention))
+	n.connectListeners()
 	return n, nil
 }
 
@@ -153,7 +148,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 // the leader.
 func (n *Node) connect(ctx context.Context) (err error) {
 	d := n.dir
-	if err = errors.Join(trust.CheckLocation(d), checkAPIAddress(d), offline.CheckNotMigrating(d)); err != nil {
+	if err = errors.Join(trust.CheckLocation(d), listener.CheckAPIAddress(d), offline.CheckNotMigrating(d)); err != nil {
 		return err
 	}
 	if n.connections, err = site.Connect(ctx, d.Options, d.Home, d.Config); err != nil {
@@ -192,27 +187,26 @@ func (n *Node) timers() leadership.Timers {
 }
 
 func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member {
-	cfg := leadership.Config{Self: n.identity(), Log: writerLog{n.store.log, n.store, &n.monitor.Appends}, Projection: n.store.projection,
-		Writer: ledger.Config{Entropy: rand.Reader, Full: n.capacity.fullReason, Capacity: n.capacity.logCapacity},
+	cfg := leadership.Config{Self: n.identity(), Log: n.store.WriterLog(), Projection: n.store.Projection,
+		Writer: ledger.Config{Entropy: rand.Reader, Full: n.capacity.FullReason, Capacity: n.capacity.LogCapacity},
 		Opener: n.incarnation, Rules: n.rules, Dispatcher: n.sending,
-		OnTakeOver:    func(ctx context.Context) { n.monitor.TookOver(); n.capacity.measureOnce(ctx) },
+		OnTakeOver:    func(ctx context.Context) { n.monitor.TookOver(); n.capacity.Measure(ctx) },
 		FlushRequests: n.connections.Replies.FlushTimeout, Timers: n.timers(), Logger: n.logger}
 	if n.connections.IsShared() {
-		cfg.Peers, cfg.IsLastChoice = n.newPeers(), n.isLastChoice
+		cfg.Peers, cfg.IsLastChoice = newPeers(n.connections), n.isLastChoice
 	}
 	return leadership.New(ctx, cfg, n.ledger, distrust)
 }
 
-func (n *Node) newRuleSyncer() *rulesync.Syncer {
+func (n *Node) newRuleSyncer(consumers *provision.Registry) *rulesync.Syncer {
 	d := n.dir
-	cfg := rulesync.Config{Home: d.Home, Settings: d.Config, Self: n.self, Ledger: n.ledger, Log: n.store.reader(), Queue: n.queue,
+	cfg := rulesync.Config{Home: d.Home, Settings: d.Config, Self: n.self, Ledger: n.ledger, Log: n.store.Reader(), Queue: n.queue,
 		JetStream: n.js, Replicas: n.connections.Replicas(d.Config), Secret: newSecretReader(d.Options.Config, d.Config, isNeverRenewed, n.logger), Logger: n.logger,
-		ReloadTLS:        func() error { return n.connections.Cert.Load(d.Config.TLS) },
-		ReopenWithLimits: n.incarnation.reopenWithLimits, GrowLog: n.capacity.growLog, Announce: n.announcer.writeNodeFile,
-		FinishPolicyCheck: n.finishPolicyCheck, ReportProblem: n.reportConfigProblem, Watch: d.Options.Watch, KeepRules: d.Options.KeepRules}
-	cfg.Consumers = n.consumers
+		ReloadTLS: func() error { return n.connections.Cert.Load(d.Config.TLS) },
+		GrowLog:   n.capacity.GrowLog, Announce: n.announcer.writeNodeFile,
+		FinishPolicyCheck: n.finishPolicyCheck, ReportProblem: n.reportConfigProblem, Watch: d.Options.Watch, KeepRules: d.Options.KeepRules, Consumers: consumers}
 	cfg.Index = func(ctx context.Context) (replay.Lookup, uint64) {
-		return n.queries.Lookup(ctx), n.store.projection.State().Seq()
+		return n.queries.Lookup(ctx), n.store.Projection.State().Seq()
 	}
 	if d.Options.Dev != nil { // the assistant loads the files, and an invalid one does not stop the node
 		cfg.KeepRules = true
@@ -224,99 +218,117 @@ func (n *Node) newRuleSyncer() *rulesync.Syncer {
 	return rulesync.New(cfg)
 }
 
-func (n *Node) newHandlers(commands *ledger.Endpoints) handlers {
-	reads := n.queries.Serve()
-	reads[wire.EffectChanges] = n.markIncompleteIfUntrusted(reads[wire.EffectChanges])
-	reads[wire.DenialsRead] = n.withProjectionCatchUp(n.queue.listDenials)
-	reads[wire.LedgerAttention] = n.withProjectionCatchUp(endpoint.Decoded(n.serveAttention))
-	reads[wire.LedgerReport] = withCurrencies(reads[wire.LedgerReport], n.dir.Config.DisplayUnits())
-	reads[wire.LedgerUsage] = n.withProjectionCatchUp(n.capacity.serveUsage)
-	proofs := map[wire.Verb]endpoint.Serve{
-		wire.ProofInclusion:   n.checkpoints.NewInclusionProofHandler(n.queries),
-		wire.ProofConsistency: n.checkpoints.ProveConsistency,
-		wire.ArchiveRun:       n.archiver.ServeRun,
-		wire.ArchiveStatus:    n.archiver.ServeStatus,
-	}
-	reader := sealed.Reader{Store: n.payloads, State: n.newestState, Now: n.ledger.Instant}
-	writes, serveResponse := commands.Serve(), reader.ServeResponse(reads[wire.EffectGet])
-	writes[wire.LedgerResume] = n.resumeHolds(writes[wire.LedgerResume])
-	maps.Copy(writes, commands.ServeCalls(n.sending.effects))
-	writes[wire.EffectRetry] = n.deferToNewerRequest(writes[wire.EffectRetry])
-	writes[wire.EffectReconcile] = n.deferToCorrections(writes[wire.EffectReconcile])
-	writes[wire.LedgerResume] = n.readCorrectionsFirst(writes[wire.LedgerResume])
-	writes[wire.EffectSubmit] = n.readEarlierCorrections(writes[wire.EffectSubmit])
-	reads[wire.EffectList] = n.withOmissionsOfLog(reads[wire.EffectList])
-	reads[wire.EffectGet] = chain(reads[wire.EffectGet], n.addRequestToEffect, n.addRequestStatus)
-	for _, handlers := range []map[wire.Verb]endpoint.Serve{reads, writes} {
-		for verb, serve := range handlers {
-			handlers[verb] = chain(serve, n.held.Annotate, n.addApprovalURL, reader.OpenResults)
+// newFeed creates the feed. The feed publishes an entry only after the projection has read it, so
+// that the feed can get the entry from the log's cache.
+func (n *Node) newFeed() (*feed.Feed, error) {
+	s, config := n.store, n.dir.Config
+	traces := &feed.Traces{Asked: func(id events.EffectID) string {
+		if e := n.ledger.State().Effect(id); e != nil {
+			return e.Prepared.Traceparent
 		}
+		return ""
+	}}
+	cfg := feed.Config{LedgerID: n.dir.Home.LedgerID(), Replicas: n.connections.Replicas(config),
+		MaxBytes: int64(config.FeedBytes), MaxAge: time.Duration(config.FeedAge), KeepLimits: !n.dir.Home.HoldsSettings(config), NewEpoch: site.NewID,
+		End: func() feed.End {
+			head := s.Projection.State().Head()
+			return feed.End{Seq: head.Seq, Events: head.Events, SHA256: head.SHA256, Archived: head.Archived.Last}
+		},
+		Await: func(ctx context.Context, seq uint64) error {
+			return s.Projection.AwaitPosition(ctx, events.Position{Seq: seq})
+		},
+		Forgotten: func() uint64 { return n.marks.ForgottenArchive(false, 0) },
+		Opened:    n.onFeedOpened, Domain: n.connections.Settings.Domain, Traces: traces, Logger: n.logger}
+	if n.connections.Server != nil {
+		cfg.Frames = func() (io.WriteCloser, error) { return n.connections.Server.Frames(natsserver.Ledger) }
 	}
-	reads[wire.LedgerStatus] = withDeclaredUnits(n.withFindings(reads[wire.LedgerStatus]), n.dir.Config.DisplayUnits())
-	writes[wire.EffectBegin] = chain(n.assistCaller(writes[wire.EffectBegin]), n.addDelayHint)
-	reads[wire.EffectResponse] = serveResponse
-	reads[wire.LogRead] = n.newLogServer().serve
-	return handlers{reads: reads, proofs: proofs, commands: writes, upgrade: n.incarnation.upgrade}
+	return feed.New(n.connections.Feed, s.Reader(), cfg)
 }
 
-// newestState returns the ledger's state or the projection's state, whichever is newer. On a
-// standby, either can lag behind the other.
-func (n *Node) newestState() *aggregate.State {
-	decided, projected := n.ledger.State(), n.store.projection.State()
-	if projected.Seq() > decided.Seq() {
-		return projected
+// onFeedOpened is called when the feed's stream has been opened. It gives auditors access to the
+// stream again, in case the stream was recreated.
+func (n *Node) onFeedOpened(ctx context.Context) error {
+	if own := n.connections.Server; own != nil {
+		own.BoundCaches()
 	}
-	return decided
+	return n.rules.SyncConsumers(ctx)
 }
 
-// withProjectionCatchUp wraps a read handler so that it waits until the projection has applied
-// every acknowledged entry.
-func (n *Node) withProjectionCatchUp(read endpoint.Serve) endpoint.Serve {
-	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		if refusal := n.queries.Fresh(ctx); refusal != nil {
-			return nil, refusal
-		}
-		return read(ctx, r)
-	}
+func (n *Node) newArchiver() *archiver.Archiver {
+	d := n.dir
+	return archiver.New(archiver.Config{Home: d.Home, Settings: d.Config.Archive, Logger: n.logger, Ledger: n.ledger, Log: n.store.Log,
+		Segments: n.store.Segments, Projection: n.store.Projection,
+		Problems: &n.monitor.Problems, Step: d.Options.Private.Step, Mark: n.store.Mark,
+		Signer: n.checkpoints.CurrentSigningKey, AwaitFeedAndBackup: n.awaitFeedAndBackup,
+		AwaitPeerBackups: n.backups.awaitPeers,
+		ForgottenArchive: n.marks.ForgottenArchive,
+		CheckMarks:       n.marks.Check})
 }
 
-// markIncompleteIfUntrusted wraps the handler of `effect.changes`. An untrusted log may have lost
-// changes that it has no record of.
-func (n *Node) markIncompleteIfUntrusted(changes endpoint.Serve) endpoint.Serve {
-	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-		reply, refusal := changes(ctx, r)
-		if page, ok := reply.(*wire.Changes); ok && n.ledger.Distrusted() != "" {
-			page.Incomplete = true
+// feedPatience is how long the archiver waits for a feed that makes no progress.
+const feedPatience = 10 * time.Second
+
+// awaitFeedAndBackup blocks until the feed and this node's backup contain every entry up to head.
+func (n *Node) awaitFeedAndBackup(ctx context.Context, head aggregate.Head) error {
+	if b := n.backups.current; b != nil {
+		if err := b.Update(ctx); err != nil {
+			return fmt.Errorf("the entries have not been backed up yet: %w", err)
 		}
-		return reply, refusal
 	}
+	if n.dir.Options.NoFeed {
+		return nil
+	}
+	if err := n.feed.AwaitEvent(ctx, head.Events, feedPatience); err != nil {
+		return fmt.Errorf("the entries have not been published to the feed yet: %w", err)
+	}
+	return nil
 }
 
-// newDecisionObserver returns the observer that records metrics and spans for the local writer.
-func newDecisionObserver(opts site.Options, m *monitor.Monitor) leadership.Observer {
-	spans := newDecisionTracer(opts)
-	observe := func(ctx context.Context, began time.Time, c aggregate.Command, o ledger.Outcome) {
-		if !opts.NoMetrics && isAdmission(c) {
-			m.Admitted(time.Since(began))
-		}
-		for i := range o.Events {
-			if ev := &o.Events[i]; ev.Type == events.TypePrepared {
-				m.Refusals.Accepted(ev.Operation)
+func (n *Node) newHealth(attention *attentionFinder, consumers *provision.Registry, growth map[string]monitor.Growth) *health {
+	d := n.dir
+	h := &health{self: n.self, dir: d, connections: n.connections, ledger: n.ledger, member: n.member, store: n.store, marks: n.marks, keys: n.keys,
+		capacity: n.capacity, queue: n.queue, checkpoints: n.checkpoints, backups: n.backups, monitor: n.monitor, peers: n.peers}
+	h.consumers = &consumerWatch{dir: d, js: n.js, ledger: n.ledger, registry: consumers, recreate: n.rules.SyncConsumers, problems: &n.monitor.Problems}
+	h.equipment = &equipmentWatch{dir: d, store: n.store, peers: n.peers}
+	h.ends = &endWatch{dir: d, connections: n.connections, listeners: n.listeners, store: n.store, credentials: &n.monitor.Credentials, snapshot: h.snapshot,
+		forecaster: capacity.Forecaster{Meter: n.capacity, LogTurnover: n.archiver.Turnover, Growth: growth}}
+	// The sender needs what the capacity has added, and the problems are reported in this order.
+	h.parts = []func(*monitor.View){n.capacity.Describe, n.sending.describe, n.queue.Describe, n.listeners.Describe, attention.describe,
+		h.consumers.describe, h.ends.describe, n.backups.describeAbsence, h.equipment.describe, n.store.Describe, h.describePolicyCheck, n.backups.describe}
+	return h
+}
+
+func (n *Node) standing() standing {
+	return standing{health: n.health, js: n.js, feed: n.feed, sending: n.sending}
+}
+
+// newNotifier returns the notifier, or nil if no notification URL is configured.
+func (n *Node) newNotifier(consumers *provision.Registry) *notify.Notifier {
+	receivers := n.dir.Config.Notify.Receivers()
+	if len(receivers) == 0 {
+		return nil
+	}
+	return notify.New(notify.Config{Receivers: receivers, Units: n.dir.Config.DisplayUnits(), Dir: n.dir.Home.Dir(),
+		JetStream: n.js, Consumers: consumers, State: n.store.Projection.State, Now: n.ledger.Instant, View: n.health.snapshot, Node: n.self.Node, AbsentNodes: n.health.absentNodes,
+		Link: func(path string) string {
+			// Prefer the configured console URL, even if another node serves it.
+			at := cmp.Or(n.dir.Config.Console.URL, n.listeners.ConsoleURL)
+			if at == "" {
+				return ""
 			}
-		}
-		m.Tasks.Decided(o.State, c, &o.Decision, o.At)
-		if o.State != nil && o.State.Format() < 6 {
-			m.Queue.Decided(c, &o.Decision, o.At)
-		}
-		if spans == nil {
-			return
-		}
-		if request, ok := c.(aggregate.Prepare); ok && request.Queued != 0 { // each request of a batch has its own trace
-			ctx = tracecontext.WithState(ctx, request.Traceparent, request.Tracestate)
-		}
-		spans.record(ctx, began, o)
-	}
-	return func(ctx context.Context, began time.Time, c aggregate.Command, o ledger.Outcome) {
-		o.EachDecision(c, func(c aggregate.Command, o ledger.Outcome) { observe(ctx, began, c, o) })
+			return at + path
+		}, Problems: &n.monitor.Problems, Logger: n.logger})
+}
+
+// connectListeners gives the listeners their handlers. A standby classifies each webhook locally, and
+// forwards only the classification to the leader.
+func (n *Node) connectListeners() {
+	l := n.listeners
+	l.Unready, l.Findings, l.Console = n.health.unreadyReasons, n.standing().serveFindings(n.queries), n.api.Console()
+	l.Lookup = func(ctx context.Context) replay.Lookup { return n.queries.Lookup(ctx) }
+	l.APIRoutes = func() map[string]http.Handler {
+		hooks := webhook.New(webhook.Config{Ledger: n.ledger, Current: n.store.CurrentState, AttemptsWithKey: n.queries.AttemptsWithKey,
+			Collected: n.queries.Collected, Payloads: n.payloads, Secret: n.sending.secret, Now: time.Now, Observe: n.monitor.Webhook, Logger: n.logger})
+		return map[string]http.Handler{wire.HTTPPrefix: n.api.HTTPHandler(), webhook.Prefix: hooks}
 	}
 }

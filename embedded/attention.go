@@ -6,192 +6,167 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/aggregate/ledger/correction"
 	"github.com/effectd/effectd/embedded/internal/attention"
+	"github.com/effectd/effectd/embedded/internal/capacity"
 	"github.com/effectd/effectd/embedded/internal/holdreason"
+	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/queue"
+	"github.com/effectd/effectd/embedded/internal/store"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // attentionTimeout limits how long `ledger.attention` waits for the streams and the projection's store.
 const attentionTimeout = 10 * time.Second
 
+// droppedTimeout limits how long a health report waits for the projection's store.
+//
+// If the count takes longer, the last one is used. If that one was zero, a warning says that the
+// node could not count, and the gauge is absent.
+const droppedTimeout = 2 * time.Second
+
+// An attentionFinder asks the node's components for what needs a person's attention.
+type attentionFinder struct {
+	dir      *site.Directory
+	conn     *nats.Conn
+	ledger   *leadership.Authority
+	store    *store.Store
+	capacity *capacity.Meter
+	queue    *queue.Queue
+	sending  *sender
+	backups  *backups
+	peers    *peerHealth
+}
+
+// describe gives a view the functions that read the projection's store and the streams on demand.
+func (f *attentionFinder) describe(v *monitor.View) {
+	v.CountDropped, v.RecentSends = f.countDropped, f.recentSends
+	v.FindAttention = func(c *aggregate.Caller) (attention.Report, error) {
+		return f.find(context.Background(), c, droppedTimeout, nil)
+	}
+}
+
 type holdSource = func(context.Context, events.OperationName) (*attention.HoldPage, error)
 
-// findAttention returns what needs the attention of a user, or of the owner if the caller is nil. After an
+// find returns what needs the attention of a user, or of the owner if the caller is nil. After an
 // error, the report contains what is known.
-func (n *Node) findAttention(ctx context.Context, c *aggregate.Caller, timeout time.Duration, holds holdSource) (attention.Report, error) {
+func (f *attentionFinder) find(ctx context.Context, c *aggregate.Caller, timeout time.Duration, holds holdSource) (attention.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	x := attention.Sources{Projection: n.store.projection, Now: n.ledger.Instant(), Waits: n.waits, Fingerprint: n.sending.currentFingerprint,
-		Concurrency: monitor.AdviseOnConcurrency, OperationFiles: n.dir.Home.OperationFiles, Units: n.dir.Config.DisplayUnits(),
-		Refusals: n.allRefusals(), InvalidCertificate: n.describeInvalidCertificate, Holds: holds, Credential: n.resubmissionCredential}
-	queueErr := n.addRequests(ctx, &x, timeout/2)
+	x := attention.Sources{Projection: f.store.Projection, Now: f.ledger.Instant(), Waits: f.sending.waits, Fingerprint: f.sending.currentFingerprint,
+		Concurrency: monitor.AdviseOnConcurrency, OperationFiles: f.dir.Home.OperationFiles, Units: f.dir.Config.DisplayUnits(),
+		Refusals: f.allRefusals(), InvalidCertificate: f.sending.describeInvalidCertificate, Holds: holds, Credential: f.sending.reconciler.Credential}
+	queueErr := f.addRequests(ctx, &x, timeout/2)
 	report, err := x.Report(ctx, c)
 	return report, errors.Join(queueErr, err)
 }
 
-func (n *Node) resubmissionCredential(id events.EffectID) events.Digest {
-	return n.sending.reconciler.Credential(id)
-}
-
-func (n *Node) findAttentionForHealth(c *aggregate.Caller) (attention.Report, error) {
-	return n.findAttention(context.Background(), c, droppedTimeout, nil)
-}
-
 // addRequests adds the queued and the denied requests to x.
-func (n *Node) addRequests(ctx context.Context, x *attention.Sources, timeout time.Duration) error {
-	isSilent := n.ledger.Distrusted() == "" && n.store.health.sinceLastResponse() > attentionTimeout
-	if isSilent || !n.connections.Ledger.IsConnected() {
+func (f *attentionFinder) addRequests(ctx context.Context, x *attention.Sources, timeout time.Duration) error {
+	isSilent := f.ledger.Distrusted() == "" && f.store.Silence() > attentionTimeout
+	if isSilent || !f.conn.IsConnected() {
 		timeout = 0 // do not delay the report of that fault
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var queueErr, denialErr error
-	if outage := n.queue.outage.Load(); outage == nil || outage.fault != nil {
-		x.Stuck, queueErr = n.queue.watch.Stuck(ctx, n.queue.intake, x.Projection.State(), x.Now)
-	}
-	if usage := n.describeStorageAbove(lowStorageRatio); usage != "" {
+	if usage := f.capacity.DescribeLowStorage(); usage != "" {
 		x.LowStorage = "storage is full or nearly full: " + usage
 	}
-	x.Denials, denialErr = n.queue.intake.OpenDenials(ctx)
-	x.Close, x.Losses = n.queue.intake.CloseDenial, n.lostDenials()
-	return errors.Join(queueErr, denialErr)
+	return f.queue.AddRequests(ctx, x)
 }
 
-// lowStorageRatio is below 1, because a large request is refused before the storage is completely full.
-const lowStorageRatio = 0.9
-
-// describeStorageAbove describes the limits on new effects of which at least the given part is in use.
-func (n *Node) describeStorageAbove(ratio float64) string {
-	var all []string
-	for _, l := range n.capacity.collectLimitUsage() {
-		if l.IsStorage() && l.Ratio() >= ratio {
-			all = append(all, l.Usage)
-		}
+// allRefusals returns every node's refusals of producers.
+func (f *attentionFinder) allRefusals() []attention.Refusal {
+	all := f.queue.OwnRefusals()
+	for _, r := range f.peers.others() {
+		all = append(all, r.Refusals...)
 	}
-	return strings.Join(all, "; ")
+	return all
 }
 
-// describeFullStorage describes the storage that has no room for a new effect, or returns "". A store
-// can refuse requests without being completely full.
-func (n *Node) describeFullStorage() string {
-	causes := n.monitor.Refusals.FullCauses()
-	if len(causes) == 0 && n.describeStorageAbove(1) == "" {
-		return ""
-	}
-	usage := n.describeStorageAbove(lowStorageRatio) // one full store hides the refusals of another
-	if len(causes) == 0 {
-		return usage
-	}
-	if usage != "" {
-		causes = append(causes, usage)
-	}
-	return "a recent request was refused: " + strings.Join(causes, "; ")
-}
-
-// describeFullQueue describes the limits of the queue that now refuse a tenant's requests, or returns "".
-func (n *Node) describeFullQueue(tenant events.Tenant) string {
-	var all []string
-	for _, l := range n.capacity.collectLimitUsage() {
-		if l.Name == "request_bytes" && l.Ratio() >= 1 && cmp.Or(l.User.Tenant, tenant) == tenant {
-			all = append(all, l.Usage)
-		}
-	}
-	return strings.Join(all, "; ")
-}
-
-// serveAttention handles `ledger.attention`.
-func (n *Node) serveAttention(ctx context.Context, c aggregate.Caller, r wire.AttentionRequest) (any, *wire.Error) {
-	s := n.store.projection.State()
-	if user, _ := s.User(c.Actor()); !canReadDenials(user.Role) {
+// serve handles `ledger.attention`.
+func (f *attentionFinder) serve(ctx context.Context, c aggregate.Caller, r wire.AttentionRequest) (any, *wire.Error) {
+	s := f.store.Projection.State()
+	if user, _ := s.User(c.Actor()); !wire.LedgerAttention.Spec().Allows(user.Role) {
 		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor can read what needs attention")
 	}
 	if s.Format() < 6 {
-		return nil, wire.NewError(wire.Unsupported, "the list of what needs attention requires log format 6; run effectd ledger upgrade")
+		return nil, wire.NewError(wire.Unsupported, "the list of what needs attention requires log format 6; the log switches when a node of this version takes over")
 	}
 	if r.Held {
-		return n.serveHolds(ctx, holdreason.HoldQuery{Caller: c, Cursor: r.Cursor})
+		return f.serveHolds(ctx, holdreason.HoldQuery{Caller: c, Cursor: r.Cursor})
 	}
-	if n.peers != nil {
-		n.peers.refreshReports(ctx)
+	if f.peers != nil {
+		f.peers.refreshReports(ctx)
 	}
-	outage := n.checkQueue(ctx)
-	report, err := n.findAttention(ctx, &c, attentionTimeout, func(ctx context.Context, name events.OperationName) (*attention.HoldPage, error) {
-		return n.held.List(ctx, holdreason.HoldQuery{Caller: c, Operation: name})
+	outage := f.queue.Check(ctx)
+	report, err := f.find(ctx, &c, attentionTimeout, func(ctx context.Context, name events.OperationName) (*attention.HoldPage, error) {
+		return f.sending.held.List(ctx, holdreason.HoldQuery{Caller: c, Operation: name})
 	})
-	failure, failedAt := n.checkStore()
+	failure, failedAt := f.capacity.CheckStore()
 	if err != nil && failure == "" {
-		n.logger.Warn("cannot determine what needs attention", "error", err)
+		f.dir.Options.Logger.Warn("cannot determine what needs attention", "error", err)
 		return nil, wire.NewError(wire.LedgerUnavailable, "the node cannot read everything that may need attention; run effectd ledger status, and retry the request")
 	}
 	reply := report.Reply()
-	reply.MayOmit = n.omissionsOfLog()
-	if n.isLeaderAwaitingBackup() {
+	reply.MayOmit = f.store.Omissions()
+	if f.backups.isLeaderAwaitingGeneration() {
 		reply.Items = slices.Insert(reply.Items, 0, attention.AwaitedBackup(s.Head().Generation()))
 	}
 	if failure != "" {
 		reply.Items = slices.Insert(reply.Items, 0, attention.FailedStore(failedAt, failure))
 	}
-	if usage := n.describeFullStorage(); usage != "" {
+	if usage := f.capacity.DescribeFullStorage(); usage != "" {
 		reply.Items = append(reply.Items, attention.FullStorage(s.Head().Time, usage))
 	}
-	if usage := n.describeFullQueue(c.Tenant); usage != "" {
+	if usage := f.capacity.DescribeFullQueue(c.Tenant); usage != "" {
 		reply.Items = append(reply.Items, attention.FullQueue(s.Head().Time, usage))
 	}
-	outage = cmp.Or(outage, n.queue.outage.Load())
+	outage = cmp.Or(outage, f.queue.Outage())
 	if outage != nil {
-		reply.Items = append(reply.Items, outage.item())
+		reply.Items = append(reply.Items, outage.Item())
 	}
-	reply.Items = append(reply.Items, n.sending.gate.listHeldSends()...)
+	if since, cause := f.sending.gate.HeldSends(); cause != "" {
+		reply.Items = append(reply.Items, attention.QueueOutage(since, correction.Held, cause, wire.AttentionChoice{}))
+	}
 	return reply, nil
 }
 
 // serveHolds handles `ledger.attention` with `held`.
-func (n *Node) serveHolds(ctx context.Context, q holdreason.HoldQuery) (any, *wire.Error) {
-	position := n.newestState().Head().Last
-	page, err := n.held.List(ctx, q)
+func (f *attentionFinder) serveHolds(ctx context.Context, q holdreason.HoldQuery) (any, *wire.Error) {
+	position := f.store.NewestState().Head().Last
+	page, err := f.sending.held.List(ctx, q)
 	switch {
 	case errors.Is(err, holdreason.ErrCursor):
 		return nil, wire.FieldError(wire.InvalidRequest, "cursor", err.Error())
 	case err != nil:
 		return nil, wire.NewError(wire.LedgerUnavailable, "the node cannot list the holds: "+err.Error()+"; run effectd ledger status, and retry the request")
 	}
-	return &wire.Attention{Items: []wire.AttentionItem{}, Holds: page.Holds, Cursor: page.Cursor, MayOmit: n.omissionsOfLog(), Position: position}, nil
+	return &wire.Attention{Items: []wire.AttentionItem{}, Holds: page.Holds, Cursor: page.Cursor, MayOmit: f.store.Omissions(), Position: position}, nil
 }
 
 // recentSends returns a sample of an operation's sends, or none if they cannot be read in time.
-func (n *Node) recentSends(s *aggregate.State, t events.Tenant, name events.OperationName) []attention.Send {
+func (f *attentionFinder) recentSends(s *aggregate.State, t events.Tenant, name events.OperationName) []attention.Send {
 	ctx, cancel := context.WithTimeout(context.Background(), droppedTimeout)
 	defer cancel()
-	all, _ := attention.RecentSends(ctx, n.store.projection, s, t, name, math.MaxInt)
+	all, _ := attention.RecentSends(ctx, f.store.Projection, s, t, name, math.MaxInt)
 	return all
 }
 
-// watchQueue observes whether the queue moves, until ctx is canceled.
-func (n *Node) watchQueue(ctx context.Context) {
-	for {
-		n.checkQueue(ctx)
-		// The next round tries again after an error.
-		_, _ = n.queue.watch.Stuck(ctx, n.queue.intake, n.store.projection.State(), n.ledger.Instant())
-		if !wait.For(ctx, wait.UntilTick(attention.WatchInterval)) {
-			return
-		}
-	}
-}
-
-// Waits tells the projection's lists why admitted effects wait.
-func (n sharedStanding) Waits(s *aggregate.State, now events.Instant) func(*aggregate.Effect) aggregate.Wait {
-	return n.waits(s, now)
-}
-
-// Fingerprint tells the projection's lists with which secrets an effect would be sent.
-func (n sharedStanding) Fingerprint(c *operation.Contract) events.Digest {
-	return n.sending.currentFingerprint(c)
+// countDropped returns the totals of the dropped steps that a user may see, or all of them if the
+// caller is nil.
+func (f *attentionFinder) countDropped(c *aggregate.Caller) monitor.DroppedCount {
+	ctx, cancel := context.WithTimeout(context.Background(), droppedTimeout)
+	defer cancel()
+	// After an error, the totals are the last known ones. A store that has failed is a finding of its own.
+	totals, err := f.store.Projection.Dropped(ctx, c)
+	return monitor.DroppedCount{Totals: totals, IsLate: errors.Is(err, context.DeadlineExceeded)}
 }

@@ -2,31 +2,41 @@ package embedded
 
 import (
 	"context"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/dispatcher"
+	"github.com/effectd/effectd/embedded/internal/capacity"
+	"github.com/effectd/effectd/embedded/internal/listener"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/store"
 	"github.com/effectd/effectd/embedded/internal/walltime"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/events/base/wait"
-	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// An endWatch collects the facts that the list of ends needs besides the ledger's state. Only
-// [Node.watchEnds] uses the fields that are not atomic.
+// An endWatch collects the facts that the list of ends needs besides the ledger's state.
 type endWatch struct {
+	dir         *site.Directory
+	connections *site.Connections
+	listeners   *listener.Set
+	store       *store.Store
+	credentials *monitor.Credentials
+	snapshot    func() monitor.View
+	forecaster  capacity.Forecaster // used only by run
+
 	certificates atomic.Pointer[[]monitor.Certificate]
 	space        atomic.Pointer[monitor.Space]
-
-	growth    map[string]monitor.Growth // by the kind of store
-	migration migrationEstimate
 }
 
 // savedEnds is the content of ends.json.
@@ -40,82 +50,121 @@ type savedEnds struct {
 // The file is written more often after a start, so that a node that keeps crashing still gains a history.
 const minEndsSaveInterval, maxEndsSaveInterval = 10 * time.Second, 10 * time.Minute
 
-func (n *Node) endsFile() string { return filepath.Join(n.dir.Home.Dir(), "ends.json") }
+func endsFile(d *site.Directory) string { return filepath.Join(d.Home.Dir(), "ends.json") }
 
-// loadEnds reads the file. It affects only warnings, so a file that cannot be read counts as empty.
-func (n *Node) loadEnds() {
-	n.ends.growth = map[string]monitor.Growth{}
+// loadEnds adds the saved times to credentials, and returns the saved growth. The file affects only
+// warnings, so one that cannot be read counts as empty.
+func loadEnds(d *site.Directory, credentials *monitor.Credentials) map[string]monitor.Growth {
+	growth := map[string]monitor.Growth{}
 	var saved savedEnds
-	text, err := os.ReadFile(n.endsFile())
-	if err != nil || json.Unmarshal(text, &saved) != nil {
-		return
+	if text, err := os.ReadFile(endsFile(d)); err == nil && json.Unmarshal(text, &saved) == nil {
+		credentials.Merge(saved.Credentials)
+		maps.Copy(growth, saved.Growth)
 	}
-	n.monitor.Credentials.Merge(saved.Credentials)
-	if saved.Growth != nil {
-		n.ends.growth = saved.Growth
-	}
+	return growth
 }
 
-func (n *Node) saveEnds() {
-	v := n.healthSnapshot()
+func (w *endWatch) save() {
+	v := w.snapshot()
 	if v.Distrusted != "" { // the directory may no longer be this node's
 		return
 	}
-	saved := savedEnds{n.monitor.Credentials.Snapshot(v.State), n.ends.growth, walltime.Convert(v.State.Head().Clock, v.Ends(monitor.Owner()))}
-	if err := atomicfile.Write(n.endsFile(), events.CanonicalOf(saved), 0o600); err != nil {
-		n.logger.Warn("cannot save the use of tokens and the growth of the stores, so a restart would delay their warnings", "error", err)
+	saved := savedEnds{w.credentials.Snapshot(v.State), w.forecaster.Growth, walltime.Convert(v.State.Head().Clock, v.Ends(monitor.Owner()))}
+	if err := atomicfile.Write(endsFile(w.dir), events.CanonicalOf(saved), 0o600); err != nil {
+		w.dir.Options.Logger.Warn("cannot save the use of tokens and the growth of the stores, so a restart would delay their warnings", "error", err)
 	}
 }
 
-// watchEnds keeps n.ends up to date until ctx is canceled. It has its own goroutine, so that a hung
+// run keeps the facts up to date until ctx is canceled. It has its own goroutine, so that a hung
 // mount does not stop the node's health reports.
-func (n *Node) watchEnds(ctx context.Context) {
-	defer n.saveEnds()
+func (w *endWatch) run(ctx context.Context) {
+	defer w.save()
 	began := time.Now()
 	for measured, saved := began, began; wait.For(ctx, wait.UntilTick(site.HealthInterval)); {
 		now := time.Now()
-		n.ends.certificates.Store(new(n.readCertificates()))
-		n.ends.space.Store(new(n.forecastSpace(now.Sub(measured))))
+		w.readCertificates()
+		w.space.Store(new(w.forecaster.Forecast(now.Sub(measured))))
 		measured = now
 		interval := min(max(now.Sub(began)/4, minEndsSaveInterval), maxEndsSaveInterval)
-		if now.Sub(saved) >= interval || n.monitor.Credentials.HasNews() {
-			n.saveEnds()
+		if now.Sub(saved) >= interval || w.credentials.HasNews() {
+			w.save()
 			saved = now
 		}
 	}
 }
 
-// addEnds completes a view with the latest facts.
-func (n *Node) addEnds(v *monitor.View) {
-	v.Node, v.Credentials, v.ResubmissionCredential = n.self.Node, &n.monitor.Credentials, n.resubmissionCredential
-	if certificates := n.ends.certificates.Load(); certificates != nil {
+// describe completes a view with the latest facts.
+func (w *endWatch) describe(v *monitor.View) {
+	v.Credentials = w.credentials
+	if certificates := w.certificates.Load(); certificates != nil {
 		v.Certificates = *certificates
 	}
-	if space := n.ends.space.Load(); space != nil {
+	if space := w.space.Load(); space != nil {
 		v.Space = *space
 	}
 }
 
-// credentialLog wraps the log to learn when users and tokens were issued, from the entries that the
-// node reads anyway.
-type credentialLog struct {
-	*eventlog.Stream
-	credentials *monitor.Credentials
-}
-
-// Read implements [eventlog.Log].
-func (l credentialLog) Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error) {
-	entries, err := l.Stream.Read(ctx, from, limit)
-	for i := range entries {
-		l.credentials.Observe(&entries[i])
+// readCertificates updates the dates of what this node serves or presents, apart from the served
+// certificate itself. It skips what it cannot read, which the code that uses it reports.
+func (w *endWatch) readCertificates() {
+	var all []monitor.Certificate
+	if served := w.listeners.Certificate(); served != nil {
+		all = monitor.ParseServedChain(served.Current.Load().Certificate.Certificate)
 	}
-	return entries, err
+	settings := w.connections.Settings
+	if text, err := os.ReadFile(settings.Cert); err == nil {
+		all = append(all, monitor.ParseChain(monitor.Certificate{Kind: monitor.NATSCertificate, Source: settings.Cert}, text)...)
+	}
+	if text, err := os.ReadFile(settings.Creds); err == nil {
+		all = append(all, monitor.ParseJWTs(settings.Creds, string(text))...)
+	}
+	w.certificates.Store(new(append(all, w.readClientCertificates()...)))
 }
 
-// Tail implements [eventlog.Log].
-func (l credentialLog) Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error {
-	return l.Stream.Tail(ctx, from, prev, func(e events.Stored) error {
-		l.credentials.Observe(&e)
-		return fn(e)
-	})
+func (w *endWatch) readClientCertificates() (all []monitor.Certificate) {
+	bySecret := map[string]monitor.Certificate{}
+	for _, o := range w.store.NewestState().Operations() {
+		if o.Retired {
+			continue
+		}
+		for _, names := range o.Contract.ClientCertificates() {
+			bySecret[names.Cert] = monitor.Certificate{Kind: monitor.ClientCertificate, Source: names.Cert, KeySecret: names.Key,
+				Contracts: append(bySecret[names.Cert].Contracts, o.Contract)}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(bySecret)) {
+		text, _ := w.peekSecret(name)
+		for _, c := range monitor.ParseChain(bySecret[name], []byte(text)) {
+			c.IsSpare = c.Issuer != "" && w.isSpareIssuer(c, text)
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// peekSecret reads a secret without logging a failure.
+func (w *endWatch) peekSecret(name string) (string, bool) {
+	text, err := w.dir.Config.Secret(w.dir.Home.SecretsDir(), name)
+	return text, err == nil
+}
+
+// isSpareIssuer reports whether every operation still presents a chain while the given member of it is invalid.
+func (w *endWatch) isSpareIssuer(issuer monitor.Certificate, chain string) bool {
+	at := time.Now()
+	if at.After(issuer.NotBefore) && at.Before(issuer.NotAfter) {
+		at = issuer.NotAfter
+	}
+	isChecked := map[operation.TLS]bool{}
+	for _, contract := range issuer.Contracts {
+		for _, t := range contract.ClientCertificates() {
+			if t.Cert != issuer.Source || isChecked[t] {
+				continue
+			}
+			isChecked[t] = true
+			if dispatcher.CheckCertificateWithCA(t.Cert, chain, readCA(w.peekSecret, t, ""), at) != nil {
+				return false
+			}
+		}
+	}
+	return true
 }

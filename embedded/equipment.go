@@ -7,10 +7,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/store"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/wait"
@@ -50,7 +52,7 @@ func (e *equipment) compare(node string, isLeader bool, others []nodeReport) []m
 	}
 	found := map[string]bool{}
 	for _, other := range others {
-		if other.Equipment == nil { // it is starting, or runs an earlier release
+		if other.Equipment == nil { // it is starting
 			continue
 		}
 		for name, has := range e.Has {
@@ -75,20 +77,32 @@ func (e *equipment) compare(node string, isLeader bool, others []nodeReport) []m
 		result + "; give node " + node + " the same secrets (in secrets/ or the environment), programs and directories as the others, or stop that node"}}
 }
 
-// watchEquipment keeps n.equipment up to date until ctx is canceled. It has its own goroutine, so
+// An equipmentWatch keeps track of this node's equipment.
+type equipmentWatch struct {
+	dir   *site.Directory
+	store *store.Store
+	peers *peerHealth
+	own   atomic.Pointer[equipment] // nil on an embedded server
+}
+
+func (w *equipmentWatch) describe(v *monitor.View) {
+	v.Problems = append(v.Problems, w.own.Load().compare(w.dir.Name(), v.Leads, w.peers.others())...)
+}
+
+// run keeps the equipment up to date until ctx is canceled. It has its own goroutine, so
 // that a hung mount does not stop the node's health reports.
-func (n *Node) watchEquipment(ctx context.Context) {
-	d := n.dir
+func (w *equipmentWatch) run(ctx context.Context) {
+	d := w.dir
 	key, _ := d.Home.CredentialKey(d.Options.NKeyFile) // the node has started with this key
 	for {
 		secret := readEachOnce(func(name string) (string, error) { return d.Config.Secret(d.Home.SecretsDir(), name) })
 		e := equipment{Has: map[string]bool{}, Credentials: map[string]events.Digest{}}
-		for _, o := range n.newestState().Operations() {
+		for _, o := range w.store.NewestState().Operations() {
 			if !o.Retired {
 				e.add(o.Contract, key, secret)
 			}
 		}
-		n.equipment.Store(&e)
+		w.own.Store(&e)
 		if !wait.For(ctx, wait.UntilTick(site.HealthInterval)) {
 			return
 		}

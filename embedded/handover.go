@@ -4,14 +4,12 @@ import (
 	"context"
 	"slices"
 
+	"github.com/effectd/effectd/embedded/internal/store"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
 )
-
-// projectionCheck is the problem of a node that is repairing its projection.
-const projectionCheck = "projection"
 
 // handOverIfUnfit transfers leadership to a ready standby while this node cannot do all of a
 // leader's work. It runs until it has done so, or ctx is canceled.
@@ -36,11 +34,11 @@ func (n *Node) handOverIfUnfit(ctx context.Context) {
 // as a successor, so leadership does not bounce between two nodes.
 func (n *Node) unfitReason() string {
 	switch {
-	case n.keys.isBlocked.Load():
+	case n.keys.IsBlocked():
 		return "this node lacks the ledger's current keys"
-	case n.capacity.fullReason() != "" || n.capacity.claimsBlockedReason() != "":
+	case n.capacity.FullReason() != "" || n.capacity.ClaimsBlockedReason() != "":
 		return "this node's disk is full or not writable"
-	case n.store.projection.Fault() != nil:
+	case n.store.Projection.Fault() != nil:
 		return "this node is repairing its projection"
 	}
 	return ""
@@ -50,12 +48,12 @@ func (n *Node) unfitReason() string {
 // repairing its projection.
 func (n *Node) isLastChoice(node events.Incarnation) bool {
 	if node == n.self.Incarnation {
-		return n.keys.lacksAny.Load() || n.store.projection.Fault() != nil
+		return n.keys.LacksAny() || n.store.Projection.Fault() != nil
 	}
-	return slices.ContainsFunc(n.peerReports(), func(r nodeReport) bool { return r.Incarnation == node && (r.LacksKeys || r.isRepairing()) })
+	return slices.ContainsFunc(n.peers.others(), func(r nodeReport) bool { return r.Incarnation == node && (r.LacksKeys || r.isRepairing()) })
 }
 
-func (r nodeReport) isRepairing() bool { return r.hasFinding(projectionCheck) }
+func (r nodeReport) isRepairing() bool { return r.hasFinding(store.RepairCheck) }
 
 func (r nodeReport) hasFinding(id string) bool {
 	return slices.ContainsFunc(r.Findings, func(f wire.Finding) bool { return f.ID == id })

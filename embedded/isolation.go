@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -41,8 +42,7 @@ func (r lateRouter) Hear(reply string, verb wire.Verb, act func(*wire.Error)) {
 }
 
 // newPeers returns the message bus between the nodes.
-func (n *Node) newPeers() leadership.Peers {
-	c := n.connections
+func newPeers(c *site.Connections) leadership.Peers {
 	return cautiousPeers{leadership.NATS(c.Ledger), func(ctx context.Context) bool { return c.Pool.Reaches(ctx, c.Replies) }}
 }
 

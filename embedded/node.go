@@ -5,31 +5,31 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
-	"golang.org/x/sync/errgroup"
 
+	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger/peer"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/api"
 	"github.com/effectd/effectd/embedded/internal/archiver"
+	"github.com/effectd/effectd/embedded/internal/capacity"
 	"github.com/effectd/effectd/embedded/internal/checkpointer"
 	"github.com/effectd/effectd/embedded/internal/devmode"
-	"github.com/effectd/effectd/embedded/internal/holdreason"
+	"github.com/effectd/effectd/embedded/internal/keys"
 	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/internal/listener"
 	"github.com/effectd/effectd/embedded/internal/monitor"
 	"github.com/effectd/effectd/embedded/internal/notify"
-	"github.com/effectd/effectd/embedded/internal/provision"
+	"github.com/effectd/effectd/embedded/internal/queue"
 	"github.com/effectd/effectd/embedded/internal/safeguard"
-	"github.com/effectd/effectd/embedded/internal/web"
+	"github.com/effectd/effectd/embedded/internal/store"
 	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/embedded/site"
-	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 	"github.com/effectd/effectd/events/wire/endpoint"
@@ -49,58 +49,40 @@ type Node struct {
 	dir         *site.Directory
 	connections *site.Connections
 	js          jetstream.JetStream
-	monitor     *monitor.Monitor
+	life        *lifetime
+
+	// The log, and who may write it.
+	store       *store.Store
+	foldOnce    sync.Once
 	ledger      *leadership.Authority // routes commands to the local writer or to the leader
 	member      *leadership.Member    // switches this node between the leader and standby roles
 	incarnation *incarnation
-	store       *store
-	foldOnce    sync.Once
 	marks       *safeguard.Guard
-	payloads    *sealed.Store
-	capacity    *capacityMonitor
+	capacity    *capacity.Meter
 	rules       *rulesync.Syncer
 	assistant   *devmode.Assistant // nil unless the node runs in development mode
-	announcer   *announcer
-	secret      func(name string) (string, bool) // reads the secrets of operations
-	equipment   atomic.Pointer[equipment]        // nil on an embedded server
-	sending     *sender
-	held        *holdreason.Annotator
-	peers       *peerHealth // nil if the server is embedded
-	requests    *requestServer
-	queue       *requestQueue
+
+	// Requests and sends.
+	api       *api.API
+	listeners *listener.Set
+	announcer *announcer
+	queries   *projector.Queries
+	queue     *queue.Queue
+	sending   *sender
+	payloads  *sealed.Store
+
+	// Keys, and the copies of the log.
+	keyring     *keys.Keeper
+	keys        *keys.Follower
 	checkpoints *checkpointer.Checkpointer
 	feed        *feed.Feed
-	backup      *safeguard.Backup // nil if no backup is configured
-	keyring     *keyringKeeper
-	keys        *keyFollower
+	backups     *backups
 	archiver    *archiver.Archiver
-	queries     *projector.Queries
-	handlers    handlers
-	notifier    *notify.Notifier // nil if no notifications are configured
-	web         []*web.Server
-	tokens      tokenWatch
-	ends        endWatch
-	webCert     atomic.Pointer[site.ServerCert] // nil unless the API or the console uses TLS and the NATS server is external
 
-	formerTokens *formerTokens
-	storeFault   storeFault
-
-	consumers          *provision.Registry
-	recreatedConsumers atomic.Pointer[[]monitor.RecreatedConsumer] // nil until the first inspection
-
-	working     context.Context // canceled when the node accepts no new work
-	stopWork    context.CancelFunc
-	sendsDone   chan struct{}      // closed when the last send has ended after that
-	stopLeading context.CancelFunc // stops the leader's tasks
-	leadingDone chan struct{}      // closed when the leader's tasks have stopped
-	running     context.Context    // canceled to stop everything that follows the log
-	cancel      context.CancelFunc
-	reloading   sync.RWMutex // see [Node.whileOpen]
-	group       errgroup.Group
-	isStopping  atomic.Bool   // the node is stopping or restarting on request
-	writesDone  chan struct{} // closed when the node has appended its last entry
-	done        chan struct{}
-	err         error // the error that stopped the node unexpectedly; valid once done is closed
+	monitor  *monitor.Monitor
+	health   *health
+	peers    *peerHealth      // nil if the server is embedded
+	notifier *notify.Notifier // nil if no notifications are configured
 }
 
 // Start starts a node, which runs until [Node.Stop] is called.
@@ -109,7 +91,7 @@ type Node struct {
 // the node serves only reads, and [Node.Ready] reports why the log is not trusted.
 func Start(ctx context.Context, opts Options) (*Node, error) {
 	o := site.WithDefaults(opts)
-	if err := awaitDirectory(ctx, o); err != nil {
+	if err := listener.AwaitDirectory(ctx, o); err != nil {
 		return nil, err
 	}
 	d, err := site.OpenDirectory(o)
@@ -131,40 +113,37 @@ func Start(ctx context.Context, opts Options) (*Node, error) {
 
 // run starts the node's background tasks, which run until Stop is called.
 func (n *Node) run(ctx context.Context) error {
-	ctx, n.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	n.running = ctx
-	n.working, n.stopWork = context.WithCancel(ctx)
-	leading, resign := context.WithCancel(ctx)
-	n.stopLeading = resign
-	n.sendsDone = make(chan struct{})
-	n.writesDone = make(chan struct{})
+	ctx, leading := n.life.begin(ctx)
 	go func() {
 		<-ctx.Done()
-		<-n.leadingDone
-		<-n.sendsDone // stop the dispatcher before the writer (invariant M6)
+		<-n.life.leadingDone
+		<-n.life.sendsDone // stop the dispatcher before the writer (invariant M6)
 		n.payloads.Responses().Close()
 		n.recordStop(ctx)
 		n.member.Stop()
-		close(n.writesDone)
-		n.err = n.group.Wait()
-		n.store.anchorLastEntry(ctx) // advance the anchor to the last entry (invariant M7)
+		close(n.life.writesDone)
+		n.life.err = n.life.group.Wait()
+		n.store.AnchorLastEntry(ctx) // advance the anchor to the last entry (invariant M7)
 		if n.connections.Ledger.IsConnected() {
 			n.checkpoints.SignFinalHead(ctx, finalWriteTimeout)
 		}
-		close(n.done)
+		close(n.life.done)
 	}()
 	err := n.beginServing(ctx)
 	if err == nil {
-		go func() { defer close(n.sendsDone); n.sending.dispatch(n.working, n.backup.StartGeneration) }()
-		go func() { defer close(n.leadingDone); n.member.Run(leading, n.leaderTasks()) }()
+		go func() {
+			defer close(n.life.sendsDone)
+			n.sending.dispatch(n.life.working, n.backups.current.StartGeneration)
+		}()
+		go func() { defer close(n.life.leadingDone); n.member.Run(leading, n.leaderTasks()) }()
 		err = n.rules.Announce()
 	} else {
-		close(n.sendsDone)
-		close(n.leadingDone)
+		close(n.life.sendsDone)
+		close(n.life.leadingDone)
 	}
 	if err != nil {
-		n.cancel()
-		<-n.done
+		n.life.cancel()
+		<-n.life.done
 	}
 	return err
 }
@@ -183,18 +162,18 @@ func (n *Node) beginServing(ctx context.Context) error {
 	}
 	if n.assistant != nil {
 		n.assistant.Sync(ctx)
-		n.spawn(ctx, n.assistant.Run)
+		n.life.spawn(ctx, n.assistant.Run)
 	}
 	if err := n.serve(ctx); err != nil {
 		return err
 	}
 	if n.ledger.Distrusted() == "" {
-		n.awaitBackupGeneration(ctx)
-		n.spawn(ctx, n.rules.Run)
+		n.backups.awaitGeneration(ctx)
+		n.life.spawn(ctx, n.rules.Run)
 	}
 	if n.ledger.Distrusted() == "" && !n.ledger.HasWriter() {
 		loaded := make(chan struct{})
-		n.group.Go(func() error { defer close(loaded); n.rules.LoadOnStandby(ctx); return nil })
+		n.life.group.Go(func() error { defer close(loaded); n.rules.LoadOnStandby(ctx); return nil })
 		select {
 		case <-loaded:
 		case <-time.After(5 * time.Second):
@@ -204,16 +183,9 @@ func (n *Node) beginServing(ctx context.Context) error {
 	return nil
 }
 
-// spawn runs each task in its own goroutine, as part of the node's errgroup.
-func (n *Node) spawn(ctx context.Context, tasks ...func(context.Context)) {
-	for _, task := range tasks {
-		n.group.Go(func() error { task(ctx); return nil })
-	}
-}
-
 // startProjection makes the projection follow the log, unless it already does.
 func (n *Node) startProjection(ctx context.Context) {
-	n.foldOnce.Do(func() { n.spawn(ctx, n.untilLastEntry(n.store.foldLog)) })
+	n.foldOnce.Do(func() { n.life.spawn(ctx, n.life.untilLastEntry(n.store.FoldLog)) })
 }
 
 // finishPolicyCheck completes the check that an earlier leader has left unfinished. The node neither
@@ -234,23 +206,22 @@ func (n *Node) finishPolicyCheck(ctx context.Context) error {
 
 // startFollowers starts the components that tail the log.
 func (n *Node) startFollowers(ctx context.Context) {
-	n.capacity.measureOnce(ctx)
-	places, lock := watchedPaths(n.dir, !n.connections.IsShared()), watchPaths(filepath.Join(n.dir.Home.Dir(), "lock"))
+	n.capacity.Measure(ctx)
+	checkFiles := n.store.WatchFiles(n.dir)
 	n.startProjection(ctx)
-	n.spawn(ctx, n.store.runAnchorLoop, n.store.watchStream, n.store.scrub, n.checkpoints.Run, n.followKeys, n.watchConsumers,
+	n.life.spawn(ctx, n.store.RunAnchorLoop, n.store.WatchStream, n.store.Scrub, n.checkpoints.Run, n.health.consumers.run,
+		func(ctx context.Context) { n.keys.Run(ctx, n.checkpoints.ReloadKeys, n.payloads.Renew) },
 		func(ctx context.Context) { n.archiver.Scrub(ctx, time.Duration(n.dir.Config.ScrubEvery)) },
-		func(ctx context.Context) { n.capacity.measureLoop(ctx, places, lock) },
-		func(ctx context.Context) { n.capacity.measureAuxStreams(ctx, n.js) })
+		func(ctx context.Context) { n.capacity.Run(ctx, checkFiles) },
+		func(ctx context.Context) { n.capacity.MeasureAuxStreams(ctx, n.js) })
 	if n.dir.Config.Backup != "" {
-		n.startBackup(ctx)
+		n.backups.start(ctx)
 	}
 }
 
 // serve starts serving requests.
 func (n *Node) serve(ctx context.Context) error {
-	n.spawn(ctx, n.queue.denials.Run)
-	n.spawn(ctx, n.queue.intake.IndexDenials)
-	n.spawn(ctx, n.watchQueue)
+	n.life.spawn(ctx, n.queue.Denials.Run, n.queue.Intake.IndexDenials, n.queue.Watch)
 	if err := n.serveMarks(ctx); err != nil {
 		return err
 	}
@@ -262,150 +233,152 @@ func (n *Node) serve(ctx context.Context) error {
 		if err := n.peers.listen(); err != nil {
 			return err
 		}
-		if err := n.serveKeys(); err != nil {
+		if err := n.keys.Serve(n.connections.Ledger); err != nil {
 			return err
 		}
-		n.spawn(ctx, n.member.Heartbeats, n.watchSharedBackup, n.watchEquipment)
-		router = n.member.Router(func(verb wire.Verb) bool { return n.handlers.reads[verb] != nil })
-		router = lateRouter{router, n.connections.Pool.IsInDoubt}
+		n.life.spawn(ctx, n.member.Heartbeats, n.backups.watchShared, n.health.equipment.run)
+		router = lateRouter{n.member.Router(n.api.IsRead), n.connections.Pool.IsInDoubt}
 	}
-	if err := n.requests.serve(ctx, n.connections.Replies, n.handlers, router); err != nil {
+	if err := n.api.Listen(ctx, router); err != nil {
 		return err
 	}
 	n.member.Join()
-	n.spawn(ctx, n.watchHealth)
-	if err := n.serveWeb(); err != nil {
+	n.life.spawn(ctx, n.health.run)
+	if err := n.listeners.Start(); err != nil {
 		return err
 	}
-	n.ends.certificates.Store(new(n.readCertificates()))
-	n.spawn(ctx, n.watchEnds, n.followCertificate)
+	n.health.ends.readCertificates()
+	n.life.spawn(ctx, n.health.ends.run, func(ctx context.Context) { n.listeners.FollowCertificate(ctx, n.announcer.publishCertificate) })
 	if n.notifier != nil {
-		n.spawn(ctx, n.notifier.Conditions)
+		n.life.spawn(ctx, n.notifier.Conditions)
 	}
+	return nil
+}
+
+// serveMarks answers the other nodes' requests for this node's marks, and keeps comparing the log
+// with the marks, until ctx is canceled.
+func (n *Node) serveMarks(ctx context.Context) error {
+	stop, err := n.marks.Serve()
+	if err != nil {
+		return err
+	}
+	n.life.spawn(ctx, func(ctx context.Context) { n.marks.YieldOnRequest(ctx, n.life.restart) }, func(ctx context.Context) {
+		n.marks.Watch(ctx, store.CheckInterval, n.life.restart)
+		<-ctx.Done()
+		stop()
+	})
 	return nil
 }
 
 // leaderTasks returns the background tasks that run only while this node is the leader.
 func (n *Node) leaderTasks() []func(context.Context) {
-	tasks := []func(context.Context){n.untilWorkStops(n.sending.reconcile), n.untilWorkStops(n.queue.run),
-		n.untilWorkStops(n.readQueuedCorrections), n.sending.retireSharedConsumer, n.capacity.collectPayloads, n.servePeers}
+	tasks := []func(context.Context){n.life.untilWorkStops(n.sending.reconcile), n.life.untilWorkStops(n.queue.Run),
+		n.life.untilWorkStops(n.newCorrectionReader().Run), n.deleteSharedConsumer, n.capacity.CollectPayloads, n.servePeers}
 	if !n.dir.Options.NoFeed {
 		tasks = append(tasks, n.feed.Run)
 	}
-	if n.archiver.Settings.Dir != "" || n.store.isPurgeable {
+	if n.archiver.Settings.Dir != "" || n.store.IsPurgeable {
 		tasks = append(tasks, n.archiver.Run)
 	}
-	if n.backup != nil && n.backup.IsShared() && n.keyring.isEnabled() {
-		tasks = append(tasks, func(ctx context.Context) { n.keyring.saveNewKeys(ctx, n.backup) })
+	if b := n.backups.current; b != nil && b.IsShared() && n.keyring.IsEnabled() {
+		tasks = append(tasks, func(ctx context.Context) { n.keyring.SaveNewKeys(ctx, b) })
 	}
 	if n.connections.IsShared() {
-		tasks = append(tasks, n.handOverIfUnfit, n.retireFirstKeys, n.repairQueue)
+		tasks = append(tasks, n.handOverIfUnfit, func(ctx context.Context) { n.keys.RetireFirstKeys(ctx, n.keyring) }, n.queue.Repair)
 	}
 	if n.notifier != nil {
 		tasks = append(tasks, n.notifier.Effects)
 	}
 	if n.connections.IsShared() {
-		tasks = append(tasks, n.serveStandbys, apiNode{n}.serveStandbys, n.held.ServeStandbys, n.sending.adoptLeftovers, n.rules.FollowUsers)
+		tasks = append(tasks, n.api.ServeForwardedConsole, n.api.ServeForwardedHTTP, n.sending.held.ServeStandbys, n.sending.adoptLeftovers, n.rules.FollowUsers)
 	}
 	if n.connections.Replicas(n.dir.Config) > 1 {
-		tasks = append(tasks, n.placeStreams)
+		tasks = append(tasks, func(ctx context.Context) { n.store.PlaceStreams(ctx, n.js) })
 	}
 	return tasks
+}
+
+// deleteSharedConsumer deletes the durable consumer that the nodes shared up to version 0.5.0, which
+// would fall ever further behind. After a failure, the next leader tries again.
+func (n *Node) deleteSharedConsumer(ctx context.Context) {
+	if _, err := n.js.Consumer(ctx, wire.LogStream, dispatchConsumer); err == nil {
+		_ = n.js.DeleteConsumer(ctx, wire.LogStream, dispatchConsumer)
+	}
 }
 
 // servePeers processes the commands that other nodes forward to the leader. If servePeers fails,
 // those nodes cannot dispatch effects.
 func (n *Node) servePeers(ctx context.Context) {
-	if err := peer.Serve(ctx, n.connections.Ledger, peerWriter{n.ledger.Writer(), n.working, n.sending.gate.check}, n.logger); err != nil {
+	if err := peer.Serve(ctx, n.connections.Ledger, peerWriter{n.ledger.Writer(), n.life.working, n.sending.gate.Check}, n.logger); err != nil {
 		n.logger.Error("cannot serve requests from other nodes", "error", err)
 	}
 }
 
+// Stop shuts down the node. If the node is the leader, it first hands over to another node. It then
+// accepts no new work, but serves other requests until its sends in flight have ended (invariant
+// M6). Stop returns once everything has been written to disk, or when ctx is canceled.
+//
+// After its last send, the node submits the results in its spool, for up to 3 s. A leader then
+// hands over to any node that is still running. Finally the node answers the waiting requests,
+// appends `node-stopped`, and writes its last signed head and backup.
+func (n *Node) Stop(ctx context.Context) error {
+	n.life.isStopping.Store(true)
+	n.monitor.Raise(monitor.Problem{Check: "stopping", Warning: true, Unready: true,
+		Message: "this node is stopping; it sends nothing new, and exits when its sends in flight have ended"})
+	if b := n.backups.current; b != nil {
+		b.BeginStop()
+	}
+	n.member.Drain(ctx, n.life.stopWork, n.life.sendsDone)
+	n.awaitProjection(ctx) // so that a waiting request gets the last result
+	n.life.stopLeading()
+	<-n.life.leadingDone
+	n.member.Leave()
+	err := n.api.Stop()
+	n.life.cancel()
+	n.life.reloading.Lock()
+	defer n.life.reloading.Unlock()
+	select {
+	case <-n.life.done:
+		err = errors.Join(err, n.life.err)
+	case <-ctx.Done():
+		err = errors.Join(err, context.Cause(ctx))
+	}
+	return errors.Join(err, n.dir.Release(ctx))
+}
+
+// recordStop records a clean stop, if the log accepts it in time.
+func (n *Node) recordStop(ctx context.Context) {
+	if !n.life.isStopping.Load() || n.ledger.Distrusted() != "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopRecordTimeout)
+	defer cancel()
+	if err := n.ledger.DoSystem(ctx, aggregate.RecordStop{Dispatcher: n.self}); err != nil {
+		n.logger.Info("the log may not record that this node stopped cleanly", "error", err)
+		return
+	}
+	n.awaitProjection(ctx) // so that the final head covers it
+}
+
+// stopRecordTimeout limits how long a node waits for the log to record its stop.
+const stopRecordTimeout = time.Second
+
+// awaitProjection waits briefly until the projection has every entry that this node knows of.
+func (n *Node) awaitProjection(ctx context.Context) {
+	if n.ledger.Distrusted() != "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, stopRecordTimeout)
+	defer cancel()
+	_ = n.store.Projection.AwaitPosition(ctx, n.ledger.State().Head().Last)
+}
+
 // Done returns a channel that is closed when the node has stopped.
-func (n *Node) Done() <-chan struct{} { return n.done }
+func (n *Node) Done() <-chan struct{} { return n.life.done }
 
 // Err returns the error that caused the node to stop on its own, or nil if there was none. The
 // result is valid only after the channel returned by [Node.Done] is closed.
-func (n *Node) Err() error { return n.err }
-
-// Reload writes any changes in the user, operation and policy files to the log, reloads the TLS
-// certificate, and records the result in node.json. On a standby, Reload sends the changes to the
-// leader; it does not make this node the leader.
-//
-// If any file is invalid, nothing is loaded. If the ledger accepts only some of the changes, the
-// next reload loads the rest.
-func (n *Node) Reload(ctx context.Context) error { return n.whileOpen(ctx, n.reload) }
-
-func (n *Node) reload(ctx context.Context) error {
-	if restarts, err := n.restartIfConfirmed(); restarts || err != nil {
-		return err
-	}
-	if err := n.webCert.Load().Load(n.dir.Config.TLS); err != nil {
-		n.logger.Error("cannot reload the HTTP API certificate; keeping the previous certificate", "error", err)
-	}
-	if err := n.refresh(ctx); err != nil && !errors.Is(err, errKeysRefused) { // the reload may make room for them
-		return err
-	}
-	return n.rules.Reload(ctx)
-}
-
-// ApplyRequests applies what commands have queued in the data directory: new keys, tokens, lost
-// passkeys, a confirmed location, and each [home.Request]. Unlike [Node.Reload], it loads no other
-// edits of the configuration files.
-func (n *Node) ApplyRequests(ctx context.Context) error { return n.whileOpen(ctx, n.applyRequests) }
-
-func (n *Node) applyRequests(ctx context.Context) error {
-	restarts, err := n.restartIfConfirmed()
-	if restarts {
-		return nil
-	}
-	return n.rules.ApplyRequests(ctx, func() error {
-		if err != nil {
-			return err
-		}
-		return n.refresh(ctx)
-	})
-}
-
-// restart stops the node with [ErrConfirmed], so that the caller of Start starts it again.
-func (n *Node) restart() {
-	n.group.Go(func() error { return ErrConfirmed })
-	n.stopLeading()
-	n.cancel()
-}
-
-// restartIfConfirmed restarts the node if the owner has given the confirmation that it was waiting
-// for. It returns an error if the node must go on waiting.
-func (n *Node) restartIfConfirmed() (restarts bool, err error) {
-	waits := n.marks.Place().NeedsConfirmation()
-	if waits {
-		if err := trust.RequireConfirmation(n.dir); err != nil {
-			return false, err
-		}
-	}
-	restarts = waits || hasTakenBackup(n.dir)
-	if restarts && !n.isStopping.Swap(true) { // a node that is stopping uses the confirmation at its next start
-		n.restart()
-	}
-	return restarts, nil
-}
-
-// refresh switches to the keys and the location confirmation that are on disk.
-func (n *Node) refresh(ctx context.Context) error {
-	n.takeOverToRotate(ctx)
-	n.keyring.saveNewKeys(ctx, n.backup)
-	n.checkpoints.ReloadKeys()
-	n.payloads.Renew()
-	if err := n.takeOverForSentKeys(ctx); err != nil {
-		return err
-	}
-	// Record the location confirmation again, because the owner may have allowed more operations
-	// since it was last recorded.
-	if l := n.ledger.Writer(); l != nil && n.ledger.HasTakenOver() {
-		return n.incarnation.recordConfirmation(ctx, l)
-	}
-	return nil
-}
+func (n *Node) Err() error { return n.life.err }
 
 // TakeOver makes this node the leader. It asks the leader to hand over, and takes over anyway if
 // the leader does not respond.

@@ -15,9 +15,8 @@ func TestLateBackupIsAProblem(t *testing.T) {
 	t.Parallel()
 	n, _ := startLeader(t, initLedgerDir(t))
 	for age, want := range map[time.Duration]bool{90 * time.Minute: false, 3 * time.Hour: true} {
-		b := safeguard.NewBackup(n.marks, safeguard.BackupConfig{Location: "elsewhere", Interval: time.Hour, Started: time.Now().Add(-age)})
-		node := &Node{dir: n.dir, monitor: n.monitor, store: n.store, ledger: n.ledger, backup: b}
-		problems := node.problems(&monitor.View{State: n.ledger.State()})
+		n.backups.current = safeguard.NewBackup(n.marks, safeguard.BackupConfig{Location: "elsewhere", Interval: time.Hour, Started: time.Now().Add(-age)})
+		problems := n.health.snapshot().Problems
 		if got := slices.ContainsFunc(problems, func(p monitor.Problem) bool { return !p.Warning && strings.Contains(p.Message, "elsewhere is late") }); got != want {
 			t.Errorf("problems after %s = %+v, want a late backup: %v", age, problems, want)
 		}

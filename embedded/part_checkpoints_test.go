@@ -21,7 +21,7 @@ func TestHeadSigningResumesAfterRestart(t *testing.T) {
 	signs := func() wire.Heads {
 		t.Helper()
 		upTo := s.ledger.State().Head().Last
-		if err := s.store.projection.AwaitPosition(t.Context(), upTo); err != nil {
+		if err := s.store.Projection.AwaitPosition(t.Context(), upTo); err != nil {
 			t.Fatal(err)
 		}
 		if !c.Update(t.Context(), true) {
@@ -76,7 +76,7 @@ func TestKeyChainStaysCompleteDuringRotation(t *testing.T) {
 	s, _ := startLeader(t, initLedgerDir(t))
 	c := s.checkpoints
 	first := c.Signer().Verifier()
-	if err := s.store.projection.AwaitPosition(t.Context(), s.ledger.State().Head().Last); err != nil || !c.Update(t.Context(), true) {
+	if err := s.store.Projection.AwaitPosition(t.Context(), s.ledger.State().Head().Last); err != nil || !c.Update(t.Context(), true) {
 		t.Fatal(err, c.CannotSignReason())
 	}
 	for _, step := range []struct {

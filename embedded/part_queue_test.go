@@ -30,11 +30,11 @@ func TestQueuedRequestBecomesEffect(t *testing.T) {
 	if _, err := producer.Queue(t.Context(), request); err != nil {
 		t.Fatal(err)
 	}
-	if now := q.status(t.Context()); !now.Serving || now.Waiting != 1 {
+	if now := q.Status(t.Context()); !now.Serving || now.Waiting != 1 {
 		t.Fatalf("status before processing = %+v", now)
 	}
-	s.spawn(t.Context(), q.run)
-	if !wait.Until(t.Context(), time.Minute, 5*time.Millisecond, func() bool { now := q.status(t.Context()); return now.Serving && now.Waiting == 0 }) {
+	s.life.spawn(t.Context(), q.Run)
+	if !wait.Until(t.Context(), time.Minute, 5*time.Millisecond, func() bool { now := q.Status(t.Context()); return now.Serving && now.Waiting == 0 }) {
 		t.Fatal("the request was not processed")
 	}
 	if e := s.ledger.State().EffectCount(); e != 1 {
@@ -42,7 +42,7 @@ func TestQueuedRequestBecomesEffect(t *testing.T) {
 	}
 
 	ask := func(who events.Principal) wire.Code {
-		_, refusal := q.listDenials(t.Context(), endpoint.Request{Caller: endpoint.Caller{Tenant: "main", Principal: who}})
+		_, refusal := q.ListDenials(t.Context(), endpoint.Request{Caller: endpoint.Caller{Tenant: "main", Principal: who}})
 		if refusal != nil {
 			return refusal.Code
 		}
@@ -54,7 +54,7 @@ func TestQueuedRequestBecomesEffect(t *testing.T) {
 		}
 	}
 	s.ledger.Distrust("test")
-	if now := q.status(t.Context()); now.Serving || !strings.Contains(now.Reason, "not trusted") {
+	if now := q.Status(t.Context()); now.Serving || !strings.Contains(now.Reason, "not trusted") {
 		t.Errorf("status of a distrusted queue = %+v", now)
 	}
 }

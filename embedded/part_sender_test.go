@@ -21,7 +21,7 @@ func TestRestartRecoversClaimsFromSpool(t *testing.T) {
 	t.Parallel()
 	data := initLedgerDir(t)
 	s, end := startLeader(t, data)
-	results := s.capacity.spool
+	results := s.capacity.Spool
 	admitted := admitNotes(t, s, 2)
 	for i, e := range admitted {
 		e = mustDecide(t, s, aggregate.Caller{Tenant: events.SystemTenant, Principal: events.SystemPrincipal}, aggregate.ClaimEffect{EffectID: e.ID, IntentSHA256: e.IntentSHA256(),
@@ -41,7 +41,7 @@ func TestRestartRecoversClaimsFromSpool(t *testing.T) {
 	end()
 
 	s, _ = startLeader(t, data)
-	results = s.capacity.spool
+	results = s.capacity.Spool
 	if !s.sending.Recover(t.Context()) {
 		t.Fatal("Recover returned false")
 	}

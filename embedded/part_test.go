@@ -45,7 +45,7 @@ func startLeader(t *testing.T, data string) (n *Node, end func()) {
 	end = sync.OnceFunc(func() {
 		cancel()
 		n.member.Stop()
-		if err := errors.Join(n.group.Wait(), d.Release(ctx)); err != nil {
+		if err := errors.Join(n.life.group.Wait(), d.Release(ctx)); err != nil {
 			t.Error(err)
 		}
 	})
@@ -53,7 +53,7 @@ func startLeader(t *testing.T, data string) (n *Node, end func()) {
 	if err := n.member.Start(ctx); err != nil || !n.ledger.IsLeader() {
 		t.Fatal(err, n.ledger.Distrusted())
 	}
-	n.spawn(ctx, n.store.foldLog)
+	n.life.spawn(ctx, n.store.FoldLog)
 	return n, end
 }
 

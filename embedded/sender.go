@@ -8,31 +8,33 @@ import (
 	"log/slog"
 	"maps"
 	"math"
-	"os"
 	"path/filepath"
 	"sync"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
+	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/correction"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/dispatcher/natscall"
 	"github.com/effectd/effectd/dispatcher/spool"
-	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/capacity"
+	"github.com/effectd/effectd/embedded/internal/holdreason"
 	"github.com/effectd/effectd/embedded/internal/leadership"
-	"github.com/effectd/effectd/embedded/internal/renewal"
+	"github.com/effectd/effectd/embedded/internal/monitor"
+	"github.com/effectd/effectd/embedded/internal/store"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
 	"github.com/effectd/effectd/reconciler"
 )
 
-// dispatchConsumer begins the name of each dispatcher's consumer. It is also the whole name of the
-// durable consumer that the nodes shared up to version 0.5.0.
+// dispatchConsumer begins the name of each dispatcher's consumer.
 const dispatchConsumer = "dispatch"
 
 // sender sends admitted effects to their services, and queries the services for the outcomes. It
@@ -40,12 +42,14 @@ const dispatchConsumer = "dispatch"
 type sender struct {
 	tools      dispatcher.MCP
 	ledger     *leadership.Authority
-	log        *eventlog.Stream
-	js         jetstream.JetStream
+	store      *store.Store
+	capacity   *capacity.Meter
+	secret     func(name string) (string, bool) // reads the secrets of operations
 	logger     *slog.Logger
 	effects    *dispatcher.Dispatcher
 	reconciler *reconciler.Reconciler
-	gate       *correctionGate
+	gate       *correction.Gate
+	held       *holdreason.Annotator // explains why effects wait
 	// closed once the effects claimed by this node's earlier incarnations have been marked as
 	// unknown (invariant M5)
 	enabled    chan struct{}
@@ -60,37 +64,55 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 	if err != nil {
 		return nil, err
 	}
-	outside, secret := newServiceAdapters(d, n.connections), n.secret
+	secret := newSecretReader(d.Options.Config, d.Config, func(name string) bool { return n.ledger.State().RenewsSecret(name) }, n.logger)
+	secret = hideExpiredPrevious(secret, n.ledger.State)
+	outside := newServiceAdapters(d, n.connections)
 	budget := d.Options.ShutdownBudget
 	if budget <= 0 {
 		budget = time.Duration(d.Config.ShutdownBudget)
 	}
-	s := &sender{ledger: n.ledger, log: n.store.log, js: n.js, logger: n.logger, enabled: make(chan struct{})}
-	s.tools, s.gate = outside.tools, &correctionGate{Authority: n.ledger}
+	s := &sender{ledger: n.ledger, store: n.store, capacity: n.capacity, secret: secret, logger: n.logger, enabled: make(chan struct{})}
+	s.tools, s.gate = outside.tools, &correction.Gate{Ledger: n.ledger}
 	s.effects = dispatcher.New(dispatcher.Config{
 		Self: n.self, Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
-		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: n.claimsBlockedReason, ShutdownBudget: budget,
+		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: s.claimsBlockedReason, ShutdownBudget: budget,
 		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
-		AwaitReady: s.gate.await, Withholds: s.gate.holds, ReadLog: n.store.log.Read, Logger: n.logger, Tracer: tracer(d.Options),
-	}, s.gate, n.store, results)
+		AwaitReady: s.gate.Await, Withholds: s.gate.Holds, ReadLog: n.store.Log.Read, Logger: n.logger, Tracer: tracer(d.Options),
+	}, gatedLedger{n.ledger, s.gate}, n.store, results)
 	s.reconciler = reconciler.New(reconciler.Config{
 		WallClock: func() events.Instant { return n.dir.Options.Private.Clock().Wall },
 		Self:      n.self, Now: time.Now, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
 		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
 		Asker: outside, Pacer: s.effects, HasRoomForRetry: n.ledger.HasRoomForRetry, Logger: n.logger, Tracer: tracer(d.Options),
 	}, n.ledger, n.store)
+	s.held = &holdreason.Annotator{Dispatcher: s.effects, State: n.store.NewestState, HasWriter: n.ledger.HasWriter, Conn: n.connections.Ledger,
+		Subject: wire.NodeSubject(d.Home.LedgerID(), holdreason.Verb), Logger: n.logger, Fingerprint: s.currentFingerprint, Holds: s.effects.Holds,
+		IsBlocked: func() bool { return s.isBlocked() || n.backups.awaitsGeneration() }, InvalidCertificate: s.describeInvalidCertificate}
 	return s, nil
+}
+
+// isBlocked reports whether a fault keeps this node from sending any effect.
+func (s *sender) isBlocked() bool {
+	failure, _ := s.capacity.CheckStore()
+	_, trustsClock := s.ledger.Now()
+	return failure != "" || !trustsClock || s.ledger.Distrusted() != "" || s.store.Silence() > attentionTimeout
+}
+
+// describe adds the state of the dispatcher to a view that has the reason for held sends.
+func (s *sender) describe(v *monitor.View) {
+	v.Dispatching = v.Distrusted == "" && v.ClockTrusted && v.Held == "" && s.effects.Active()
+	v.CountFailing, v.FailsAlone, v.ResubmissionCredential = s.held.CountFailing, s.held.FailsAlone, s.reconciler.Credential
 }
 
 // claimsBlockedReason returns why this node must not claim effects, or "". The leader's writer checks
 // its clock itself.
-func (n *Node) claimsBlockedReason() string {
-	if !n.ledger.HasWriter() {
-		if _, trusted := n.ledger.Now(); !trusted {
+func (s *sender) claimsBlockedReason() string {
+	if !s.ledger.HasWriter() {
+		if _, trusted := s.ledger.Now(); !trusted {
 			return "this standby's clock has jumped"
 		}
 	}
-	return n.capacity.claimsBlockedReason()
+	return s.capacity.ClaimsBlockedReason()
 }
 
 // currentFingerprint identifies a contract's secrets. It returns "" while one is missing.
@@ -110,7 +132,7 @@ func (s *sender) Enable() { s.enableOnce.Do(func() { close(s.enabled) }) }
 // reconcile automatically queries services for the outcomes of unknown effects, if their operations
 // enable automatic reconciliation.
 func (s *sender) reconcile(ctx context.Context) {
-	s.gate.await(ctx) // an absence leads to another attempt of the old request
+	s.gate.Await(ctx) // an absence leads to another attempt of the old request
 	if ctx.Err() == nil {
 		s.reconciler.Run(ctx, time.Second/4)
 	}
@@ -137,7 +159,7 @@ func (s *sender) dispatch(ctx context.Context, prepare func(context.Context)) {
 	}
 	prepare(ctx)
 	// The dispatcher begins with all admitted effects, so its consumer needs no earlier entry.
-	deliveries := checkedDeliveries{s.log.Follow(dispatchConsumer, s.ledger.State().Seq()+1), s.ledger}
+	deliveries := checkedDeliveries{s.store.Log.Follow(dispatchConsumer, s.ledger.State().Seq()+1), s.ledger}
 	defer deliveries.Stop()
 	if err := s.effects.Run(ctx, deliveries); err != nil {
 		s.logger.Error("the dispatcher has stopped", "error", err)
@@ -175,21 +197,6 @@ func (d checkedDeliveries) Next(ctx context.Context) (eventlog.Delivery, error) 
 		d.ledger.Fail(err)
 	}
 	return entry, err
-}
-
-// retireSharedConsumer deletes the durable consumer of earlier versions once no process pulls from it.
-// It would fall ever further behind. A process that still needs it creates it again.
-func (s *sender) retireSharedConsumer(ctx context.Context) {
-	for ok := true; ok; ok = wait.For(ctx, wait.UntilTick(streamCheckInterval)) {
-		c, err := s.js.Consumer(ctx, wire.LogStream, dispatchConsumer)
-		if errors.Is(err, jetstream.ErrConsumerNotFound) {
-			return
-		}
-		if err == nil && c.CachedInfo().NumWaiting == 0 {
-			_ = s.js.DeleteConsumer(ctx, wire.LogStream, dispatchConsumer) // after a failure, the next leader tries again
-			return
-		}
-	}
 }
 
 // Recover implements [leadership.Dispatcher].
@@ -238,7 +245,7 @@ func newServiceAdapters(d *site.Directory, conns *site.Connections) serviceAdapt
 	out.tools = dispatcher.NewMCP(out.HTTP)
 	d.OnRelease(func(context.Context) error { out.tools.Close(); return nil })
 	out.adapters[operation.KindMCP] = out.tools
-	maps.Copy(out.adapters, d.Options.Adapters)
+	maps.Copy(out.adapters, d.Options.Private.Adapters)
 	return out
 }
 
@@ -263,22 +270,26 @@ func (s serviceAdapters) Again(ctx context.Context, e *aggregate.Effect, p opera
 	return dispatcher.Again(ctx, a, e, p, c, secret, deadline)
 }
 
-// newSecretReader returns a function that reads a secret at send time (see [home.Config.Secret] and
-// [renewal.Reader]). Read errors go to the node's logger, never to the ledger's log.
-func newSecretReader(configDir string, config home.Config, isRenewed func(name string) bool, log *slog.Logger) func(name string) (string, bool) {
-	dir := filepath.Join(configDir, "secrets")
-	reader := &renewal.Reader{
-		Source:    func(name string) (string, error) { return config.Secret(dir, name) },
-		IsRenewed: isRenewed, Sizes: renewal.FileSizes(dir),
-	}
-	return func(name string) (string, bool) {
-		v, err := reader.Read(name)
-		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			log.Warn("cannot read a secret; effects that need it will not be sent", "secret", name, "error", err)
-		}
-		return v, err == nil
-	}
+// waits returns what holds each admitted effect of a state. On a standby, it asks the leader once.
+func (s *sender) waits(state *aggregate.State, now events.Instant) func(*aggregate.Effect) aggregate.Wait {
+	return s.held.Waits(context.Background(), state, now)
 }
 
-// isNeverRenewed makes a secret reader return at once, without waiting for a renewal to finish.
-func isNeverRenewed(string) bool { return false }
+// resumeHolds is middleware that ends the holds of resources and tasks, which the log does not have.
+func (s *sender) resumeHolds(next endpoint.Serve) endpoint.Serve {
+	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+		reply, refusal := next(ctx, r)
+		var request wire.PauseRequest
+		v, ok := reply.(*wire.PauseReply)
+		if !ok || v == nil || json.Unmarshal(r.Body, &request) != nil {
+			return reply, refusal
+		}
+		switch {
+		case request.TaskID != "":
+			v.Repeat = !s.effects.ResumeTask(r.Tenant, request.TaskID) && v.Repeat
+		case request.Operation != "" && v.Repeat: // the dispatcher finds a logged resume by itself
+			v.Repeat = !s.effects.ResumeResources(request.Operation)
+		}
+		return reply, refusal
+	}
+}

@@ -28,10 +28,10 @@ func init() {
 type hookedNode struct{ *Node }
 
 func (n hookedNode) BackUp(ctx context.Context) error {
-	if n.backup == nil {
+	if n.backups.current == nil {
 		return nil
 	}
-	return n.backup.Update(ctx)
+	return n.backups.current.Update(ctx)
 }
 
 func (n hookedNode) AwaitWriter(ctx context.Context) error {
@@ -42,6 +42,6 @@ func (n hookedNode) ConnectAsDispatcher(ctx context.Context, opts ...nats.Option
 	return n.connections.Dispatch(ctx, opts...)
 }
 
-func (n hookedNode) ProjectionSnapshot() aggregate.Snapshot { return n.store.projection.Snapshot() }
+func (n hookedNode) ProjectionSnapshot() aggregate.Snapshot { return n.store.Projection.Snapshot() }
 
 func (n hookedNode) IsLastChoice(node any) bool { return n.isLastChoice(node.(*Node).self.Incarnation) }

@@ -54,8 +54,6 @@ type Options struct {
 	// in effectd.yaml.
 	API    string
 	Logger *slog.Logger
-	// Adapters overrides or extends the built-in adapters, keyed by adapter kind.
-	Adapters map[string]dispatcher.Adapter
 	// Progress is called during a long-running job with the job's name and its progress.
 	Progress func(what string, done, total uint64)
 	// Notice receives the warnings of a restore while it runs. By default, they are logged.
@@ -86,6 +84,8 @@ type Options struct {
 // Private has the options for effectd's own tests and tools. It can change with any release.
 type Private struct {
 	Step StepHook
+	// Adapters replace the built-in adapters of the given kinds.
+	Adapters map[string]dispatcher.Adapter
 	// Tests replace the ledger's clock and the timeout of the last backup before a shutdown.
 	Clock              func() ledger.Reading
 	FinalBackupTimeout time.Duration

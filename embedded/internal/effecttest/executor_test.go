@@ -124,7 +124,7 @@ func TestExecutorTimeoutIsUnknown(t *testing.T) {
 	adapter := dispatcher.NATS{Now: time.Now, Connect: func(ctx context.Context, opts ...nats.Option) (*nats.Conn, error) {
 		return testhook.Of(node.Load()).ConnectAsDispatcher(ctx, opts...)
 	}}
-	r.Opts.Adapters = map[string]dispatcher.Adapter{"nats": expiringAdapter{adapter, t, func() bool { return len(asked) > 0 }}}
+	r.Opts.Private.Adapters = map[string]dispatcher.Adapter{"nats": expiringAdapter{adapter, t, func() bool { return len(asked) > 0 }}}
 	r.Restart()
 	node.Store(r.Node)
 	stop := startExecutor(r, r.UserClient("executor"), func(ctx context.Context, _ wire.ExecRequest) wire.ExecReply {

@@ -186,7 +186,7 @@ func TestInconclusiveResponseLeavesEffectUnknown(t *testing.T) {
 				}
 			})
 			if c.reason == events.ReasonTimeout {
-				r.Opts.Adapters = map[string]dispatcher.Adapter{"http": expiringAdapter{dispatcher.NewHTTP(time.Now), t, isSilent.Load}}
+				r.Opts.Private.Adapters = map[string]dispatcher.Adapter{"http": expiringAdapter{dispatcher.NewHTTP(time.Now), t, isSilent.Load}}
 			}
 			r.Start()
 			r.OpenTask("shop", 1000)
@@ -318,7 +318,7 @@ func TestLateResultSettlesUnknownEffect(t *testing.T) {
 	s := testnode.NewService(t)
 	r := testnode.New(t, s, "timeout: 60s", "timeout: 100ms")
 	late := lateAdapter{dispatcher.HTTP{Now: time.Now}, make(chan struct{})}
-	r.Opts.Adapters = map[string]dispatcher.Adapter{"http": late}
+	r.Opts.Private.Adapters = map[string]dispatcher.Adapter{"http": late}
 	r.Start()
 	r.OpenTask("shop", 100)
 	e := r.Submit("r", "c")

@@ -21,7 +21,6 @@ type Monitor struct {
 	Appends  Appends
 	Refusals Refusals
 	Tasks    TaskRefusals
-	Queue    QueueExpiries
 
 	Credentials Credentials
 

@@ -69,6 +69,15 @@ func (p *Problems) Clear(check string) {
 	delete(p.raised, check)
 }
 
+// Update raises a problem, or clears its check if it has no message.
+func (p *Problems) Update(problem Problem) {
+	if problem.Message == "" {
+		p.Clear(problem.Check)
+	} else {
+		p.Raise(problem)
+	}
+}
+
 // Current returns the problems that have lasted long enough to be reported, sorted by check.
 func (p *Problems) Current() (all []Problem) {
 	p.mu.Lock()

@@ -53,7 +53,7 @@ func TestAnchorCoversEveryClaim(t *testing.T) {
 	s := testnode.NewService(t)
 	r := testnode.New(t, s)
 	probe := &anchorSpy{HTTP: dispatcher.HTTP{Now: time.Now}, dir: r.OpenHome().AnchorDir(), seen: map[events.EffectID]anchor.Mark{}}
-	r.Opts.Adapters = map[string]dispatcher.Adapter{"http": probe}
+	r.Opts.Private.Adapters = map[string]dispatcher.Adapter{"http": probe}
 	r.Start()
 	r.OpenTask("shop", 1000)
 	const sends = 8

@@ -28,7 +28,7 @@ func openLedger(t testing.TB, dir string, lp *ledgerPipeline) *ledgerPipeline {
 // withStub makes a node in this process send to a [stubAdapter], which keeps HTTP out of a profile.
 func withStub(lp *ledgerPipeline) *ledgerPipeline {
 	lp.contract = cmp.Or(lp.contract, contract)
-	lp.inProcess.Adapters = map[string]dispatcher.Adapter{operation.KindHTTP: &stubAdapter{sends: &lp.service.sends}}
+	lp.inProcess.Private.Adapters = map[string]dispatcher.Adapter{operation.KindHTTP: &stubAdapter{sends: &lp.service.sends}}
 	return lp
 }
 
