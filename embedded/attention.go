@@ -86,7 +86,7 @@ func (f *attentionFinder) addRequests(ctx context.Context, x *attention.Sources,
 // allRefusals returns every node's refusals of producers.
 func (f *attentionFinder) allRefusals() []attention.Refusal {
 	all := f.queue.OwnRefusals()
-	for _, r := range f.peers.others() {
+	for _, r := range f.peers.knownReports() {
 		all = append(all, r.Refusals...)
 	}
 	return all
@@ -99,14 +99,12 @@ func (f *attentionFinder) serve(ctx context.Context, c aggregate.Caller, r wire.
 		return nil, wire.NewError(wire.Forbidden, "only an operator or auditor can read what needs attention")
 	}
 	if s.Format() < 6 {
-		return nil, wire.NewError(wire.Unsupported, "the list of what needs attention requires log format 6; the log switches when a node of this version takes over")
+		return nil, wire.NewError(wire.Unsupported, "the list of what needs attention requires log format 6; the log switches when a node of this version becomes the leader")
 	}
 	if r.Held {
 		return f.serveHolds(ctx, holdreason.HoldQuery{Caller: c, Cursor: r.Cursor})
 	}
-	if f.peers != nil {
-		f.peers.refreshReports(ctx)
-	}
+	f.peers.refreshReports(ctx)
 	outage := f.queue.Check(ctx)
 	report, err := f.find(ctx, &c, attentionTimeout, func(ctx context.Context, name events.OperationName) (*attention.HoldPage, error) {
 		return f.sending.held.List(ctx, holdreason.HoldQuery{Caller: c, Operation: name})

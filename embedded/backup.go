@@ -72,7 +72,7 @@ func (b *backups) isLeaderAwaitingGeneration() bool {
 	if b.ledger.HasWriter() {
 		return b.awaitsGeneration()
 	}
-	return slices.ContainsFunc(b.peers.others(), func(r nodeReport) bool { return r.Leader && r.hasFinding(monitor.GenerationCheck) })
+	return slices.ContainsFunc(b.peers.knownReports(), func(r nodeReport) bool { return r.Leader && r.hasFinding(monitor.GenerationCheck) })
 }
 
 // describe adds the state of the backup to a view. The node stays ready while sends wait for a new
@@ -145,7 +145,7 @@ func (b *backups) watchShared(ctx context.Context) {
 
 func (b *backups) reportStoppedBackup(location string) {
 	const check = "backup_stopped"
-	if location == "" || b.marks.Memory().BackupForgotten || slices.ContainsFunc(b.peers.others(), nodeReport.writesBackup) {
+	if location == "" || b.marks.Memory().BackupForgotten || slices.ContainsFunc(b.peers.knownReports(), nodeReport.writesBackup) {
 		b.problems.Clear(check)
 		return
 	}

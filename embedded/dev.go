@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"github.com/effectd/effectd/embedded/internal/api"
 	"github.com/effectd/effectd/embedded/internal/devmode"
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
@@ -21,7 +22,7 @@ func (n *Node) newAssistant(openTask endpoint.Serve) *devmode.Assistant {
 // assistCaller wraps the handler of `effect.begin`, so that it provides or names what a call lacks.
 func (n *Node) assistCaller(begin endpoint.Serve) endpoint.Serve {
 	if n.assistant == nil {
-		return chain(begin, devmode.ShowMissingBudget, devmode.ShowMissingFile)
+		return api.Chain(begin, devmode.ShowMissingBudget, devmode.ShowMissingFile)
 	}
-	return chain(begin, devmode.ShowMissingBudget, n.assistant.PrepareCall)
+	return api.Chain(begin, devmode.ShowMissingBudget, n.assistant.PrepareCall)
 }

@@ -86,7 +86,7 @@ type equipmentWatch struct {
 }
 
 func (w *equipmentWatch) describe(v *monitor.View) {
-	v.Problems = append(v.Problems, w.own.Load().compare(w.dir.Name(), v.Leads, w.peers.others())...)
+	v.Problems = append(v.Problems, w.own.Load().compare(w.dir.Name(), v.Leads, w.peers.knownReports())...)
 }
 
 // run keeps the equipment up to date until ctx is canceled. It has its own goroutine, so

@@ -12,8 +12,6 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-var chain = api.Chain
-
 // newHandlers returns the handler of each verb, with the middleware that only some verbs have.
 func (n *Node) newHandlers(commands *ledger.Endpoints, finder *attentionFinder) api.Handlers {
 	reads := n.queries.Serve()

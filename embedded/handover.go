@@ -50,7 +50,7 @@ func (n *Node) isLastChoice(node events.Incarnation) bool {
 	if node == n.self.Incarnation {
 		return n.keys.LacksAny() || n.store.Projection.Fault() != nil
 	}
-	return slices.ContainsFunc(n.peers.others(), func(r nodeReport) bool { return r.Incarnation == node && (r.LacksKeys || r.isRepairing()) })
+	return slices.ContainsFunc(n.peers.knownReports(), func(r nodeReport) bool { return r.Incarnation == node && (r.LacksKeys || r.isRepairing()) })
 }
 
 func (r nodeReport) isRepairing() bool { return r.hasFinding(store.RepairCheck) }

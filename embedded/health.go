@@ -65,7 +65,7 @@ func (h *health) snapshot() monitor.View {
 	if b := h.backups.current; b != nil {
 		v.Problems = append(v.Problems, b.QueueProblems()...)
 	}
-	for _, r := range h.peers.others() {
+	for _, r := range h.peers.knownReports() {
 		v.TaskRefusals = append(v.TaskRefusals, r.TaskRefusals...)
 	}
 	return v
@@ -121,7 +121,7 @@ func (h *health) run(ctx context.Context) {
 		}
 		if h.peers != nil {
 			h.peers.publish(h.reportOf(&v))
-			for _, r := range h.peers.others() {
+			for _, r := range h.peers.knownReports() {
 				h.marks.NoteRunning(r.Node)
 			}
 			if err := h.peers.sightings.save(); err != nil {
@@ -180,12 +180,4 @@ func (h *health) reportOf(v *monitor.View) nodeReport {
 	r.Findings = monitor.List(local, r.Node)
 	r.Troubles, r.Warnings = monitor.Lines(local, func(monitor.Finding) bool { return true })
 	return r
-}
-
-// others returns the latest reports of the other nodes. A node on an embedded server has none, and p is nil.
-func (p *peerHealth) others() []nodeReport {
-	if p == nil {
-		return nil
-	}
-	return p.knownReports()
 }

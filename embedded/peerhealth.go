@@ -48,7 +48,7 @@ type nodeReport struct {
 	TaskRefusals []monitor.TaskRefusal `json:"task_refusals,omitempty"`
 	// Refusals are the node's refusals of producers that need attention.
 	Refusals []attention.Refusal `json:"refusals,omitempty"`
-	// LogFormat is the newest format that the node can write. Releases before format 5 omit it.
+	// LogFormat is the newest format that the node can write.
 	LogFormat int                 `json:"log_format,omitzero"`
 	Replaced  marks.ReplacedNodes `json:"replaced,omitempty"`
 	// TokenUses has the latest uses of the tokens that matter for a warning.
@@ -57,20 +57,6 @@ type nodeReport struct {
 	Seen map[string]events.Instant `json:"seen,omitempty"`
 
 	received time.Time
-}
-
-// listFindings returns the node's findings. A node of an earlier release reports only their text.
-func (r nodeReport) listFindings() (all []wire.Finding) {
-	if len(r.Findings) > 0 {
-		return r.Findings
-	}
-	for _, line := range r.Troubles {
-		all = append(all, wire.Finding{ID: "other", Severity: wire.SeverityFault, Message: line, Node: r.Node})
-	}
-	for _, line := range r.Warnings {
-		all = append(all, wire.Finding{ID: "other", Severity: wire.SeverityWarning, Message: line, Node: r.Node})
-	}
-	return all
 }
 
 // peerHealth exchanges reports with the other nodes, so that the ledger's status does not depend on
@@ -145,8 +131,11 @@ func (p *peerHealth) record(data []byte) (isNew bool) {
 	return !known
 }
 
-// knownReports returns the latest reports of the other nodes.
+// knownReports returns the latest reports of the other nodes. On an embedded server p is nil, and there are none.
 func (p *peerHealth) knownReports() []nodeReport {
+	if p == nil {
+		return nil
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.reports, func(_ events.Incarnation, r nodeReport) bool { return time.Since(r.received) > reportLifetime })
@@ -154,6 +143,7 @@ func (p *peerHealth) knownReports() []nodeReport {
 }
 
 // refreshReports requests a new report from each other node, and then returns the latest reports.
+// Like knownReports, it accepts a nil p.
 func (p *peerHealth) refreshReports(ctx context.Context) []nodeReport {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
@@ -176,9 +166,6 @@ func (p *peerHealth) refreshReports(ctx context.Context) []nodeReport {
 
 // listOlderNodes names the running nodes that cannot write the newest log format.
 func (n *Node) listOlderNodes(ctx context.Context) (names []string) {
-	if n.peers == nil {
-		return nil
-	}
 	for _, r := range n.peers.refreshReports(ctx) {
 		if r.LogFormat < events.NewestLogFormat {
 			names = append(names, r.Node+" ("+r.Program+")")

@@ -65,7 +65,7 @@ func (st standing) Standing() projector.Standing {
 	if !s.Intake.Serving && !s.Standby || st.queue.Outage() != nil {
 		st.queue.Check(ctx)
 	}
-	if st.peers != nil && slices.ContainsFunc(st.peers.refreshReports(context.Background()), func(r nodeReport) bool { return r.ClockStepped }) {
+	if slices.ContainsFunc(st.peers.refreshReports(context.Background()), func(r nodeReport) bool { return r.ClockStepped }) {
 		s.ClockTrusted = false
 	}
 	return s
@@ -99,7 +99,7 @@ func (st standing) markStatuses(ctx context.Context, caller aggregate.Caller) (a
 		return nil
 	}
 	found, _ := trust.MarksOfPeers([]marks.Peer{{Node: st.self.Node, Marks: st.marks.OwnMarks()}})
-	found = append(found, marksOfReports(st.peers.others())...)
+	found = append(found, marksOfReports(st.peers.knownReports())...)
 	if end := st.marks.ArchiveEnd(); end != nil {
 		found = append(found, *end)
 	}
@@ -146,7 +146,7 @@ type findingList struct {
 
 // describeFindings returns the findings that the reader may see.
 func (h *health) describeFindings(r monitor.Reader, backlog []wire.Held) (l findingList) {
-	v, others := h.snapshot(), h.peers.others()
+	v, others := h.snapshot(), h.peers.knownReports()
 	v.Backlog = backlog
 	own := v.Findings(r)
 	l.Findings, l.Ends = monitor.List(own, h.self.Node), v.Ends(r)
@@ -171,7 +171,7 @@ func (h *health) describeForConsole(c aggregate.Caller) console.Health {
 	shown, all := console.Health{Node: h.self.Node, Standby: !h.ledger.HasWriter()}, v.Findings(monitor.ReaderOf(v.State, c))
 	shown.Lacks, _ = monitor.Lines(all, func(f monitor.Finding) bool { return f.Unready })
 	troubles, warnings := monitor.Lines(all, func(f monitor.Finding) bool { return !f.Unready && !f.Listed })
-	shown.Warnings = slices.Concat(troubles, warnings, prefixWithNodeNames(h.peers.others(), func(r nodeReport) []string { return slices.Concat(r.Troubles, r.Warnings) }))
+	shown.Warnings = slices.Concat(troubles, warnings, prefixWithNodeNames(h.peers.knownReports(), func(r nodeReport) []string { return slices.Concat(r.Troubles, r.Warnings) }))
 	for _, f := range all {
 		if f.Failure != nil {
 			shown.Failing = append(shown.Failing, *f.Failure)
@@ -186,7 +186,7 @@ func (h *health) describeForConsole(c aggregate.Caller) console.Health {
 // nodeStatuses returns the status of every node that reports its health, or that is recorded in the
 // log and has neither been replaced nor been gone for a week.
 func (h *health) nodeStatuses() (all []wire.NodeStatus) {
-	reports := append(h.peers.others(), h.report())
+	reports := append(h.peers.knownReports(), h.report())
 	slices.SortFunc(reports, compareReports)
 	for _, r := range reports {
 		all = append(all, wire.NodeStatus{Node: r.Node, Reporting: true, Program: r.Program, Leader: r.Leader, Ready: r.Ready})

@@ -135,14 +135,14 @@ func TestTraceCacheKeepsOnlyRecentValidTraces(t *testing.T) {
 	of := func(causal string) string {
 		return known.lookupTraceparent(&events.Event{Tenant: "main", RunID: "r", CausalID: events.CausalID(causal)})
 	}
-	known.Note("main", "r", "bad", "x\r\nEffectd-Position: 1.0")
-	known.Note("main", "r", "", parent)
-	known.Note("main", "r", "first", parent)
+	known.note("main", "r", "bad", "x\r\nEffectd-Position: 1.0")
+	known.note("main", "r", "", parent)
+	known.note("main", "r", "first", parent)
 	if of("") != "" || of("bad") != "" || of("first") != parent {
 		t.Errorf("%q %q", of("bad"), of("first"))
 	}
 	for n := range maxTraces {
-		known.Note("main", "r", events.CausalID(fmt.Sprint(n)), parent)
+		known.note("main", "r", events.CausalID(fmt.Sprint(n)), parent)
 	}
 	if of("first") != "" || of("0") != parent || len(known.byStep) != maxTraces {
 		t.Errorf("%q %q, %d traces", of("first"), of("0"), len(known.byStep))

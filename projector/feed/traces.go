@@ -21,10 +21,8 @@ type stepKey struct {
 	causal events.CausalID
 }
 
-// Traces caches the trace context of the request that created each effect. Log format 1 does not
-// store trace contexts, so on a ledger that uses that format, a context is lost when it is evicted
-// from the cache or the node restarts. The zero value is ready to use, and Traces is safe for
-// concurrent use.
+// Traces caches the trace context of the request that created each effect. The zero value is ready
+// to use, and Traces is safe for concurrent use.
 type Traces struct {
 	// Asked, if not nil, is called on a cache miss. It returns the traceparent that is recorded in
 	// the log for the given effect.
@@ -39,9 +37,9 @@ type Traces struct {
 	untraced map[events.EffectID]struct{}
 }
 
-// Note records a step's traceparent. Invalid values are ignored, and only the first value for each
+// note records a step's traceparent. Invalid values are ignored, and only the first value for each
 // step is kept.
-func (t *Traces) Note(tenant events.Tenant, run events.RunID, causal events.CausalID, parent string) {
+func (t *Traces) note(tenant events.Tenant, run events.RunID, causal events.CausalID, parent string) {
 	if parent == "" || run == "" || causal == "" || !traceparentPattern.MatchString(parent) {
 		return
 	}
@@ -62,7 +60,7 @@ func (t *Traces) Note(tenant events.Tenant, run events.RunID, causal events.Caus
 // lookupTraceparent returns the traceparent for an event. Events must be passed in log order.
 func (t *Traces) lookupTraceparent(ev *events.Event) string {
 	if p, ok := ev.Data.(events.Prepared); ok {
-		t.Note(ev.Tenant, ev.RunID, ev.CausalID, p.Traceparent)
+		t.note(ev.Tenant, ev.RunID, ev.CausalID, p.Traceparent)
 	}
 	known, sure := t.cachedTraceparent(ev)
 	if !sure && t.Asked != nil && ev.EffectID != "" {
