@@ -33,8 +33,6 @@
 //	    tokens never leave this package in a result, a stored response or an error.
 //	D10 A paused effect stays admitted, does not occupy a slot and does not cause any I/O. It is
 //	    queued again when the pause is lifted.
-//	D13 The writes of one wrapped MCP server are sent one at a time, by the leader, and the one that
-//	    was requested first goes first.
 //	D16 If an operation waits for its service, a missing secret holds its effects, in spite of D4.
 //	D17 The leader sends. A standby queues only unpaced effects that have stayed unclaimed for a
 //	    second, and claims one only after it has connected to the service. It sends one at a time

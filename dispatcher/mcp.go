@@ -32,29 +32,23 @@ func NewMCP(http HTTP) MCP {
 // Close stops the servers that the adapter has started, and deletes its HTTP sessions.
 func (m MCP) Close() { m.pool.Close() }
 
-// Restart makes the next call start a new process or session for each wrapped server that has last
-// run one of the operations. Calls that are in progress continue.
-func (m MCP) Restart(operations []events.OperationName) {
-	for _, name := range operations {
-		m.pool.Restart(string(name))
-	}
-}
+// Restart does nothing.
+func (m MCP) Restart([]events.OperationName) {}
 
-// wrappedHangsAfter leaves time to replace a wrapped server while the agent's call is still open.
-const wrappedHangsAfter = 15 * time.Second
+// errWrapped ends a wrapped call that its operation's retirement has not ended. Such a call relied on
+// an order of sending that no longer exists.
+var errWrapped = errors.New("wrapped tools are no longer called; run effectd unwrap FILE, and then effectd guard FILE --write")
 
 // Render implements [Adapter].
 func (m MCP) Render(s Send) (Shot, error) {
+	if s.Contract.Wrapped != nil {
+		return nil, errWrapped
+	}
 	c, err := m.newToolCall(s.Contract, s.input())
 	if err != nil {
 		return nil, err
 	}
 	c.isolate(events.ActorOf(s.Context.Tenant, s.Context.Principal))
-	if s.Contract.Wrapped != nil {
-		// Listing the tools often takes a server longer than the read itself.
-		c.server.ReusesToolList = s.Contract.ReadOnly
-		c.server.Label, c.server.HangsAfter = string(s.Contract.Name), wrappedHangsAfter
-	}
 	prepare := func(ctx context.Context, deadline time.Time) error {
 		if c.prepare(ctx, deadline); c.session != nil {
 			// the server is reachable, even though its tool may no longer match the contract
@@ -68,21 +62,15 @@ func (m MCP) Render(s Send) (Shot, error) {
 // Tools lists the tools of a contract's server without calling any of them. It connects to the
 // server exactly as a send would.
 func (m MCP) Tools(ctx context.Context, contract *operation.Contract, in operation.Input, deadline time.Time) ([]mcpcall.Tool, error) {
-	l, err := m.Inspect(ctx, contract, in, deadline)
-	return l.Tools, err
-}
-
-// Inspect is like [MCP.Tools], but also returns what the server reports about itself.
-func (m MCP) Inspect(ctx context.Context, contract *operation.Contract, in operation.Input, deadline time.Time) (mcpcall.Listing, error) {
 	c, err := m.newToolCall(contract, in)
 	if err != nil {
-		return mcpcall.Listing{}, err
+		return nil, err
 	}
 	defer c.close()
 	if c.prepare(ctx, deadline); c.session == nil {
-		return mcpcall.Listing{}, c.failure
+		return nil, c.failure
 	}
-	return c.session.Listing(), nil
+	return c.session.Tools, nil
 }
 
 // A toolCall is an MCP tool call that has been rendered from a contract. It is sent at most once.
@@ -137,10 +125,9 @@ func (m MCP) newToolCall(contract *operation.Contract, in operation.Input) (*too
 }
 
 // isolate gives the user a process or session of their own, because a server keeps state between
-// calls, such as a browser's open page. Wrapped servers with equal settings are separate too.
+// calls, such as a browser's open page.
 func (c *toolCall) isolate(user events.Actor) {
-	wrapped := cmp.Or(c.contract.Wrapped, &operation.Wrapped{})
-	c.server.ID = fmt.Sprintf("%q %q %s", user, wrapped.Server, c.server.ID)
+	c.server.ID = fmt.Sprintf("%q %s", user, c.server.ID)
 	c.server.Operation = fmt.Sprintf("%q %s", user, c.server.Operation)
 }
 
@@ -181,9 +168,6 @@ const maxFailureLen = 900
 // It stores any error in c.failure.
 func (c *toolCall) prepare(ctx context.Context, deadline time.Time) {
 	c.failure = c.open(ctx, deadline)
-	if c.failure != nil && c.contract.Wrapped != nil {
-		c.failure = fmt.Errorf("%w; if the server, its location or its credentials have changed, its owner must run effectd wrap FILE --write again", c.failure)
-	}
 }
 
 func (c *toolCall) open(ctx context.Context, deadline time.Time) (err error) {

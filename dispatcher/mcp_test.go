@@ -3,12 +3,29 @@ package dispatcher
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/dispatcher/mcpcall"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
 // A tool is called only if every entry with its name has the schema that the contract pins.
+// A wrapped call is not sent even if its operation has not been retired.
+func TestWrappedCallEndsUnsent(t *testing.T) {
+	tiertest.Bubble(t, func(t *testing.T) {
+		h := newHarness(t, `{name: note, version: 2, input: {type: object}, resource: tool, return_response: true, wrapped: {server: files},
+adapter: {kind: mcp, command: [/missing/server], tool: any}, outcomes: [{when: response.status == 0, outcome: succeeded}]}`)
+		h.cfg.Adapters = map[string]Adapter{"mcp": NewMCP(NewHTTP(time.Now))}
+		h.startDispatcher()
+		id := h.submit("note", "note")
+		if got := h.awaitSettled(id); got.Outcome != events.OutcomeNoEffect || h.effect(id).Claim != nil || !strings.Contains(string(events.CanonicalOf(got)), "effectd unwrap") {
+			t.Errorf("result = %s, want no_effect without a claim, and the way to guard", events.CanonicalOf(got))
+		}
+	})
+}
+
 func TestToolMustMatchItsPinnedSchema(t *testing.T) {
 	pinned := mcpcall.Tool{Name: "pay", InputSchema: []byte(`{"type":"object","required":["to"]}`)}
 	reordered := mcpcall.Tool{Name: "pay", InputSchema: []byte(`{"required": ["to"], "type": "object"}`)}

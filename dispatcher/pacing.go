@@ -48,7 +48,6 @@ func (d *Dispatcher) pacingOf(name events.OperationName, version int64) schedule
 // until ctx is canceled. The scan is needed because the log entry that admitted such an effect may
 // have been delivered before a takeover, or to another process that shares a durable consumer
 // (invariant D8). Each scan applies any change of pacing to the effects that are already queued.
-// The scan also queues the writes of wrapped servers.
 func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 	var scanned uint64
 	var groupDelay time.Duration
@@ -63,12 +62,9 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 		scanned, delay, groupDelay = state.Seq(), pacedScanInterval, max(0, groupDelay-delay)
 		d.applyLoggedResumes(state)
 		d.scheduler.Reassign(d.ledgerTime(d.cfg.Now()))
-		writes := map[string][]*aggregate.Effect{}
 		var unqueued []*aggregate.Effect
 		state.EachUngrouped(func(e *aggregate.Effect) {
-			if server := serverWrittenBy(state, e); server != "" {
-				writes[server] = append(writes[server], e)
-			} else if !d.scheduler.HasUndelayed(e.ID) && isPaced(state, e) {
+			if !d.scheduler.HasUndelayed(e.ID) && isPaced(state, e) {
 				unqueued = append(unqueued, e)
 			}
 			delay += pacedScanDelayPerEffect
@@ -83,9 +79,6 @@ func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 			})
 		}
 		d.scheduler.AddAll(groups, d.effectTickets(state, unqueued))
-		if d.enqueueNextWrites(state, writes) {
-			scanned = 0
-		}
 	}
 }
 

@@ -86,10 +86,9 @@ func isClaimable(s *aggregate.State, e *aggregate.Effect) bool {
 	return e != nil && e.State == wire.StateAdmitted && !e.IsCall() && s.PauseOf(e) == nil
 }
 
-// mayQueue reports whether e is admitted, not paused or withheld, and for this process to send. The writes of
-// wrapped servers are left to [Dispatcher.enqueueNextWrites].
+// mayQueue reports whether e is admitted, not paused or withheld, and for this process to send.
 func (d *Dispatcher) mayQueue(s *aggregate.State, e *aggregate.Effect) bool {
-	if !isClaimable(s, e) || serverWrittenBy(s, e) != "" || d.cfg.Withholds(s, e) {
+	if !isClaimable(s, e) || d.cfg.Withholds(s, e) {
 		return false
 	}
 	return d.isLeader() || canHelpWith(s, e)

@@ -35,11 +35,6 @@ func (q *Queries) listOperations(ctx context.Context, c aggregate.Caller, r wire
 	}
 	out := &wire.List[wire.Operation]{Position: state.Head().Last}
 	all, size := state.Operations(), 0
-	if r.Server != "" {
-		all = slices.DeleteFunc(slices.Clone(all), func(o *aggregate.Operation) bool {
-			return o.Contract.Wrapped == nil || o.Contract.Wrapped.Server != r.Server
-		})
-	}
 	if r.Cursor != "" {
 		last := slices.IndexFunc(all, func(o *aggregate.Operation) bool { return operationCursor(o) == r.Cursor })
 		if last < 0 {
@@ -51,9 +46,6 @@ func (q *Queries) listOperations(ctx context.Context, c aggregate.Caller, r wire
 	for i, o := range all {
 		view := state.OperationView(o)
 		view.Refused = user.Role == events.RoleProducer && !state.MayAsk(user, o)
-		if r.Server != "" {
-			view.Wrapped.Instructions, view.Wrapped.Definition = o.Contract.Wrapped.Instructions, o.Contract.Wrapped.Definition
-		}
 		size += len(events.CanonicalOf(&view)) + 1
 		if i > 0 && (size > maxOperationPageBytes || int64(i) == r.Limit) {
 			out.Cursor = operationCursor(all[i-1])

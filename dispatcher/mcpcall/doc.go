@@ -25,13 +25,10 @@
 //	    JSON-RPC error, an HTTP error or a request for more input does not prove anything, and
 //	    is reported as Lost.
 //	P5  [Pool.Open] lists the tools every time, so callers never check against a cached schema.
-//	    The exception is [Server.ReusesToolList], which is for calls that change nothing: the list
-//	    of a running stdio server is reused for ten seconds, or until it announces a change.
 //	P6  Sessions with the same settings share one server process. The process runs until it
 //	    fails, its secrets change, all of its operations have newer versions with different
 //	    settings, or the pool is closed. The pool waits for the last session to end before it
 //	    stops the process. A session on an HTTP server is shared and deleted in the same way.
-//	    [Pool.Restart] and [Server.HangsAfter] also replace a server.
 //	P7  A server does not inherit this process's environment and is not offered any client
 //	    capabilities. All of its requests except `ping` are rejected. Every request gets a
 //	    reply, so that no tool waits for one.

@@ -20,13 +20,6 @@ type Server struct {
 	// servers that only older versions need (invariant P6).
 	Operation string
 	Version   int64
-	// ReusesToolList lets a session start from a recent list of tools (invariant P5).
-	ReusesToolList bool
-	// HangsAfter, if set, is how long a running server may take to list its tools before it is
-	// replaced. A server that lets a call time out is then replaced too (invariant P6).
-	HangsAfter time.Duration
-	// Label selects the server for [Pool.Restart].
-	Label string
 
 	Command []string // Command[0] must be an absolute path
 	Dir     string   // working directory; defaults to the root directory
@@ -66,14 +59,11 @@ type operationServer struct {
 type serverConn struct {
 	credential string
 	lastID     atomic.Int64
-	ready      chan struct{} // closed once the handshake has set the next five fields
+	ready      chan struct{} // closed once the handshake has set the next four fields
 	err        error
 	process    *process // nil if the server is accessed over HTTP
 	version    string
 	sessionID  string
-	greeting   []byte // the result of the handshake
-
-	toolList atomic.Pointer[toolList] // the most recent list of a stdio server; may be nil
 
 	// refusesListener is set if the server has no event stream of its own, and delaysListener if it
 	// does not confirm in time that the stream is open.
@@ -107,7 +97,6 @@ func (p *Pool) open(ctx context.Context, server Server, deadline time.Time) (s *
 	if s == nil {
 		return nil, true, errClosed
 	}
-	wasRunning := isClosed(s.link.ready)
 	if isNew {
 		s.link.err = s.connect(ctx, deadline)
 		if s.link.err != nil {
@@ -120,9 +109,6 @@ func (p *Pool) open(ctx context.Context, server Server, deadline time.Time) (s *
 	case <-ctx.Done():
 		s.Close()
 		return nil, isNew, errors.New("the server did not start in time")
-	}
-	if limit := p.Now().Add(server.HangsAfter); wasRunning && server.HangsAfter > 0 && limit.Before(deadline) {
-		deadline = limit
 	}
 	if err = s.link.err; err == nil {
 		err = s.listTools(ctx, deadline)
@@ -186,20 +172,6 @@ func (p *Pool) retireSuperseded(server Server) {
 		delete(p.links, previous.id)
 		l.retired = true
 		p.stopIfUnused(l)
-	}
-}
-
-// Restart retires the servers whose latest session has the label. Their open sessions continue, and
-// the next session starts a new server.
-func (p *Pool) Restart(label string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for id, l := range p.links {
-		if l.latest.Label == label {
-			delete(p.links, id)
-			l.retired = true
-			p.stopIfUnused(l)
-		}
 	}
 }
 

@@ -9,9 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
@@ -38,38 +36,6 @@ func TestConcurrentCallsShareOneServer(t *testing.T) {
 	calls.Wait()
 	if starts, lists, sent := f.countJournalLines("start"), f.countJournalLines("tools/list"), f.countJournalLines("tools/call"); starts != 1 || lists != 40 || sent != 20 {
 		t.Errorf("%d starts, %d pages of tools, %d calls", starts, lists, sent)
-	}
-}
-
-// A tool list is reused only on request, and only while it is recent and unchanged (invariant P5).
-func TestToolListIsReusedWhileValid(t *testing.T) {
-	f := newFixture(t)
-	start := time.Now()
-	var elapsed atomic.Int64
-	f.Now = func() time.Time { return start.Add(time.Duration(elapsed.Load())) }
-	for i, step := range []struct {
-		tool   string
-		reuses bool
-		after  time.Duration
-		lists  int
-	}{
-		{"any", true, 0, 1},
-		{"any", true, maxToolListAge, 1},
-		{"any", true, 1, 2},
-		{"any", false, 0, 3},
-		{"change-tools", true, 0, 3},
-		{"any", true, 0, 4},
-		{"exit", true, 0, 4},
-		{"any", true, 0, 5},
-	} {
-		elapsed.Add(int64(step.after))
-		f.server.ReusesToolList = step.reuses
-		if a := f.call(step.tool); (a.Sent == Answered) != (step.tool != "exit") {
-			t.Fatalf("call %d = %+v, want an answer from a running server", i, a)
-		}
-		if got := f.countJournalLines("tools/list") / 2; got != step.lists { // each list has two pages
-			t.Fatalf("after call %d, the tools were listed %d times, want %d", i, got, step.lists)
-		}
 	}
 }
 
@@ -168,38 +134,5 @@ func TestCallsWorkWithOfficialSDKServer(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-// A server that hangs or is restarted is replaced, and no call is sent again (invariants P1 and P6).
-func TestHangingOrRestartedServerIsReplaced(t *testing.T) {
-	for name, disturb := range map[string]func(*fixture, *Session){
-		"frozen": func(f *fixture, s *Session) {
-			f.server.HangsAfter = time.Millisecond
-			pid := s.link.process.cmd.Process.Pid
-			syscall.Kill(pid, syscall.SIGSTOP)
-			syscall.Wait4(pid, nil, syscall.WUNTRACED, nil)
-		},
-		"call times out": func(_ *fixture, s *Session) {
-			// On a stalled machine, the deadline can pass before the call is written.
-			for s.Call(t.Context(), Tool{Name: "hang"}, []byte(`{}`), time.Now().Add(50*time.Millisecond)).Sent == NotSent {
-			}
-		},
-		"restarted": func(f *fixture, s *Session) {
-			f.Restart("edit")
-			if a := s.Call(t.Context(), Tool{Name: "any"}, []byte(`{}`), distantDeadline()); a.Sent != Answered {
-				t.Errorf("the open session's call = %+v, want an answer", a)
-			}
-		},
-	} {
-		f := newFixture(t)
-		f.server.Label, f.server.HangsAfter = "edit", time.Minute
-		old := f.openSession()
-		disturb(f, old)
-		old.Close()
-		if a := f.call("any"); a.Sent != Answered || f.countJournalLines("start") != 2 {
-			t.Fatalf("%s: the next call = %+v after %d starts, want an answer after 2", name, a, f.countJournalLines("start"))
-		}
-		<-old.link.process.exited
 	}
 }

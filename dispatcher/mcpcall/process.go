@@ -14,7 +14,6 @@ import (
 	"runtime"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -43,8 +42,6 @@ type process struct {
 	exited  chan struct{}
 	ended   chan struct{} // closed when no more responses can arrive
 	readErr error         // set before ended is closed
-
-	toolChanges atomic.Int64 // how often the server has announced that its tools changed
 
 	mu      sync.Mutex
 	waiting map[int64]chan *message
@@ -134,8 +131,6 @@ func (p *process) readLoop() {
 		switch m := parseMessage(bytes.Clone(lines.Bytes())); {
 		case m.isRequest():
 			p.notify(m.formatReply())
-		case m != nil && m.Method == "notifications/tools/list_changed":
-			p.toolChanges.Add(1)
 		default:
 			if waiter := p.takeWaiter(m.responseID()); waiter != nil {
 				waiter <- m

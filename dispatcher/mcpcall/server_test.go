@@ -85,8 +85,6 @@ func serveStdio(journal string) {
 		case r.Method == "" || r.ID == 0 || r.Params.Name == "hang":
 		case r.Params.Name == "exit":
 			os.Exit(1)
-		case r.Params.Name == "change-tools":
-			fmt.Printf(`{"jsonrpc":"2.0","method":"notifications/tools/list_changed"}`+"\n%s\n", buildResponse(r))
 		default:
 			// first send a request with the same ID, which must not be mistaken for the response
 			fmt.Printf(`{"jsonrpc":"2.0","id":%d,"method":"roots/list"}`+"\n%s\n", r.ID, buildResponse(r))

@@ -35,8 +35,6 @@ type Tool struct {
 		ReadOnlyHint any `json:"readOnlyHint"`
 	} `json:"annotations"`
 	Execution jsontext.Value `json:"execution"`
-	// Definition is the tool's whole entry in the list. Only [Session.Listing] sets it.
-	Definition jsontext.Value `json:"-"`
 }
 
 // RequiresTask reports whether the server runs the tool only as an MCP task, which [Session.Call]
@@ -60,10 +58,9 @@ func (t Tool) SchemaSHA256() events.Digest {
 type Session struct {
 	Tools []Tool // the server's tools at the time the session was opened
 
-	pool      *Pool
-	server    Server
-	link      *serverConn
-	toolPages [][]byte // the results that Tools was decoded from
+	pool   *Pool
+	server Server
+	link   *serverConn
 }
 
 // Close ends the session, but leaves the server running. Call it exactly once.
@@ -73,14 +70,6 @@ func (s *Session) Close() { s.pool.release(s.link) }
 // known for certain about the result (invariants P1 to P4). The arguments must be a JSON object.
 // Call returns by the deadline, or soon after ctx is canceled.
 func (s *Session) Call(ctx context.Context, tool Tool, arguments []byte, deadline time.Time) Answer {
-	a := s.call(ctx, tool, arguments, deadline)
-	if a.Reason == events.ReasonTimeout && s.server.HangsAfter > 0 {
-		s.pool.retire(s.server.ID, s.link)
-	}
-	return a
-}
-
-func (s *Session) call(ctx context.Context, tool Tool, arguments []byte, deadline time.Time) Answer {
 	params := object{"name": tool.Name, "arguments": jsontext.Value(arguments)}
 	if parent := tracecontext.Of(ctx); parent != "" {
 		params["_meta"] = object{"traceparent": parent}
@@ -166,7 +155,7 @@ func (s *Session) handshake(ctx context.Context, deadline time.Time) error {
 	case !slices.Contains(handshakeVersions, result.ProtocolVersion):
 		return fmt.Errorf("initialize: the server's protocol version %.20q is not supported", result.ProtocolVersion)
 	}
-	s.link.version, s.link.greeting = result.ProtocolVersion, a.Body
+	s.link.version = result.ProtocolVersion
 	if a := s.send(ctx, request{Method: "notifications/initialized"}, nil, deadline); a.Sent != Answered {
 		return errors.New("notifications/initialized: " + a.Detail)
 	}
@@ -179,16 +168,12 @@ func (s *Session) probeStatelessSupport(ctx context.Context, deadline time.Time)
 		SupportedVersions []string `json:"supportedVersions"`
 	}
 	s.link.version = statelessVersion
-	a, err := s.query(ctx, "server/discover", object{}, &result, deadline)
-	s.link.greeting = a.Body
+	_, err := s.query(ctx, "server/discover", object{}, &result, deadline)
 	return err == nil && slices.Contains(result.SupportedVersions, statelessVersion)
 }
 
 func (s *Session) listTools(ctx context.Context, deadline time.Time) error {
-	if s.reuseToolList() {
-		return nil
-	}
-	params, size, list := object{}, 0, s.beginToolList()
+	params, size := object{}, 0
 	for range maxToolPages {
 		var page struct {
 			Tools      []Tool `json:"tools"`
@@ -202,12 +187,8 @@ func (s *Session) listTools(ctx context.Context, deadline time.Time) error {
 		if size > maxMessageBytes {
 			break
 		}
-		s.Tools, s.toolPages = append(s.Tools, page.Tools...), append(s.toolPages, a.Body)
+		s.Tools = append(s.Tools, page.Tools...)
 		if page.NextCursor == "" {
-			if list != nil {
-				list.tools = s.Tools
-				s.link.toolList.Store(list)
-			}
 			return nil
 		}
 		params = object{"cursor": page.NextCursor}

@@ -368,7 +368,7 @@ func (r *Restored) listMissing(h *home.Home, rules *loggedRules) {
 	})
 	secrets, roots := map[string]bool{}, map[string]bool{}
 	for _, c := range contracts {
-		if slices.Contains(rules.retired, home.Retired{Operation: c.Name, Version: c.Version}) {
+		if c.Wrapped != nil || slices.Contains(rules.retired, home.Retired{Operation: c.Name, Version: c.Version}) {
 			continue
 		}
 		for _, name := range c.Secrets {

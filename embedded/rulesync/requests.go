@@ -65,11 +65,7 @@ func (s *Syncer) loadRequest(ctx context.Context, r home.Request) error {
 		return nil
 	}
 	s.changes = changes{}
-	err := s.load(ctx, selection{withUsers: r.User != "", withPolicy: r.Policy != "", only: r})
-	if err == nil && s.cfg.RestartServers != nil {
-		s.cfg.RestartServers(r.Operations)
-	}
-	return err
+	return s.load(ctx, selection{withUsers: r.User != "", withPolicy: r.Policy != "", only: r})
 }
 
 // selectUser returns the logged users with only the change from the file that r names.

@@ -44,8 +44,7 @@ type Config struct {
 	// ReopenWithLimits reopens the ledger with new limits, which is the only way to change limits
 	// in a format 1 log. It is called only on the leader.
 	ReopenWithLimits func(context.Context, events.Limits) error
-	// RestartServers, if set, restarts the wrapped MCP servers of the operations that a request
-	// names, because an upgrade of a server need not change any operation.
+	// RestartServers is not used.
 	RestartServers func([]events.OperationName)
 	// FinishPolicyCheck ends the waiting effects that the policy in the log does not allow. It is called
 	// before a node that starts as the leader replaces that policy.
@@ -186,8 +185,8 @@ func (s *Syncer) LoadAtStart(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer s.reportProblems()
-	if !s.cfg.Home.HoldsRules() {
-		return nil
+	if err := s.retireWrapped(ctx); err != nil || !s.cfg.Home.HoldsRules() {
+		return err
 	}
 	if err := errors.Join(s.revokeTokens(ctx), s.removeLostPasskeys(ctx)); err != nil {
 		return err

@@ -85,7 +85,7 @@ func CompareVersions(files []*operation.Contract, retired []home.Retired, regist
 	return found
 }
 
-// needsFile is false for the operations that `guard` and `wrap` have written, which an owner need not keep.
+// needsFile is false for guard's operations, and for wrapped ones, which the next start retires.
 func needsFile(c *operation.Contract) bool {
 	return c.Name != wire.GuardOperation && c.Name != wire.GuardAllowedOperation && c.Wrapped == nil
 }

@@ -159,7 +159,7 @@ const KeyringTimeout = 5 * time.Second
 // NeedsPayloadKey reports whether an operation cannot do its work without the payload key.
 func NeedsPayloadKey(s *aggregate.State) bool {
 	for _, o := range s.Operations() {
-		if c := o.Contract; !o.Retired && (c.Payload == operation.PayloadProtected || c.ReturnResponse || c.Wrapped != nil) {
+		if c := o.Contract; !o.Retired && (c.Payload == operation.PayloadProtected || c.ReturnResponse) {
 			return true
 		}
 	}

@@ -1,3 +1,3 @@
 // Package agent implements the commands that put a ledger between an agent and its tools: guard,
-// mcp, wrap, unwrap and stop.
+// mcp, unwrap and stop.
 package agent

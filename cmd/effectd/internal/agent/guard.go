@@ -100,7 +100,7 @@ func (c *GuardCmd) relay(e *cli.Env, server upstream.Server, origin string) erro
 	defer signal.Stop(brokenPipe)
 	e.SetGCPercent(50) // a guard is idle most of the time, and a user has many
 
-	data, dataErr := (&stateDirFlag{c.Data}).dir(e, nil)
+	data, dataErr := e.StateDir(c.Data)
 	directory, err := filepath.Abs(e.ResolvePath("."))
 	if err := errors.Join(dataErr, err); err != nil {
 		return errors.Join(err, server.Close())

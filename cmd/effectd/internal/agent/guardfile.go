@@ -195,7 +195,7 @@ func remember[T any](results map[string]T, key string, compute func() T) T {
 func (c *GuardCmd) chooseEntryOptions(e *cli.Env, file *clientconfig.File, o entries.Options, r *guardReport) (_ entries.Options, err error) {
 	connections, answers := map[string]error{}, map[string]bool{}
 	o.Connect = func(server remote.Options) error {
-		dir, err := (&stateDirFlag{cmp.Or(server.Data, r.Data)}).dir(e, nil)
+		dir, err := e.StateDir(cmp.Or(server.Data, r.Data))
 		if err != nil {
 			return err
 		}
@@ -241,6 +241,22 @@ func (c *GuardCmd) chooseEntryOptions(e *cli.Env, file *clientconfig.File, o ent
 	return o, err
 }
 
+// findOwnProgram returns this program's absolute path, because desktop clients have a short PATH. It
+// prefers the name on PATH, which a package manager keeps across upgrades.
+func findOwnProgram() (string, error) {
+	program, err := os.Executable()
+	if err != nil {
+		return "", err
+	}
+	onPath, pathErr := exec.LookPath("effectd")
+	own, ownErr := os.Stat(program)
+	other, otherErr := os.Stat(onPath)
+	if cmp.Or(pathErr, ownErr, otherErr) == nil && os.SameFile(own, other) {
+		program = onPath
+	}
+	return program, nil
+}
+
 // chooseLedger selects the data directory, and how the entries name it. Many clients do not pass the
 // variables that select a directory on to their servers.
 func (c *GuardCmd) chooseLedger(e *cli.Env, file *clientconfig.File, o *entries.Options, r *guardReport) (err error) {
@@ -250,7 +266,7 @@ func (c *GuardCmd) chooseLedger(e *cli.Env, file *clientconfig.File, o *entries.
 			return err
 		}
 	}
-	if r.Data, err = (&stateDirFlag{cmp.Or(named, c.Data)}).dir(e, nil); err != nil {
+	if r.Data, err = e.StateDir(cmp.Or(named, c.Data)); err != nil {
 		return err
 	}
 	word, isShared := r.Data, file.IsShared(e.Getenv)

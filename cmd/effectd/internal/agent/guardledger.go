@@ -1,10 +1,14 @@
 package agent
 
 import (
+	"errors"
+
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/local"
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
 )
 
 func guardNode(e *cli.Env, dir string) local.Node {
@@ -19,5 +23,31 @@ func setUpGuardLedger(e *cli.Env, dir string) (invitation string, err error) {
 	if err != nil {
 		return "", err
 	}
-	return (&agentLedger{e: e, dir: dir, home: h}).inviteApprover()
+	return inviteApprover(e, h, dir)
+}
+
+// inviteApprover returns an invitation for the approver, unless some approver has a passkey.
+func inviteApprover(e *cli.Env, h *home.Home, dir string) (link string, err error) {
+	users, err := h.Users()
+	node, nodeErr := connect.Node(h)
+	if err := errors.Join(err, nodeErr); err != nil {
+		return "", err
+	}
+	name := ""
+	for _, u := range users {
+		switch {
+		case u.Tenant != home.DefaultTenant || u.Role != events.RoleApprover:
+		case len(node.Passkeys[events.ActorOf(u.Tenant, u.Principal)]) > 0:
+			return "", nil
+		case name == "" || u.Principal == "approver":
+			name = string(u.Principal)
+		}
+	}
+	if name == "" {
+		name = "approver"
+		if err := e.Users.Add(e, dir, name, events.RoleApprover); err != nil {
+			return "", err
+		}
+	}
+	return e.Users.Invite(e, dir, name)
 }

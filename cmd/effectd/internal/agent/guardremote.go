@@ -30,7 +30,7 @@ func (c *GuardCmd) relayRemote(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	dir, err := (&stateDirFlag{c.Data}).dir(e, nil)
+	dir, err := e.StateDir(c.Data)
 	if err != nil {
 		return err
 	}

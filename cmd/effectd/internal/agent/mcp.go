@@ -19,8 +19,6 @@ type MCPCmd struct {
 	Task    string            `required:"" short:"t" placeholder:"ID" help:"Task to charge the agent's effects to."`
 	RunID   string            `name:"run-id" placeholder:"ID" help:"Run that the effects belong to. If several agents share a task, give each agent its own run. The default is mcp-USER-TASK, which shares its steps with the default runs of the user's other tasks."`
 	Profile mcpserver.Profile `enum:"strict,ordinary" default:"strict" placeholder:"strict|ordinary" help:"Which operations to expose. \"strict\" exposes an operation only if it is read_only, or has all of these: a finite cost, outcome rules, an idempotency key that the service enforces, and a reconcile query. \"ordinary\" exposes every operation (default: ${default})."`
-	Server  string            `placeholder:"NAME" help:"Expose only the tools of this wrapped MCP server, with their own names, arguments and results. This implies --profile ordinary, and adds -NAME to the default run."`
-	Entry   string            `placeholder:"ID" help:"With --start: refuse to start unless effectd wrap has recorded this entry in the data directory."`
 	Start   bool              `help:"Start the data directory's node in the background whenever the agent needs it and none is running. With --api-token-file, connect to that node's HTTP API."`
 	httpFlags
 	Verbose bool `short:"v" help:"Enable debug logging."`
@@ -54,12 +52,10 @@ func (c *MCPCmd) Run(e *cli.Env) error {
 		level = slog.LevelDebug
 	}
 	run, prefix := events.RunID(c.RunID), ""
-	if run == "" && c.Server != "" {
-		run = mcpserver.WrappedRunOf(who.Principal, events.TaskID(c.Task), c.Server)
-	} else if run == "" {
+	if run == "" {
 		run, prefix = mcpserver.RunOf(who.Principal, events.TaskID(c.Task)), mcpserver.RunPrefixOf(who.Principal)
 	}
-	server, err := mcpserver.New(mcpserver.Config{Client: ledger, Task: events.TaskID(c.Task), Run: run, RunPrefix: prefix, Profile: c.Profile, Wrapped: c.Server,
+	server, err := mcpserver.New(mcpserver.Config{Client: ledger, Task: events.TaskID(c.Task), Run: run, RunPrefix: prefix, Profile: c.Profile,
 		Version: site.Version, Logger: slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: level}))})
 	if err != nil {
 		return clierr.Usage(err.Error(), "effectd mcp --help")

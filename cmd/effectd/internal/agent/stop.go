@@ -25,7 +25,7 @@ func (c *StopCmd) Run(e *cli.Env) error {
 		if _, localErr := home.Open(e.ResolvePath(cli.DefaultDataDir), ""); localErr == nil {
 			return clierr.Hint(err, "to stop the node of the ledger in this folder, run: effectd stop --data %s", cli.DefaultDataDir)
 		}
-		return clierr.Hint(err, "neither guard nor wrap has created a ledger there; to stop another ledger's node, pass --data DIR")
+		return clierr.Hint(err, "guard has not created a ledger there; to stop another ledger's node, pass --data DIR")
 	}
 	if err != nil {
 		return err
@@ -38,13 +38,10 @@ func (c *StopCmd) Run(e *cli.Env) error {
 		Data    string `json:"data"`
 		Stopped bool   `json:"stopped"`
 	}{dir, wasRunning}, func(p *cli.Page) {
-		switch {
-		case !wasRunning:
-			p.Line("No node is running in " + dir + ".")
-		case len(findWrappedFiles(h)) > 0:
-			p.Line("Stopped the node of " + dir + ". The next call of a wrapped tool starts it again.")
-		default:
+		if wasRunning {
 			p.Line("Stopped the node of " + dir + ".")
+		} else {
+			p.Line("No node is running in " + dir + ".")
 		}
 	})
 	return nil

@@ -1,7 +1,7 @@
 package agent
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -10,72 +10,116 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/wrap"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 )
 
-// UnwrapCmd restores the entries that WrapCmd has replaced.
+// UnwrapCmd restores the entries that `effectd wrap` of an earlier version has replaced.
 type UnwrapCmd struct {
-	stateDirFlag
+	Data string `group:"where" env:"EFFECTD_DATA" placeholder:"DIR" help:"Data directory (default: the one that the wrapped entries use, or effectd in $$XDG_STATE_HOME or ~/.local/state)."`
 	File string `arg:"" type:"path" help:"The MCP client's configuration."`
 }
 
-// Run implements the command. It needs no node, and does not change the log.
+// An unwrapReport is the command's JSON output.
+type unwrapReport struct {
+	File string `json:"file"`
+	Data string `json:"data,omitzero"` // empty if no entry of the file is known to have been wrapped
+	wrap.Unwrapped
+	wrap.Leftovers
+	StillWrapped []string `json:"still_wrapped,omitempty"` // other files
+}
+
+// Run implements the command. It needs no node, and does not change the log. For a file that it has
+// already restored, it only repeats its report.
 func (c *UnwrapCmd) Run(e *cli.Env) error {
 	file, err := clientconfig.Read(c.File)
 	if err != nil {
 		return clierr.Hint(err, "if the file is lost or damaged, copy its original from secrets/wrap-USER.original in the data directory")
 	}
-	if wrap.DataDir(file) == "" {
-		return errors.New(file.Path + " has no wrapped server, so nothing was changed")
-	}
-	dir, err := c.dir(e, file)
+	dir, err := e.StateDir(cmp.Or(c.Data, wrap.DataDir(file)))
 	if err != nil {
 		return err
 	}
-	h, err := home.Open(dir, "")
-	if err != nil {
-		return err
+	r := &unwrapReport{File: file.Path}
+	if h, err := home.Open(dir, ""); err == nil {
+		if err := r.unwrap(e, h, file); err != nil {
+			return err
+		}
+	} else if wrap.DataDir(file) != "" {
+		return clierr.Hint(err, findOriginalsAdvice)
 	}
-	unlock, err := lockWrapRecords(e, dir)
-	if err != nil {
-		return err
+	if len(r.Restored) > 0 || len(r.Foreign) == 0 {
+		e.Show(r, r.print)
 	}
-	defer unlock()
-	u, err := wrap.Unwrap(h, file)
-	if err != nil {
-		return err
-	}
-	if len(u.Restored) > 0 {
-		e.Show(struct {
-			File string `json:"file"`
-			wrap.Unwrapped
-		}{file.Path, u}, func(p *cli.Page) { printUnwrapped(p, h, file.Path, u) })
-	}
-	if len(u.Foreign) > 0 {
-		return clierr.Hint(fmt.Errorf("the ledger in %s does not have the original of %s", dir, cli.Sanitize(strings.Join(u.Foreign, ", "))),
-			"pass --data with the directory of the ledger that wrapped it; if that ledger was deleted, write the server's settings again")
+	if len(r.Foreign) > 0 {
+		return clierr.Hint(fmt.Errorf("the ledger in %s does not have the original of %s", dir, cli.Sanitize(strings.Join(r.Foreign, ", "))), findOriginalsAdvice)
 	}
 	return nil
 }
 
-func printUnwrapped(p *cli.Page, h *home.Home, path string, u wrap.Unwrapped) {
-	p.Line("Restored " + strings.Join(u.Restored, ", ") + " in " + path + ". Restart your MCP client.")
-	if len(u.Merged) > 0 {
-		p.Line("Kept your edits of " + strings.Join(u.Merged, ", ") + ".")
+const findOriginalsAdvice = "pass --data with the directory of the ledger that wrapped the entry; if that ledger was deleted, write the server's settings again"
+
+func (r *unwrapReport) unwrap(e *cli.Env, h *home.Home, file *clientconfig.File) error {
+	records, err := wrap.ReadRecords(h)
+	if err != nil {
+		return err
 	}
-	for _, w := range u.Warnings {
+	own := records.Of(file)
+	if r.Unwrapped, err = own.Unwrap(h, file); err != nil || own.IsEmpty() {
+		return err
+	}
+	r.Data, r.StillWrapped = h.Dir(), records.FilesInUse()
+	if r.Leftovers, err = own.ReadLeftovers(e.Ctx, h, events.InstantOf(e.Now())); err != nil {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("cannot list the unknown calls and the rules that stop applying: %v; find the cause with "+
+			"effectd doctor --data %s, and then run: effectd unwrap %s", err, hint.Quote(r.Data), formatFileAndData(r.File, r.Data)))
+	}
+	return nil
+}
+
+func (r *unwrapReport) print(p *cli.Page) {
+	if len(r.Restored) > 0 {
+		p.Line("Restored " + strings.Join(r.Restored, ", ") + " in " + r.File + ".")
+	} else {
+		p.Line(r.File + " has no wrapped server, so nothing was changed.")
+	}
+	if len(r.Merged) > 0 {
+		p.Line("Kept your edits of " + strings.Join(r.Merged, ", ") + ".")
+	}
+	for _, w := range r.Warnings {
 		p.Line("warning: " + w)
 	}
-	p.Line("The ledger keeps its log, its waiting calls and the servers' secrets. To stop its node, run: effectd stop --data " + hint.Quote(h.Dir()))
-	if others := findWrappedFiles(h); len(others) > 0 {
-		p.Line("The ledger is still used by " + strings.Join(others, ", ") + ".")
-	} else {
-		p.Line("If nothing else uses the ledger and you do not need its log, you can then delete " + h.Dir() + ".")
+	if r.Data == "" {
+		return
+	}
+	data := " --data " + hint.Quote(r.Data)
+	if len(r.Unknown) > 0 {
+		printList(p, "These calls are unknown, and may have been performed. Check each one before the agent repeats it:", describeCalls(r.Unknown))
+		p.Line("While a node runs, effectd get EFFECT" + data + " shows how to settle one.")
+	}
+	printList(p, "These calls have not been sent, and this version cancels them when its node starts. If an earlier version's node is running, "+
+		"it can still send them, so run effectd stop"+data+":", describeCalls(r.Waiting))
+	printList(p, "These calls were waiting, and will never be sent:", describeCalls(r.Canceled))
+	printList(p, "These rules stop applying to the servers' tools, even under guard:", r.Rules)
+	printList(p, "These files are still wrapped:", r.StillWrapped)
+	p.Line("")
+	p.Line("The ledger keeps its log, and copies of the servers' secrets. Results are no longer scrubbed of those secrets.")
+	p.Line("Writes need no approval, and are not logged, unless you guard the file: " + formatGuardCommand(r.File, r.Data))
+	p.Line("Then restart your MCP client, and start a new chat. In an earlier chat, a repeated step would be performed again.")
+}
+
+func printList(p *cli.Page, heading string, items []string) {
+	if len(items) > 0 {
+		p.Line("")
+		p.Line(heading)
+	}
+	for _, item := range items {
+		p.Line("  " + item)
 	}
 }
 
-// findWrappedFiles returns the files that are known to use the ledger, for use in messages.
-func findWrappedFiles(h *home.Home) []string {
-	records, _ := wrap.ReadRecords(h) // empty on error
-	return records.FilesInUse()
+func describeCalls(calls []wrap.Call) (lines []string) {
+	for _, c := range calls {
+		lines = append(lines, fmt.Sprintf("%s  %s (operation %s), step %s", c.EffectID, c.Tool, c.Operation, c.Step))
+	}
+	return lines
 }

@@ -54,7 +54,7 @@ func (f *DataDirFlag) preferProjectLedger(e *Env) {
 // stateLedgerCommands are the commands that an agent's owner needs from any folder.
 var stateLedgerCommands = []string{"pending", "approve", "deny", "list", "console", "get", "history", "doctor"}
 
-// preferStateLedger selects the ledger of `guard` and `wrap`, if no other is named or present.
+// preferStateLedger selects the ledger of `guard`, if no other is named or present.
 func (f *DataDirFlag) preferStateLedger(e *Env) {
 	if !slices.Contains(stateLedgerCommands, e.Command.Path()) || e.HasDataFlag() || e.isRemote() || e.logSource().IsCopy() {
 		return
@@ -83,7 +83,7 @@ func (e *Env) shareStateLedger(dir string) {
 }
 
 // StateDir returns the absolute path of dir or, if dir is empty, of the default data directory of
-// `guard` and `wrap`.
+// `guard`.
 func (e *Env) StateDir(dir string) (string, error) {
 	if dir == "" {
 		dir = workstation.Env(e.Getenv).DefaultDir()
@@ -97,7 +97,7 @@ func (e *Env) StateDir(dir string) (string, error) {
 	return "", clierr.Usage("there is no default data directory, because HOME is not set", clierr.SpecifyDirectory)
 }
 
-// findStateLedger returns the default data directory of `effectd wrap`, or "" if it has no ledger.
+// findStateLedger returns the default data directory of `effectd guard`, or "" if it has no ledger.
 func (e *Env) findStateLedger() string {
 	dir, err := e.StateDir("")
 	if err == nil {

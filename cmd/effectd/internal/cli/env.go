@@ -59,8 +59,6 @@ type Env struct {
 type UserAdmin interface {
 	// Add adds a user. A running node loads only that user, and no other edit of its files.
 	Add(e *Env, dir, name string, role events.Role) error
-	// IssueToken returns a new bearer token for the user.
-	IssueToken(e *Env, dir, name string) (string, error)
 	// Invite returns a link with which the user registers a passkey.
 	Invite(e *Env, dir, name string) (string, error)
 }

@@ -9,9 +9,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
 func mustParse(t *testing.T, path, text string) *File {
@@ -35,12 +32,12 @@ func TestReplaceChangesOnlyTheEntry(t *testing.T) {
 	} {
 		f := mustParse(t, "/p/mcp.json", save(before))
 		a, b := f.Entries[0], f.Entries[1]
-		got := string(f.Replace(map[*Entry]string{a: a.WithCommand([]string{"e", "m", `"`}), b: b.WithCommand([]string{"e"})}))
+		got := string(f.Replace(map[*Entry]string{a: wrapEntry(a, []string{"e", "m", `"`}), b: wrapEntry(b, []string{"e"})}))
 		if got != save(after) {
 			t.Errorf("%s: new text = %q, want %q", name, got, save(after))
 		}
 		g := mustParse(t, f.Path, got)
-		if back := string(g.Replace(map[*Entry]string{g.Entries[0]: a.Text(), g.Entries[1]: b.Text()})); back != save(before) {
+		if back := string(g.Replace(map[*Entry]string{g.Entries[0]: string(a.text), g.Entries[1]: string(b.text)})); back != save(before) {
 			t.Errorf("%s: restored text = %q, want %q", name, back, save(before))
 		}
 	}
@@ -77,70 +74,36 @@ func TestWriteKeepsLinkAndModeAndOtherChanges(t *testing.T) {
 	}
 }
 
-// newProject returns a project's directory, which has a program in bin/, and an environment.
-func newProject(t *testing.T) (dir string, getenv func(string) string) {
-	dir = filepath.Join(t.TempDir(), "shop")
-	os.MkdirAll(dir+"/bin", 0o700)
-	os.WriteFile(dir+"/bin/server", nil, 0o700)
-	os.WriteFile(dir+"/.env", []byte("\ufeff# note\r\nexport A=\"x y\" # why\r\nB = b c\r\nC='#'\r\nD=\r\nE=e\r\n"), 0o600)
-	os.WriteFile(dir+"/long.env", []byte("A=\"hunter2\nmore\"\n"), 0o600)
-	env := map[string]string{"HOME": filepath.Dir(dir), "PATH": "/nowhere:" + dir + "/bin", "X": "${Y}"}
-	return dir, func(name string) string { return env[name] }
-}
+func getTestEnv(name string) string { return map[string]string{"HOME": "/home", "X": "${Y}"}[name] }
 
-func TestLaunchFollowsEachClient(t *testing.T) {
-	dir, getenv := newProject(t)
-	homeDir, server := filepath.Dir(dir), dir+"/bin/server"
-	for _, c := range []struct {
-		path, text string
-		want       Launch
-	}{
-		{dir + "/.mcp.json", `{"mcpServers": {"s": {"command": "server", "args": ["${X}", "${Z:-z}", "$X", "~", "${CLAUDE_PROJECT_DIR:-.}"], "env": {"K": "${Z:-}"}}}}`,
-			Launch{Command: []string{server, "${Y}", "z", "$X", "~", dir}, Dir: dir, Env: map[string]string{"K": ""}}},
-		{dir + "/.vscode/mcp.json", `{"inputs": [], "servers": {"s": {"type": "stdio", "command": "./server", "cwd": "${workspaceFolder}${/}bin", "args": ["~/x", "${workspaceFolderBasename}"],
-			"envFile": ".env", "env": {"N": 80, "D": "${env:X}", "E": null}}}}`,
-			Launch{Command: []string{server, homeDir + "/x", "shop"}, Dir: dir + "/bin", Env: map[string]string{"A": "x y", "B": "b c", "C": "#", "D": "${Y}", "N": "80"}}},
-		{dir + "/.cursor/mcp.json", `{"mcpServers": {"s": {"command": "${workspaceFolder}/bin/server", "args": ["${userHome}"]}}}`,
-			Launch{Command: []string{server, homeDir}, Dir: dir}},
-		{dir + "/claude_desktop_config.json", `{"mcpServers": {"s": {"command": "server", "args": ["${X}"]}}}`, Launch{Command: []string{server, "${X}"}, Dir: homeDir}},
-		{homeDir + "/.claude.json", `{"projects": {"` + dir + `": {"mcpServers": {"s": {"command": "bin/server"}}}}}`, Launch{Command: []string{server}, Dir: dir}},
-		{dir + "/.vscode/settings.json", `{"mcp": {"servers": {"s": {"url": "http://h/${env:Z:-mcp}", "headers": {"K": "k ${env:X}"}}}}}`,
-			Launch{URL: "http://h/mcp", Headers: map[string]string{"K": "k ${Y}"}}},
+func TestExpandFollowsEachClient(t *testing.T) {
+	const common, code = `{"mcpServers": {"s": {}}}`, `{"servers": {"s": {}}}`
+	for _, c := range []struct{ path, file, text, want string }{
+		{"/home/shop/.mcp.json", common, "${X} ${Z:-z} ${Z:-} $X ~ ${CLAUDE_PROJECT_DIR:-.}", "${Y} z  $X ~ /home/shop"},
+		{"/home/shop/.vscode/mcp.json", code, "${workspaceFolder}${/}bin ${workspaceFolderBasename} ${env:X}", "/home/shop/bin shop ${Y}"},
+		{"/home/shop/.cursor/mcp.json", common, "${workspaceFolder} ${userHome}", "/home/shop /home"},
+		{"/home/shop/claude_desktop_config.json", common, "${X}", "${X}"},
+		{"/home/.claude.json", `{"projects": {"/home/shop": ` + common + `}}`, "${CLAUDE_PROJECT_DIR}", "/home/shop"},
+		{"/home/shop/.vscode/settings.json", `{"mcp": ` + code + `}`, "${env:Z:-mcp} ${env:X}", "mcp ${Y}"},
 	} {
-		got, err := mustParse(t, c.path, c.text).Entries[0].Launch(getenv)
-		if diff := cmp.Diff(&c.want, got, cmpopts.EquateEmpty(), cmpopts.IgnoreFields(Launch{}, "Substituted")); err != nil || diff != "" {
-			t.Errorf("%s: error %v; launch (-want +got):\n%s", c.path, err, diff)
+		if got, err := mustParse(t, c.path, c.file).Entries[0].Expand(c.text, getTestEnv); err != nil || got != c.want {
+			t.Errorf("%s: %q = %q (%v), want %q", c.path, c.text, got, err, c.want)
 		}
 	}
 }
 
-func TestLaunchDoesNotGuess(t *testing.T) {
-	dir, getenv := newProject(t)
-	for entry, want := range map[string]string{
-		`{"command": "server", "env": {"K": "${input:key}"}}`:  "${input:key}",
-		`{"command": "server", "args": ["${env:UNSET}"]}`:      "UNSET, which is not set",
-		`{"command": "server", "args": ["${config:hunter2}"]}`: "cannot resolve",
-		`{"command": "server", "args": ["${file}"]}`:           "cannot resolve",
-		`{"command": "server", "args": "hunter2"}`:             `"args" does not have`,
-		`{"command": "server", "env": {"K": ["hunter2"]}}`:     "K in its",
-		`{"command": "server", "envFile": "long.env"}`:         "line 1 of",
-		`{"command": "server", "cwd": "gone"}`:                 "working directory",
-		`{"command": "server", "sandboxEnabled": true}`:        "sandbox",
-		`{"command": "server", "disabled": true}`:              "disabled",
-		`{"command": "server --key hunter2"}`:                  "move them",
-		`{"command": "gone"}`:                                  "not found",
-		`{"type": "sse", "url": "http://h"}`:                   "sse transport",
-		`{"url": "http://h", "oauth": {}}`:                     "credentials",
-		`{"command": "server"}, "s": {"command": "server"}`:    "two servers",
-		`"hunter2"`: "either",
+// Invariant F2.
+func TestExpandDoesNotGuess(t *testing.T) {
+	e := mustParse(t, "/home/shop/.vscode/mcp.json", `{"servers": {"s": {}}}`).Entries[0]
+	for text, want := range map[string]string{
+		"${input:key}": "${input:key}", "${env:UNSET}": "UNSET, which is not set", "${config:hunter2}": "cannot resolve", "${file}": "cannot resolve",
 	} {
-		_, err := mustParse(t, dir+"/.vscode/mcp.json", `{"servers": {"s": `+entry+`}}`).Entries[0].Launch(getenv)
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: error = %v, want one with %q and without the value", entry, err, want)
+		if _, err := e.Expand(text, getTestEnv); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: error = %v, want one with %q and without the value", text, err, want)
 		}
 	}
-	global := mustParse(t, getenv("HOME")+"/.cursor/mcp.json", `{"mcpServers": {"s": {"command": "server", "args": ["${workspaceFolder}"]}}}`)
-	if _, err := global.Entries[0].Launch(getenv); err == nil || !strings.Contains(err.Error(), "every project") {
+	global := mustParse(t, "/home/.cursor/mcp.json", `{"mcpServers": {"s": {}}}`).Entries[0]
+	if _, err := global.Expand("${workspaceFolder}", getTestEnv); err == nil || !strings.Contains(err.Error(), "every project") {
 		t.Errorf("the project's folder in a global file: error = %v, want a refusal", err)
 	}
 }

@@ -5,7 +5,7 @@
 //
 //	F1  [File.Replace] changes only the bytes of the given entries. Putting their old texts back
 //	    gives the original file.
-//	F2  [Entry.Launch] never guesses. If it cannot tell what the client would start, it returns an
+//	F2  [Entry.Expand] never guesses. If it cannot tell which value the client would use, it returns an
 //	    error, which contains no value from the file.
 package clientconfig
 
@@ -19,6 +19,8 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 	"github.com/tailscale/hujson"
 
 	"github.com/effectd/effectd/events/base/atomicfile"
@@ -40,12 +42,11 @@ type Entry struct {
 	Project string
 	Dialect Dialect
 
-	file        *File
-	section     string // "mcpServers", "servers" or "mcp"
-	text        []byte
-	start       int            // offset of text in the file
-	object      *hujson.Object // nil if the entry is not an object
-	isDuplicate bool
+	file    *File
+	section string // "mcpServers", "servers" or "mcp"
+	text    []byte
+	start   int            // offset of text in the file
+	object  *hujson.Object // nil if the entry is not an object
 }
 
 const byteOrderMark = "\ufeff"
@@ -178,11 +179,6 @@ func (f *File) addEntry(m hujson.ObjectMember, section, project string) {
 	if section == "mcp" {
 		e.Dialect = Opencode
 	}
-	for _, other := range f.Entries {
-		if other.Name == e.Name && other.Project == e.Project {
-			other.isDuplicate, e.isDuplicate = true, true
-		}
-	}
 	f.Entries = append(f.Entries, e)
 }
 
@@ -194,9 +190,6 @@ func membersOf(v hujson.Value) []hujson.ObjectMember {
 }
 
 func nameOf(m hujson.ObjectMember) string { return m.Name.Value.(hujson.Literal).String() }
-
-// Text returns the entry's value as the file has it.
-func (e *Entry) Text() string { return string(e.text) }
 
 // Replace returns the file's text, with new values for the given entries (invariant F1).
 func (f *File) Replace(texts map[*Entry]string) []byte {
@@ -247,29 +240,21 @@ func (f *File) Write(text []byte) error {
 // launchMembers are the members of an entry that describe how to reach the original server.
 var launchMembers = []string{"command", "args", "cwd", "env", "envFile", "dev", "url", "headers"}
 
-// WithCommand returns the text of an entry that runs the given command instead. It keeps the
-// client's own settings, such as a timeout, and follows the entry's layout. It drops comments, which
-// may contain credentials.
-func (e *Entry) WithCommand(command []string) string {
-	quoted := make([]string, len(command))
-	for i, word := range command {
-		quoted[i] = string(hujson.String(word))
+// Command returns the entry's command line as it is written, or nil if it has none.
+func (e *Entry) Command() []string {
+	var program string
+	var args []string
+	if e.decode("command", &program) != nil || program == "" || e.decode("args", &args) != nil {
+		return nil
 	}
-	var members []string
-	if e.member("type") != nil {
-		members = append(members, `"type": "stdio"`)
+	return append([]string{program}, args...)
+}
+
+func (e *Entry) decode(name string, into any) error {
+	if text := e.member(name); text != nil && json.Unmarshal(text, into, jsontext.AllowDuplicateNames(true)) != nil {
+		return fmt.Errorf("its %q does not have the documented type", name)
 	}
-	members = append(members, `"command": `+quoted[0], `"args": [`+strings.Join(quoted[1:], ", ")+"]")
-	for _, m := range e.object.Members {
-		if name := nameOf(m); name != "type" && !slices.Contains(launchMembers, name) {
-			members = append(members, string(hujson.String(name))+": "+string(compact(m.Value)))
-		}
-	}
-	inner, outer := lastLineBreak(e.object.Members[0].Name.BeforeExtra), lastLineBreak(e.object.AfterExtra)
-	if inner == "" {
-		return "{" + strings.Join(members, ", ") + "}"
-	}
-	return "{" + inner + strings.Join(members, ","+inner) + outer + "}"
+	return nil
 }
 
 // lastLineBreak returns the last line break in extra, with the indentation that follows it.

@@ -1,12 +1,37 @@
 package clientconfig
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/tailscale/hujson"
 )
+
+// wrapEntry returns the entry as `effectd wrap` wrote it, with the given command. It keeps the
+// client's own settings, such as a timeout, and follows the entry's layout. It drops comments, which
+// may contain credentials.
+func wrapEntry(e *Entry, command []string) string {
+	quoted := make([]string, len(command))
+	for i, word := range command {
+		quoted[i] = string(hujson.String(word))
+	}
+	var members []string
+	if e.member("type") != nil {
+		members = append(members, `"type": "stdio"`)
+	}
+	members = append(members, `"command": `+quoted[0], `"args": [`+strings.Join(quoted[1:], ", ")+"]")
+	for _, m := range e.object.Members {
+		if name := nameOf(m); name != "type" && !slices.Contains(launchMembers, name) {
+			members = append(members, string(hujson.String(name))+": "+string(compact(m.Value)))
+		}
+	}
+	inner, outer := lastLineBreak(e.object.Members[0].Name.BeforeExtra), lastLineBreak(e.object.AfterExtra)
+	if inner == "" {
+		return "{" + strings.Join(members, ", ") + "}"
+	}
+	return "{" + inner + strings.Join(members, ","+inner) + outer + "}"
+}
 
 // Wrapping an entry changes only that entry, and unwrapping it finds no edits and gives back the
 // original file (invariant F1).
@@ -24,34 +49,13 @@ func FuzzWrapAndUnwrap(f *testing.F) {
 			if e.Command() == nil && e.member("url") == nil {
 				continue
 			}
-			wrapped := mustParse(t, original.Path, string(original.Replace(map[*Entry]string{e: e.WithCommand(command)})))
+			wrapped := mustParse(t, original.Path, string(original.Replace(map[*Entry]string{e: wrapEntry(e, command)})))
 			if len(wrapped.Entries) != len(original.Entries) || !slices.Equal(wrapped.Entries[i].Command(), command) {
 				t.Fatalf("wrapped file = %q, want the same entries, and the command %q in entry %d", wrapped.Text, command, i)
 			}
-			restored, edits := wrapped.Entries[i].MergeInto(e.Text())
+			restored, edits := wrapped.Entries[i].MergeInto(string(e.text))
 			if got := wrapped.Replace(map[*Entry]string{wrapped.Entries[i]: restored}); string(got) != text || len(edits.Merged)+len(edits.Unmerged) > 0 {
 				t.Errorf("unwrapped file = %q with the edits %+v, want %q without edits", got, edits, text)
-			}
-		}
-	})
-}
-
-// A value that is written in quotes is read back exactly, or the file is refused.
-func FuzzEnvFile(f *testing.F) {
-	for _, value := range []string{"", " a b ", "a#b", "a #b", `a\nb`, "é=$X", "`a`"} {
-		f.Add(value)
-	}
-	path := filepath.Join(f.TempDir(), ".env")
-	f.Fuzz(func(t *testing.T, value string) {
-		for _, quote := range []string{`"`, `'`} {
-			if strings.ContainsAny(value, quote+"\n") {
-				continue
-			}
-			if err := os.WriteFile(path, []byte("export NAME = "+quote+value+quote+" # note\r\n"), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			if env, err := readEnvFile(path); err == nil && (len(env) != 1 || env["NAME"] != value) {
-				t.Errorf("%s%s%[1]s is read as %[3]q", quote, value, env)
 			}
 		}
 	})

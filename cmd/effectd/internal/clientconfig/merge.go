@@ -8,13 +8,13 @@ import (
 	"github.com/tailscale/hujson"
 )
 
-// Edits names the parts of an entry that were changed after [Entry.WithCommand] wrote it.
+// Edits names the parts of an entry that were changed after `effectd wrap` wrote it.
 type Edits struct {
 	Merged   []string // the client's own settings, and "env"
 	Unmerged []string // other members, and "comments"
 }
 
-// MergeInto returns the text from which [Entry.WithCommand] made e, with the edits that e has
+// MergeInto returns the text from which `effectd wrap` made e, with the edits that e has
 // received since. It ignores the command line and the layout. Without edits, it returns `original`.
 func (e *Entry) MergeInto(original string) (text string, edits Edits) {
 	root, _ := hujson.Parse([]byte(original)) // an invalid text is not an object

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestRejectedServerIsNotLaunched(t *testing.T) {
+func TestRejectedServerIsNotAccepted(t *testing.T) {
 	const rejected = `{"disabledMcpjsonServers": ["a"]}`
 	for _, tc := range []struct{ file, settings, text, want string }{
 		{"p/.mcp.json", "p/.claude/settings.local.json", rejected, "disabledMcpjsonServers"},
@@ -35,7 +35,7 @@ func TestRejectedServerIsNotLaunched(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := ""
-		if _, err := f.Entries[0].Launch(func(name string) string { return map[string]string{"HOME": home}[name] }); err != nil {
+		if err := f.Entries[0].CheckAccepted(func(name string) string { return map[string]string{"HOME": home}[name] }); err != nil {
 			got = err.Error()
 		}
 		if (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {

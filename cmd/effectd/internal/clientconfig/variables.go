@@ -16,13 +16,12 @@ type expander struct {
 	workspace string // empty if the entry applies to every project
 	isLiteral bool   // Claude Desktop has no variables
 	isVSCode  bool
-	used      map[string]string // the environment variables that have been substituted
-	err       error             // the first error
+	err       error // the first error
 }
 
 func (e *Entry) newExpander(getenv func(string) string) *expander {
 	dir, name := filepath.Dir(e.file.Path), filepath.Base(e.file.Path)
-	x := &expander{getenv: getenv, used: map[string]string{}, isLiteral: name == "claude_desktop_config.json", isVSCode: e.section == "servers"}
+	x := &expander{getenv: getenv, isLiteral: name == "claude_desktop_config.json", isVSCode: e.section == "servers"}
 	switch folder := filepath.Base(dir); {
 	case e.Project != "":
 		x.workspace = e.Project
@@ -34,6 +33,13 @@ func (e *Entry) newExpander(getenv func(string) string) *expander {
 		x.workspace = dir
 	}
 	return x
+}
+
+func resolve(dir, path string) string {
+	if filepath.IsAbs(path) {
+		return filepath.Clean(path)
+	}
+	return filepath.Join(dir, path)
 }
 
 var (
@@ -90,8 +96,7 @@ func (x *expander) lookUp(name string) (string, error) {
 	if value == "" && m[3] == "" {
 		return "", fmt.Errorf("it uses the environment variable %s, which is not set for this command", m[2])
 	}
-	x.used[m[2]] = cmp.Or(value, strings.TrimPrefix(m[3], ":-"))
-	return x.used[m[2]], nil
+	return cmp.Or(value, strings.TrimPrefix(m[3], ":-")), nil
 }
 
 var (

@@ -115,7 +115,7 @@ const FixLegacy = "the registered version continues to work; fix the error in a 
 // returns the errors for which they would be rejected.
 func LegacyErrors(contracts []*operation.Contract) (messages []string) {
 	for _, c := range contracts {
-		if _, err := operation.Propose(c.File, []byte(c.Text)); err != nil {
+		if _, err := operation.Propose(c.File, []byte(c.Text)); err != nil && c.Wrapped == nil { // a wrapped version does not go on working
 			messages = append(messages, strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
 	}

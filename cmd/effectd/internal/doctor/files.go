@@ -233,6 +233,8 @@ func checkDisk(h *home.Home, cfg home.Config) Diagnosis {
 // checkOperations compiles the operation files, and lists the files that are ignored.
 func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operation.Contract, []Diagnosis) {
 	contracts, err := datadir.Contracts(ctx, h)
+	files := len(contracts)
+	contracts = slices.DeleteFunc(contracts, func(c *operation.Contract) bool { return c.Wrapped != nil })
 	d := newOKDiagnosis("operations", words.Count(len(contracts), "contract compiles", "contracts compile"))
 	switch {
 	case errors.Is(err, objectstore.ErrUnavailable):
@@ -241,6 +243,9 @@ func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operat
 		d = newFaultDiagnosis("operations", strings.ReplaceAll(err.Error(), "\n", "; "), "restore the archive before you change an operation file")
 	case err != nil:
 		d = newFaultDiagnosis("operations", strings.ReplaceAll(err.Error(), "\n", "; "), "fix the operation file")
+	case files > len(contracts):
+		d = newOKDiagnosis("operations", words.Count(files, "contract compiles", "contracts compile")+", including "+
+			words.Count(files-len(contracts), "wrapped tool", "wrapped tools")+" that this version never calls")
 	case len(contracts) == 0:
 		d = newWarningDiagnosis("operations", "no operation files in "+h.OperationsDir(), "add an operation file; effects cannot be submitted without one")
 	}

@@ -1,9 +1,7 @@
 package e2e
 
 import (
-	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -195,37 +193,27 @@ func TestFormat4BackupRestoresWithItsKeyring(t *testing.T) {
 	do("verify")
 }
 
-// An entry that version 0.4.0 wrapped still finds its steps, and can be unwrapped.
-func TestFormat4WrappedServerWorks(t *testing.T) {
+// An entry that version 0.4.0 wrapped can be unwrapped, and the upgrade retires its operation.
+func TestFormat4WrappedServerIsUnwrapped(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(unpackFixture(t, "format4.tgz"), "wrap")
 	ledger, file := filepath.Join(dir, "ledger"), filepath.Join(dir, "project", ".mcp.json")
-	var config struct {
-		Servers map[string]struct {
-			Args []string `json:"args"`
-		} `json:"mcpServers"`
+	do := func(args ...string) cmdResult {
+		t.Helper()
+		return effectd(t, append(args, "--data", ledger)...).want(t, 0)
 	}
-	readJSON(t, file, &config)
-	var written wire.Effect
-	readJSON(t, filepath.Join(dir, "effect.json"), &written)
+	do("unwrap", file).wantStdout(t, "Restored notes", "the task agent-project", "start a new chat").wantNoStdout(t, "warning")
+	if got, want := readFile(t, file), readFile(t, filepath.Join(dir, "original.json")); strings.TrimSpace(got) != strings.TrimSpace(want) {
+		t.Errorf("the unwrapped file = %s, want %s", got, want)
+	}
 
 	node := serve(t, ledger, "--console", "127.0.0.1:0")
-	// The entry contains absolute paths in the directory where the fixture was created.
-	originalDir := regexp.MustCompile(`/.*/fixture/wrap`)
-	var flags []string
-	for _, arg := range config.Servers["notes"].Args[1:] {
-		flags = append(flags, originalDir.ReplaceAllLiteralString(arg, dir))
+	wantAllRetired(t, ledger, 1)
+	var written wire.Effect
+	readJSON(t, filepath.Join(dir, "effect.json"), &written)
+	if x := decodeJSON[wire.Effect](t, do("get", "--json", string(written.EffectID))); x.Advice != wire.AdviceDone {
+		t.Errorf("the advice for the performed call = %s, want done", x.Advice)
 	}
-	agent := connectAgent(t, ledger, flags...)
-	r := agent.callWrapped(t, "write_note", `{"step":"first","text":"hello"}`)
-	if r.effect.EffectID != written.EffectID || r.effect.Advice != wire.AdviceDone {
-		t.Errorf("the repeated call is effect %s with the advice %s, want %s and done", r.effect.EffectID, r.effect.Advice, written.EffectID)
-	}
-	agent.Close()
 	stopNode(t, node)
-
-	effectd(t, "unwrap", file, "--data", ledger).want(t, 0)
-	if got, err := os.ReadFile(file); err != nil || strings.TrimSpace(string(got)) != strings.TrimSpace(readFile(t, filepath.Join(dir, "original.json"))) {
-		t.Errorf("the unwrapped file = %s (%v), want the original", got, err)
-	}
+	do("verify")
 }

@@ -52,7 +52,7 @@ func TestEnvironmentConfiguresOnlyServe(t *testing.T) {
 	}
 }
 
-// The nodes of demo, chaos, bench and wrap must not use the server or the backup of a real ledger.
+// The nodes of demo, chaos, bench and guard must not use the server or the backup of a real ledger.
 func TestChildNodesIgnoreTheVariablesOfServe(t *testing.T) {
 	parser, err := root.NewParser(root.RestrictToCommand("serve"))
 	if err != nil {

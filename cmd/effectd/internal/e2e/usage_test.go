@@ -125,7 +125,7 @@ func TestMissingLedgerSuggestsCheckingPath(t *testing.T) {
 	}
 	for _, leaf := range parser.Model.Leaves(true) {
 		name := strings.TrimPrefix(leaf.FullPath(), "effectd ")
-		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "data" }) || slices.Contains([]string{"init", "dev", "once", "join", "nats-config", "demo", "witness", "operation check", "operation render", "operation probe", "operation import", "guard", "wrap", "unwrap"}, name) {
+		if !slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "data" }) || slices.Contains([]string{"init", "dev", "once", "join", "nats-config", "demo", "witness", "operation check", "operation render", "operation probe", "operation import", "guard", "unwrap"}, name) {
 			continue // these commands either do not need a ledger or fail earlier on a missing file
 		}
 		args := append(strings.Fields(name+" "+arguments[name]), "--data", dir, "--json")
@@ -217,13 +217,13 @@ func TestRestrictToCommand(t *testing.T) {
 	}
 }
 
-func TestMissingLedgerHintNamesTheLedgerOfWrap(t *testing.T) {
+func TestMissingLedgerHintNamesTheLedgerOfGuard(t *testing.T) {
 	t.Parallel()
 	state := t.TempDir()
 	here := invocation{dir: t.TempDir(), env: map[string]string{"XDG_STATE_HOME": state}}
 	here.run(t, "pending").want(t, 1).wantStderr(t, "effectd init")
 	here.run(t, "init", "--data", filepath.Join(state, "effectd")).want(t, 0)
-	here.run(t, "report").want(t, 1).wantStderr(t, "the ledger of effectd guard or effectd wrap, pass --data "+filepath.Join(state, "effectd"))
+	here.run(t, "report").want(t, 1).wantStderr(t, "the ledger of effectd guard, pass --data "+filepath.Join(state, "effectd"))
 }
 
 func TestStopNamesTheLedgerInThisFolder(t *testing.T) {

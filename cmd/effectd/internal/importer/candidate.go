@@ -34,7 +34,6 @@ type Candidate struct {
 	// ErrorsFail is true if the user has declared that an error of the MCP tool means `failed`.
 	// [MarkErrorsFail] sets it.
 	ErrorsFail bool
-	Version    int // the version of the generated operation; 0 means 1
 
 	id    string // the tool's name, or the endpoint's operationId; may be empty
 	draft func(c *Candidate, s *schemaConverter) (*draft, error)
@@ -52,9 +51,8 @@ type draft struct {
 	adapter     orderedObject
 	idempotency orderedObject // the `idempotency` section; may be nil
 	secrets     []string
-	succeeded   string        // the condition under which a response counts as a success
-	failed      string        // the condition under which it counts as a failure; may be empty
-	wrapped     orderedObject // the `wrapped` section; may be nil
+	succeeded   string // the condition under which a response counts as a success
+	failed      string // the condition under which it counts as a failure; may be empty
 	origin      string
 	notes       []string
 }

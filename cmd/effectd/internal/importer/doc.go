@@ -9,8 +9,7 @@
 //	    the importer returns an error that explains why.
 //	I2  A generated file never declares a cost, reconciliation, or that the service enforces
 //	    idempotency keys. Only the owner can mark an operation as read_only, or its errors as
-//	    failures. Only the result of a wrapped tool counts as completion, because the agent judges
-//	    that result as it did before.
+//	    failures.
 //	I3  Imported text is always treated as data. It appears only in quoted YAML scalars, CEL
 //	    string literals and percent-encoded URLs, and never in a comment. Operation names contain
 //	    only a-z, 0-9, "-" and "_". An imported definition cannot choose the name of a secret,

@@ -64,7 +64,7 @@ concurrency: 16
 func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	var w yamlWriter
 	w.WriteString(headerComment)
-	w.writeMembers(0, orderedObject{{"name", c.Name}, {"version", float64(max(c.Version, 1))}})
+	w.writeMembers(0, orderedObject{{"name", c.Name}, {"version", 1.0}})
 	if d.description != "" {
 		w.writeMember(0, "description", d.description)
 	}
@@ -72,10 +72,7 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 		w.WriteString(loosenedSchemaComment)
 	}
 	w.writeMembers(0, orderedObject{{"input", d.input}, {"resource", d.resource}})
-	// Any change to the text of a wrapped tool's file would give the tool a new version.
-	if d.wrapped == nil {
-		w.WriteString(payloadComment)
-	}
+	w.WriteString(payloadComment)
 	w.writeMember(0, "exposes", toAnySlice(d.selectExposedFields()))
 	switch {
 	case c.ReadOnly:
@@ -83,22 +80,15 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	case c.LooksReadOnly:
 		w.WriteString(readOnlyHintComment)
 	}
-	if d.wrapped != nil {
-		w.WriteString("wrapped:\n")
-		w.writeMembers(1, d.wrapped)
-		// A person needs time to approve, and the tool had no timeout before it was wrapped.
-		w.WriteString("expires: 1h\ntimeout: 5m\nadapter:\n")
-	} else {
-		w.WriteString("expires: 1h\n")
-		switch {
-		case c.ReadOnly, !slices.Contains(d.adapter, member{"kind", "http"}):
-		case slices.Contains(d.adapter, member{"method", "PUT"}), slices.Contains(d.adapter, member{"method", "PATCH"}):
-			w.WriteString(overwriteComment)
-		default:
-			w.WriteString("keep_trying: true\n")
-		}
-		w.WriteString("timeout: 30s\n" + concurrencySetting + "adapter:\n")
+	w.WriteString("expires: 1h\n")
+	switch {
+	case c.ReadOnly, !slices.Contains(d.adapter, member{"kind", "http"}):
+	case slices.Contains(d.adapter, member{"method", "PUT"}), slices.Contains(d.adapter, member{"method", "PATCH"}):
+		w.WriteString(overwriteComment)
+	default:
+		w.WriteString("keep_trying: true\n")
 	}
+	w.WriteString("timeout: 30s\n" + concurrencySetting + "adapter:\n")
 	w.writeMembers(1, d.adapter)
 	if d.idempotency != nil {
 		w.WriteString(keyFormatComment + "idempotency:\n")
@@ -110,15 +100,11 @@ func (c *Candidate) format(d *draft, isLoosened bool) []byte {
 	w.writeMember(0, "return_response", true)
 	w.WriteString("outcomes:\n")
 	rule := orderedObject{{"when", d.succeeded}, {"outcome", "succeeded"}}
-	switch {
-	case c.ReadOnly:
+	if c.ReadOnly {
 		w.WriteString("  - " + formatFlow(rule) + "\n")
 		return w.Bytes()
-	case d.wrapped != nil:
-		w.WriteString("  - " + formatFlow(append(rule, member{"means", "completed"})) + "\n")
-	default:
-		w.WriteString(acceptedOutcomeComment + "  - " + formatFlow(append(rule, member{"means", "accepted"})) + "\n")
 	}
+	w.WriteString(acceptedOutcomeComment + "  - " + formatFlow(append(rule, member{"means", "accepted"})) + "\n")
 	if d.failed != "" {
 		w.WriteString("  - " + formatFlow(orderedObject{{"when", d.failed}, {"outcome", "failed"}}) + "\n")
 	} else {

@@ -25,18 +25,9 @@ type Server struct {
 	Env     []string // NAME=value pairs
 	Home    string   // the value of HOME, unless Env or Secrets has one
 	URL     string
-	// Headers maps each header that is sent to URL to a template for its value. If it is nil, the
-	// only header is the bearer token.
-	Headers map[string]string
-	// SecretEnv maps environment variables to the secrets that they receive, if their names differ.
-	SecretEnv map[string]string
-	// Secrets lists the environment variables that are passed to Command as secrets. If URL is set
-	// without Headers, Secrets has at most one element, which is used as the bearer token.
+	// Secrets lists the environment variables that are passed to Command as secrets. If URL is set,
+	// Secrets has at most one element, which is used as the bearer token.
 	Secrets []string
-
-	// Wrapped, if set, is the name under which `effectd mcp --server` presents the server's tools.
-	// Instructions are then passed on to agents.
-	Wrapped, Instructions string
 }
 
 // buildAdapterSettings returns the operation file's adapter settings for the server.
@@ -44,9 +35,7 @@ func (s Server) buildAdapterSettings() orderedObject {
 	out := orderedObject{{"kind", operation.KindMCP}}
 	if s.URL != "" {
 		out = append(out, member{"url", s.URL})
-		if len(s.Headers) > 0 {
-			out = append(out, member{"headers", toObject(s.Headers)})
-		} else if len(s.Secrets) > 0 {
+		if len(s.Secrets) > 0 {
 			out = append(out, member{"headers", orderedObject{{"Authorization", "Bearer ${secret." + s.Secrets[0] + "}"}}})
 		}
 		return out
@@ -69,37 +58,26 @@ func (s Server) buildAdapterSettings() orderedObject {
 	if len(s.Secrets) > 0 {
 		out = append(out, member{"secrets_in", "env"})
 	}
-	if len(s.SecretEnv) > 0 {
-		out = append(out, member{"secret_env", toObject(s.SecretEnv)})
-	}
-	return out
-}
-
-func toObject(values map[string]string) object {
-	out := object{}
-	for name, value := range values {
-		out[name] = value
-	}
 	return out
 }
 
 // Inspect starts or connects to an MCP server in exactly the same way as a node, and returns its
-// tools and instructions. It does not call any tool.
-func Inspect(ctx context.Context, s Server, secrets operation.Held, timeout time.Duration) (mcpcall.Listing, error) {
+// tools. It does not call any of them.
+func Inspect(ctx context.Context, s Server, secrets operation.Held, timeout time.Duration) ([]mcpcall.Tool, error) {
 	var w yamlWriter
 	w.writeMembers(0, orderedObject{{"name", "import"}, {"version", 1.0}, {"input", object{}}, {"resource", "import"}, {"secrets", toAnySlice(s.Secrets)},
 		{"adapter", append(s.buildAdapterSettings(), member{"tool", "any"})}})
 	contract, err := operation.Propose("", w.Bytes())
 	if faults, ok := errors.AsType[operation.Faults](err); ok {
-		return mcpcall.Listing{}, fmt.Errorf("the MCP server's settings are not valid in an operation file: %s: %s", faults[0].Key, faults[0].Message)
+		return nil, fmt.Errorf("the MCP server's settings are not valid in an operation file: %s: %s", faults[0].Key, faults[0].Message)
 	}
 	payload, payloadErr := operation.ParsePayload(events.Raw("{}"))
 	if err := cmp.Or(err, payloadErr); err != nil {
-		return mcpcall.Listing{}, err
+		return nil, err
 	}
 	adapter := dispatcher.NewMCP(dispatcher.NewHTTP(time.Now))
 	defer adapter.Close()
-	return adapter.Inspect(ctx, contract, operation.Input{Payload: payload, Secret: secrets.Value}, time.Now().Add(timeout))
+	return adapter.Tools(ctx, contract, operation.Input{Payload: payload, Secret: secrets.Value}, time.Now().Add(timeout))
 }
 
 // FromTools returns one candidate for each of a server's tools. Each candidate's name starts with
@@ -122,7 +100,6 @@ func FromTools(s Server, tools []mcpcall.Tool, prefix string) ([]*Candidate, err
 }
 
 func (s Server) newDraft(c *Candidate, tool mcpcall.Tool, schemas *schemaConverter) (*draft, error) {
-	schemas.isLenient = s.Wrapped != ""
 	input := schemas.convert(c.root, 0)
 	if types := input["type"]; types != nil && !slices.Contains(extractStrings(types), "object") {
 		return nil, errors.New("the tool's inputSchema does not describe an object")
@@ -145,9 +122,6 @@ func (s Server) newDraft(c *Candidate, tool mcpcall.Tool, schemas *schemaConvert
 		succeeded: "response.status == 0"}
 	if c.ErrorsFail && !c.ReadOnly {
 		d.failed = "response.status == 1"
-	}
-	if s.Wrapped != "" {
-		s.addWrappedSection(d, tool)
 	}
 	return d, nil
 }

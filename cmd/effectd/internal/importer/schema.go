@@ -44,9 +44,6 @@ type schemaConverter struct {
 	// enclosing holds the outermost schema that is being converted at each depth. The others at that
 	// depth are its parts.
 	enclosing map[int]object
-	// isLenient leaves string formats to the service, and does not require a property that has a
-	// default, because MCP servers commonly accept such calls in spite of their own schemas.
-	isLenient bool
 }
 
 // spendBudget deducts n bytes from the budget, and reports whether the budget was sufficient.
@@ -173,7 +170,7 @@ func (s *schemaConverter) convertTypeKeyword(in, out object, keyword string, val
 			out[keyword] = s.convert(value, depth+1)
 		}
 	case "format":
-		if slices.Contains(supportedFormats, text) && !s.isLenient {
+		if slices.Contains(supportedFormats, text) {
 			out[keyword] = text
 		}
 	case "pattern":
@@ -229,13 +226,9 @@ func (s *schemaConverter) convertRequired(in, out object, depth int) {
 	if !s.isWithinBudget(items, 0) {
 		return
 	}
-	properties, _ := in["properties"].(object)
 	parts := append(s.listParts(s.enclosing[depth]), in)
 	names := slices.DeleteFunc(extractStrings(items), func(name string) bool {
-		property, _ := properties[name].(object)
-		_, hasDefault := property["default"]
-		isDefaulted := s.isLenient && hasDefault
-		return isDefaulted || s.hasReadOnlyProperty(parts, name)
+		return s.hasReadOnlyProperty(parts, name)
 	})
 	if slices.Sort(names); len(names) > 0 {
 		out["required"] = toAnySlice(slices.Compact(names))

@@ -25,9 +25,8 @@ type toolArgs struct {
 	Replaces     events.EffectID `json:"replaces"`
 	Precondition events.Raw      `json:"precondition"`
 
-	version  int64     // operation version; 0 selects the latest
-	onSubmit func()    // if set, it is called after the ledger has replied to a submission
-	place    stepPlace // zero for the server's own run
+	version int64     // operation version; 0 selects the latest
+	place   stepPlace // zero for the server's own run
 }
 
 // parse decodes and validates the arguments of a tool call.
@@ -46,9 +45,6 @@ func (a *toolArgs) parse(arguments []byte) (argErr *wire.Error) {
 // handleToolCall handles a tool call by submitting the effect. It replies with the effect's current
 // state within [AnswerWithin], even if the effect has not finished.
 func (s *Server) handleToolCall(ctx context.Context, r *sdk.CallToolRequest, o catalogEntry) (*sdk.CallToolResult, error) {
-	if s.cfg.Wrapped != "" {
-		return s.handleWrappedCall(ctx, r, o)
-	}
 	ctx, done := s.beginCall(ctx, r, "submitting "+string(o.Name))
 	defer done()
 	known := true
@@ -164,9 +160,6 @@ func (s *Server) send(ctx context.Context, o events.OperationName, a *toolArgs) 
 		request.Precondition = a.Precondition
 	}
 	answer, err := s.cfg.Client.Do(ctx, request)
-	if a.onSubmit != nil && err == nil {
-		a.onSubmit()
-	}
 	if r, ok := answer.(client.Refused); ok && r.Code == wire.BindingMismatch {
 		if first, err := s.cfg.Client.Step(ctx, run, string(a.Step)); err == nil {
 			r.Effect = first.Snapshot()

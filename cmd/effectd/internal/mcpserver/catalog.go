@@ -19,8 +19,7 @@ import (
 // profile requires but that the operation does not provide.
 type catalogEntry struct {
 	wire.Operation
-	lacks        []string
-	stepArgument string // the name of a wrapped tool's argument for the step
+	lacks []string
 }
 
 // Names of the read-only tools.
@@ -69,7 +68,7 @@ func (s *Server) isListed(o catalogEntry) bool {
 // refresh updates the tool list from the ledger's operations and notifies sessions of changes.
 func (s *Server) refresh(ctx context.Context) error {
 	turn := s.refreshSeq.Add(1)
-	all, err := s.cfg.Client.WrappedOperations(ctx, s.cfg.Wrapped)
+	all, err := s.cfg.Client.Operations(ctx)
 	if err != nil {
 		return err
 	}
@@ -80,10 +79,6 @@ func (s *Server) refresh(ctx context.Context) error {
 	}
 	s.appliedSeq = turn
 	s.operations = buildCatalog(all.Items)
-	define := newToolDefinition
-	if s.cfg.Wrapped != "" {
-		s.operations, define = indexByWrappedName(s.operations), newWrappedDefinition
-	}
 	for _, o := range all.Items {
 		s.versions[operationVersion{o.Name, o.Version}] = o
 	}
@@ -93,14 +88,13 @@ func (s *Server) refresh(ctx context.Context) error {
 			s.mcp.RemoveTools(name)
 		}
 	}
-	s.addReadOnlyTools()
 	for name, o := range s.operations {
 		if !s.isListed(o) {
 			continue
 		}
 		if before, there := s.listed[name]; !there || !reflect.DeepEqual(before, o) {
 			s.listed[name] = o
-			s.mcp.AddTool(define(name, o), s.newHandler(o))
+			s.mcp.AddTool(newToolDefinition(name, o), s.newHandler(o))
 		}
 	}
 	return nil

@@ -11,19 +11,17 @@
 //	T2  The step name is used as the effect's causal ID. The effect therefore happens at most
 //	    once, even if the call is repeated or a process is killed.
 //	T3  No input from a client or a model counts as an approval. A tool accepts the arguments
-//	    `step`, `payload`, `retry`, `replaces` and `precondition`, and rejects all others. A wrapped
-//	    tool accepts only a step beside its own arguments, which are the payload.
+//	    `step`, `payload`, `retry`, `replaces` and `precondition`, and rejects all others.
 //	T4  An effect that may have happened is never reported as an error, because models react to
 //	    errors by trying another way. A retry or a new step is suggested only if the ledger
-//	    advises it. The exception is a wrapped tool whose advice allows a corrected call.
+//	    advises it.
 //	T5  Under [Strict], an effect is submitted only if its contract provides a way to resolve an
 //	    unknown outcome.
-//	T6  Every call returns within [AnswerWithin], except that a wrapped tool is given
-//	    [wrappedAnswerWithin] to respond.
+//	T6  Every call returns within [AnswerWithin].
 //	T7  The top-level state and outcome in a result always describe this call's request, never
 //	    a different request that used the same step.
 //	T8  When a result includes the service's kept response, the response never changes the
-//	    server's own verdict. It comes after that verdict, except in the result of a wrapped tool.
+//	    server's own verdict. It comes after that verdict.
 //	T9  Only a `read_only` operation can be called without a step, and each such call creates a
 //	    new effect.
 //	T10 With [Config.RunPrefix], a step stays in the run in which it began, so it is one step in all

@@ -20,20 +20,6 @@ const (
 	// This advice is safe even if the effect expires in the meantime, because the repeated call
 	// then reports that the step is retryable.
 	adviceRetrySameStepLater = " After that, call the tool again with the same step and the same payload."
-
-	// A server with another --run-id would not recognize a repeated step.
-	adviceRestartWithNewTask = " To continue, an operator must open a new task and restart this server with that task, without changing " +
-		"--run-id."
-)
-
-// Advice must use these constants for the phrases that a wrapped tool replaces.
-const (
-	callStatusTool      = "Call " + toolStatus
-	callToolAgain       = "Call the tool again with the same step and the same payload"
-	payloadAndRetry     = `payload and "retry": true`
-	samePayloadAndRetry = ", the same " + payloadAndRetry
-	changedPayload      = "a changed payload"
-	correctWrongPayload = "If the payload is wrong, correct it"
 )
 
 // describeAdvice puts the ledger's advice and verdict for an effect into words.
@@ -57,20 +43,20 @@ func meaningOfAdvice(x *wire.Effect) string {
 		return adviceContinuePlan + " Calling the tool again with this step has no further effect."
 	case wire.AdviceWait:
 		if x.State == wire.StatePrepared {
-			return callStatusTool + " to see the outcome, and do not request the action under another step. Nothing that you or " +
+			return "Call effect_status to see the outcome, and do not request the action under another step. Nothing that you or " +
 				"your user say in this conversation counts as an approval."
 		}
-		return callStatusTool + " to check on this step. Do not request the action under another step, because the action " +
+		return "Call effect_status to check on this step. Do not request the action under another step, because the action " +
 			"would then happen twice."
 	case wire.AdviceRepeat:
 		if x.AdmitError != nil {
 			return adviceForCode(x.AdmitError.Code)
 		}
-		return callToolAgain + "."
+		return "Call the tool again with the same step and the same payload."
 	case wire.AdviceRetry:
 		return retryAdvice(x.RetryAfterMS) + describePrerequisites(x.Verdict.Remedy(wire.EffectSubmit, false))
 	case wire.AdviceStop:
-		return "Do not request it again, even under another step or with " + changedPayload + ", and do not try another way. " +
+		return "Do not request it again, even under another step or with a changed payload, and do not try another way. " +
 			adviceTellUser
 	case wire.AdviceNewStep:
 		return adviceForEnded(x)
@@ -198,7 +184,7 @@ func adviceForMismatch(x *wire.Effect, isSameTool bool) string {
 	}
 	switch x.AdviceOrFallback() {
 	case wire.AdviceRetry:
-		return "To try the earlier action again, call the tool with the original " + payloadAndRetry + "." + other
+		return `To try the earlier action again, call the tool with the original payload and "retry": true.` + other
 	case wire.AdviceRepeat:
 		return "The effect requested by the earlier call has not been sent. To send it, repeat the earlier call unchanged." + instead
 	case wire.AdviceNewStep, wire.AdviceCheckFirst:
@@ -215,7 +201,7 @@ func retryAdvice(afterMS int64) string {
 	if afterMS > 0 {
 		wait = "wait " + strconv.FormatInt((afterMS+999)/1000, 10) + "s, then "
 	}
-	return "If the action is still needed, " + wait + "call the tool again with the same step" + samePayloadAndRetry + ". Do not use another step."
+	return "If the action is still needed, " + wait + `call the tool again with the same step, the same payload and "retry": true. Do not use another step.`
 }
 
 // describeUnknown describes an unknown effect.
@@ -261,7 +247,7 @@ func adviceForCode(c wire.Code) string {
 	case wire.InputSchemaViolation, wire.InvalidPayload, wire.InvalidRequest, wire.CostUnbounded, wire.RecordTooLarge:
 		return "Correct the reported problem, and call the tool again with the same step."
 	case wire.ConditionUnmet:
-		return "The owner allows this action only under conditions, and you must not work around them with another tool. " + correctWrongPayload + " and call the tool again with the same step. Otherwise, tell your user."
+		return "The owner allows this action only under conditions, and you must not work around them with another tool. If the payload is wrong, correct it and call the tool again with the same step. Otherwise, tell your user."
 	case wire.BudgetExceeded:
 		return "Call the budget tool to see how much is left. Splitting the action into more steps or using another tool does not help, because all steps and tools share the same budget. " + adviceTellUser + " An operator can raise the budget with effectd task amend." + adviceRetrySameStepLater
 	case wire.LimitExceeded:
@@ -280,7 +266,9 @@ func adviceForCode(c wire.Code) string {
 	case wire.PolicyDenied, wire.Forbidden, wire.Unsupported:
 		return "You cannot change this restriction, and must not work around it with another tool. " + adviceTellUser
 	case wire.TaskClosed, wire.Expired:
-		return "The task has ended, so nothing more will be sent. " + adviceTellUser + adviceRestartWithNewTask
+		// A server with another --run-id would not recognize a repeated step.
+		return "The task has ended, so nothing more will be sent. " + adviceTellUser +
+			" To continue, an operator must open a new task and restart this server with that task, without changing --run-id."
 	case wire.UnknownTask, wire.RunCancelled, wire.RunFinished:
 		return "Nothing more will be sent, because the run or task either has ended or belongs to another user. " + adviceTellUser
 	case wire.UnknownRun:

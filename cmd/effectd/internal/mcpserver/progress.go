@@ -17,16 +17,11 @@ const progressInterval = time.Second
 // client's trace context. It also starts sending progress notifications if the client requested
 // them. The caller must call the returned function before replying.
 func (s *Server) beginCall(ctx context.Context, r *sdk.CallToolRequest, message string) (context.Context, func()) {
-	return s.beginCallWithin(ctx, r, AnswerWithin, message)
-}
-
-// beginCallWithin is like [Server.beginCall] with another time limit.
-func (s *Server) beginCallWithin(ctx context.Context, r *sdk.CallToolRequest, limit time.Duration, message string) (context.Context, func()) {
 	if parent, ok := r.Params.Meta["traceparent"].(string); ok {
 		state, _ := r.Params.Meta["tracestate"].(string)
 		ctx = tracecontext.WithState(ctx, parent, state)
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit-progressInterval/4)
+	ctx, cancel := context.WithTimeout(ctx, AnswerWithin-progressInterval/4)
 	token := r.Params.GetProgressToken()
 	if token == nil {
 		return ctx, cancel

@@ -55,7 +55,7 @@ func (r Result) withReadOnlyAdvice() Result {
 	case r.State == wire.StateSettled, r.Code == wire.CommitUnknown, r.Code == wire.LedgerUnavailable:
 		r.Next = again
 	case r.State == wire.StatePrepared, r.State == wire.StateAdmitted, r.State == wire.StateDispatched:
-		r.Next = callStatusTool + " with this effect ID to get the response."
+		r.Next = "Call effect_status with this effect ID to get the response."
 	}
 	return r
 }

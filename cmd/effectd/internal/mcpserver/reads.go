@@ -25,25 +25,14 @@ type Budget struct {
 	Limits []wire.LimitStatus `json:"limits,omitempty"`
 }
 
-// ownToolNames holds the current names of the budget and effect_status tools.
-type ownToolNames struct{ budget, status string }
-
-// addReadOnlyTools registers the budget and effect_status tools, under names that no wrapped tool
-// has. Once the server is in use, the caller must hold s.mu.
+// addReadOnlyTools registers the budget and effect_status tools.
 func (s *Server) addReadOnlyTools() {
-	isTaken := func(name string) bool { _, ok := s.operations[name]; return ok }
-	names := ownToolNames{findFreeName(toolBudget, isTaken), findFreeName(toolStatus, isTaken)}
-	if names == s.own {
-		return
-	}
-	s.mcp.RemoveTools(s.own.budget, s.own.status)
-	s.own = names
 	closed := false
 	reads := &sdk.ToolAnnotations{ReadOnlyHint: true, IdempotentHint: true, OpenWorldHint: &closed}
-	s.mcp.AddTool(&sdk.Tool{Name: names.budget, Description: "Returns the remaining budget and any limits on the rate of spending. " +
+	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "Returns the remaining budget and any limits on the rate of spending. " +
 		"All tools on this server share the same budget.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "properties": {}, "additionalProperties": false}`), OutputSchema: jsontext.Value(budgetSchema)}, s.handleBudgetTool)
-	s.mcp.AddTool(&sdk.Tool{Name: names.status, Description: "Returns the current state of a step. Use this read-only tool to check on a step " +
+	s.mcp.AddTool(&sdk.Tool{Name: toolStatus, Description: "Returns the current state of a step. Use this read-only tool to check on a step " +
 		"that is being sent, is waiting for a person's approval or has an unknown outcome. " +
 		"If you pass no arguments, the tool lists the most recent steps of this run.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "additionalProperties": false, "properties": {
@@ -79,9 +68,6 @@ func (s *Server) handleStatusTool(ctx context.Context, r *sdk.CallToolRequest) (
 	result := s.buildResult(ctx, step, current, nil)
 	// looking up an effect that was refused is not a tool error
 	result.failed = current.Snapshot() == nil && result.Advice != wire.AdviceWait
-	if s.cfg.Wrapped != "" {
-		result.Next = s.rewordForWrappedTool(result.Next)
-	}
 	return result.toToolResult()
 }
 

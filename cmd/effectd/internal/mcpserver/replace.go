@@ -82,7 +82,7 @@ func describePrerequisites(r *wire.Remedy) string {
 }
 
 // hasRunOrTaskEnded reports whether x cannot continue in its run and task. Only the effect's reason shows
-// that if the ledger offers no replacement, as an older node never does.
+// that if the ledger offers no replacement.
 func hasRunOrTaskEnded(x *wire.Effect) bool {
 	if replace := x.Verdict.Remedy(wire.EffectSubmit, true); replace != nil {
 		return slices.Contains(replace.After, wire.AfterTask)

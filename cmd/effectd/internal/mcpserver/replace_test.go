@@ -129,11 +129,9 @@ func TestCorrectionIsNotDroppedAfterWeakerVersion(t *testing.T) {
 }
 
 func TestMismatchAdvisesCorrectingARequestInFlight(t *testing.T) {
-	for fate, want := range map[wire.Fate]bool{wire.FateUnderway: true, "": false} { // an older node would only refuse it
-		r := newMismatchResult("pay", &wire.Error{Effect: &wire.Effect{EffectID: "E", State: wire.StateDispatched, Advice: wire.AdviceWait, Fate: fate}})
-		if got := strings.Contains(r.Next, `"replaces": "E"`); got != want {
-			t.Errorf("fate %q: next = %q, want a correction to be advised: %t", fate, r.Next, want)
-		}
+	r := newMismatchResult("pay", &wire.Error{Effect: &wire.Effect{EffectID: "E", State: wire.StateDispatched, Advice: wire.AdviceWait, Fate: wire.FateUnderway}})
+	if !strings.Contains(r.Next, `"replaces": "E"`) {
+		t.Errorf("next = %q, want a correction to be advised", r.Next)
 	}
 }
 

@@ -67,7 +67,7 @@ type Result struct {
 
 	// Advice is the ledger's advice for the effect, which Next puts into words.
 	Advice wire.Advice `json:"advice,omitzero"`
-	// Fate is that of the effect's step. It is absent if the node is older than 0.7.0.
+	// Fate is that of the effect's step.
 	Fate wire.Fate `json:"fate,omitzero"`
 	// Charged is the cost that is charged now, whereas Cost is the cost at settlement.
 	Charged      events.Amounts  `json:"charged,omitempty"`
@@ -80,16 +80,9 @@ type Result struct {
 	// StructuredResponse is the `structuredContent` of an MCP tool's response.
 	StructuredResponse events.Raw `json:"structured_response,omitzero"`
 
-	isTooLarge   bool            // the response was dropped because of its size
-	responseNote string          // text that introduces `content`, or explains why there is none
-	content      []sdk.Content   // the service's stored response
-	toolResult   *upstreamResult // the same response, if it is an MCP tool's complete answer
-	reason       events.Reason   // why the effect ended, unless a rule classified it; may be empty
-	isOutOfScope bool            // the step cannot continue in its run and task
-
-	updatedAt events.Instant
-	// isStale is set if a wrapped write had ended before this call, and the agent was not waiting for it.
-	isStale bool
+	responseNote string        // text that introduces `content`, or explains why there is none
+	content      []sdk.Content // the service's stored response
+	reason       events.Reason // why the effect ended, unless a rule classified it; may be empty
 
 	summary string // human-readable description of the state
 	// failed marks the result as a tool error. It means that nothing has happened, and that nothing
@@ -139,7 +132,7 @@ func newToolResult(structured any, words string, failed bool) (*sdk.CallToolResu
 func describeEffect(x *wire.Effect) Result {
 	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: baseStepName(x), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
 		Resource: x.Resource, Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
-	r.Refusal, r.DuplicateOf, r.Replaceable, r.updatedAt = x.Refusal, x.DuplicateOf, x.Replaceable, x.UpdatedAt
+	r.Refusal, r.DuplicateOf, r.Replaceable = x.Refusal, x.DuplicateOf, x.Replaceable
 	r.Advice, r.Fate, r.Next, r.Charged = x.AdviceOrFallback(), x.Fate, describeAdvice(x), x.CurrentCost()
 	for _, c := range x.Contradicted {
 		r.Contradicted = append(r.Contradicted, Contradiction{Outcome: c.Outcome})
@@ -160,7 +153,6 @@ func describeEffect(x *wire.Effect) Result {
 		r.summary = describeInFlight(x)
 	}
 	r.summary += describeIdentity(x)
-	r.isOutOfScope = hasRunOrTaskEnded(x)
 	if x.Reason != events.ReasonClassified {
 		r.reason = x.Reason
 	}
@@ -229,12 +221,12 @@ func newQueuedResult(step events.CausalID) Result {
 func newMismatchResult(step events.CausalID, e *wire.Error) Result {
 	r := Result{Step: step, Code: e.Code, Field: e.Field, Message: e.Message}
 	r.summary = "This call was NOT done, and nothing was sent. An earlier call already used the step " + strconv.Quote(string(step)) + " with a different tool, arguments or task."
-	r.Next = callStatusTool + " for this step before you take any further action on it."
+	r.Next = "Call effect_status for this step before you take any further action on it."
 	mismatch := cmp.Or(e.Mismatch, &wire.Mismatch{})
 	switch {
 	case e.Field == "replaces":
 		r.summary = `This call was NOT done, and nothing was sent, because "replaces" is not an attempt of the step ` + strconv.Quote(string(step)) + "."
-		r.Next = callStatusTool + " to find the step of that effect. Do not request the action under another step."
+		r.Next = "Call effect_status to find the step of that effect. Do not request the action under another step."
 		return r
 	case mismatch.Superseded:
 		r.summary = "This call was NOT done, because a different request has superseded it in the step " + strconv.Quote(string(step)) + "."

@@ -28,12 +28,7 @@ func (s *Server) syncTools(next sdk.MethodHandler) sdk.MethodHandler {
 // listed tools, and a refresh can remove one at any moment, but a repeated step must still get its
 // result (invariant T4).
 func (s *Server) routeCall(ctx context.Context, r *sdk.CallToolRequest, next sdk.MethodHandler) (sdk.Result, error) {
-	defer callOrderOf(ctx).endTurn(r.ID)
-	limit := AnswerWithin
-	if s.cfg.Wrapped != "" {
-		limit = wrappedAnswerWithin
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit-progressInterval/4) // includes the time for a refresh
+	ctx, cancel := context.WithTimeout(ctx, AnswerWithin-progressInterval/4) // includes the time for a refresh
 	defer cancel()
 	handle, err := s.findHandler(ctx, r.Params.Name)
 	switch {
@@ -41,8 +36,6 @@ func (s *Server) routeCall(ctx context.Context, r *sdk.CallToolRequest, next sdk
 		return handle(ctx, r)
 	case err == nil:
 		return next(ctx, "tools/call", r)
-	case s.cfg.Wrapped != "":
-		return s.newWriteResult(newUnreachableResult(""))
 	}
 	var a toolArgs
 	if argErr := a.parse(r.Params.Arguments); argErr != nil {
@@ -74,9 +67,9 @@ func (s *Server) findCachedHandler(name string) (handle sdk.ToolHandler, isListe
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch name {
-	case s.own.budget:
+	case toolBudget:
 		return s.handleBudgetTool, true
-	case s.own.status:
+	case toolStatus:
 		return s.handleStatusTool, true
 	}
 	if o, known := s.operations[name]; known {

@@ -23,22 +23,18 @@ func TestCallOutlivesRemovalOfItsTool(t *testing.T) {
 	}
 }
 
-// Routing gives a wrapped tool its longer time limit (invariant T6).
-func TestRoutedCallHasItsServersTimeLimit(t *testing.T) {
+// Routing limits the time of a call (invariant T6).
+func TestRoutedCallHasTimeLimit(t *testing.T) {
 	url := startNATS(t)
 	startFakeLedger(t, url)
-	for wrapped, limit := range map[string]time.Duration{"": AnswerWithin, "notes": wrappedAnswerWithin} {
-		s := newTestServer(t, url)
-		s.cfg.Wrapped = wrapped
-		var deadline time.Time
-		next := func(ctx context.Context, _ string, _ sdk.Request) (sdk.Result, error) {
-			deadline, _ = ctx.Deadline()
-			return &sdk.CallToolResult{}, nil
-		}
-		began := time.Now()
-		_, err := s.routeCall(t.Context(), &sdk.CallToolRequest{Params: &sdk.CallToolParamsRaw{Name: "unknown"}}, next)
-		if err != nil || deadline.Sub(began) < limit/2 || time.Until(deadline) >= limit {
-			t.Errorf("server %q: the call has %v (error: %v), want a little less than %v", wrapped, deadline.Sub(began), err, limit)
-		}
+	var deadline time.Time
+	next := func(ctx context.Context, _ string, _ sdk.Request) (sdk.Result, error) {
+		deadline, _ = ctx.Deadline()
+		return &sdk.CallToolResult{}, nil
+	}
+	s, began := newTestServer(t, url), time.Now()
+	_, err := s.routeCall(t.Context(), &sdk.CallToolRequest{Params: &sdk.CallToolParamsRaw{Name: "unknown"}}, next)
+	if err != nil || deadline.Sub(began) < AnswerWithin/2 || time.Until(deadline) >= AnswerWithin {
+		t.Errorf("the call has %v (error: %v), want a little less than %v", deadline.Sub(began), err, AnswerWithin)
 	}
 }

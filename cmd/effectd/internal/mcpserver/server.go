@@ -28,9 +28,6 @@ type Config struct {
 	Profile Profile        // defaults to [Strict]
 	Version string         // program version reported to clients
 	Logger  *slog.Logger   // if nil, nothing is logged
-	// Wrapped, if set, names the wrapped MCP server whose tools are served, as that server presents
-	// them. It implies [Ordinary].
-	Wrapped string
 	// RunPrefix, if set, makes Run share its steps with the principal's other runs that are named by this
 	// prefix and a task's ID; see [RunPrefixOf].
 	RunPrefix string
@@ -60,11 +57,8 @@ type Server struct {
 	appliedSeq uint64
 	operations map[string]catalogEntry // the ledger's operations by tool name
 	listed     map[string]catalogEntry // the operations that are currently in the tool list
-	own        ownToolNames
 
 	versions map[operationVersion]wire.Operation // all registered versions of each operation
-
-	awaited sync.Map // the IDs of the wrapped writes for which the agent was told to wait
 }
 
 // New returns a server. It does not contact the ledger.
@@ -81,9 +75,6 @@ func New(c Config) (*Server, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	self := &sdk.Implementation{Name: "effectd", Title: "effectd", Version: c.Version}
-	if c.Wrapped != "" {
-		c.Profile, self.Name, self.Title = Ordinary, c.Wrapped, ""
-	}
 	// Unless debug logging is enabled, discard the SDK's log output, because the SDK logs a warning
 	// every time a client disconnects.
 	protocol := slog.New(slog.DiscardHandler)
@@ -98,7 +89,7 @@ func New(c Config) (*Server, error) {
 		SetCacheable: func(_ context.Context, _ sdk.Request, c *sdk.Cacheable) { c.CacheScope = "private" },
 	})
 	s.addReadOnlyTools()
-	s.mcp.AddReceivingMiddleware(s.runBeforeRequest, s.addWrappedInstructions, s.syncTools)
+	s.mcp.AddReceivingMiddleware(s.runBeforeRequest, s.syncTools)
 	return s, nil
 }
 
@@ -136,11 +127,7 @@ func (s *Server) Serve(ctx context.Context, t sdk.Transport) error {
 	defer cancel()
 	_ = s.refresh(begin) // load the tools first, so the client gets no needless change notification
 	following.Go(func() { s.Follow(ctx) })
-	session := ctx
-	if s.cfg.Wrapped != "" {
-		session = withCallOrder(ctx, t)
-	}
-	if err := s.mcp.Run(session, t); err != nil && ctx.Err() == nil {
+	if err := s.mcp.Run(ctx, t); err != nil && ctx.Err() == nil {
 		return fmt.Errorf("mcp session: %w", err)
 	}
 	return nil

@@ -49,8 +49,6 @@ type lineFilter struct {
 	out     io.Writer
 	pending []byte
 	batches bool // whether the client's protocol version supports batches
-
-	onToolCall func(jsonrpc.ID) // may be nil
 }
 
 func (*lineFilter) Close() error { return nil }
@@ -123,9 +121,6 @@ func (f *lineFilter) isDecodable(value []byte) bool {
 			return false
 		}
 		calls[request.ID] = true
-		if request.Method == "tools/call" && f.onToolCall != nil {
-			f.onToolCall(request.ID)
-		}
 		var params sdk.InitializeParams
 		if request.Method == "initialize" && json.Unmarshal(request.Params, &params) == nil {
 			f.batches = params.ProtocolVersion == "2025-03-26" || params.ProtocolVersion == "2024-11-05"

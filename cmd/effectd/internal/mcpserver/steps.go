@@ -37,9 +37,6 @@ func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
 		}
 		seen[baseStepName(x)] = true
 		r := describeEffect(x)
-		if s.cfg.Wrapped != "" {
-			r.dropReplacement()
-		}
 		list.Steps, lines = append(list.Steps, r), append(lines, fmt.Sprintf("- step %q: %s", r.Step, r.summary))
 	}
 	switch {

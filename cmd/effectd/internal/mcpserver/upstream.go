@@ -8,7 +8,6 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
-	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/effectd/effectd/events/wire"
 )
@@ -20,8 +19,6 @@ type upstreamResult struct {
 	Structured jsontext.Value            `json:"structuredContent,omitzero"`
 	IsError    bool                      `json:"isError"`
 	Meta       map[string]jsontext.Value `json:"_meta"`
-
-	protocolError *jsonrpc.Error // set instead of the other fields if the server rejected the call
 }
 
 // decodeUpstreamResult returns the answer in a kept response, or nil if the response is neither a
@@ -47,7 +44,7 @@ func decodeUpstreamResult(kept *wire.Response) *upstreamResult {
 	result := &upstreamResult{}
 	switch {
 	case envelope.ID != nil && envelope.Error.Kind() == '{':
-		if json.Unmarshal(envelope.Error, &result.protocolError, lenient) != nil {
+		if json.Unmarshal(envelope.Error, new(jsonrpc.Error), lenient) != nil {
 			return nil
 		}
 	case envelope.ID != nil && envelope.Result != nil, kept.Status > 1, json.Unmarshal(body, result, lenient) != nil:
@@ -81,28 +78,3 @@ func (u *upstreamResult) withholdScrubbedData() (isChanged bool) {
 	}
 	return isChanged
 }
-
-// toToolResult returns the result as the server gave it.
-func (u *upstreamResult) toToolResult() *sdk.CallToolResult {
-	out := &sdk.CallToolResult{Content: []sdk.Content{}, IsError: u.IsError, Meta: sdk.Meta{}}
-	for _, block := range u.Content {
-		out.Content = append(out.Content, rawContent{block: block})
-	}
-	if u.Structured != nil {
-		out.StructuredContent = u.Structured
-	}
-	for name, value := range u.Meta {
-		if name != sdk.MetaKeyServerInfo {
-			out.Meta[name] = value
-		}
-	}
-	return out
-}
-
-// A rawContent is a content block that is written exactly as it was received.
-type rawContent struct {
-	sdk.Content // always nil; it supplies the interface's unexported method for decoding
-	block       jsontext.Value
-}
-
-func (c rawContent) MarshalJSON() ([]byte, error) { return c.block, nil }

@@ -9,7 +9,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A wrapped server's answer is passed on only if it is complete JSON, and is left alone otherwise.
+// An MCP server's answer is passed on only if it is complete JSON, and is left alone otherwise.
 func FuzzUpstreamResult(f *testing.F) {
 	f.Add([]byte(`{"content":[{"type":"text","text":"a"}],"structuredContent":{"n":1e400},"isError":true,"_meta":{"k":null}}`))
 	f.Add([]byte(`{"content":[{"type":"image","data":"AA[secret:k]"},{"type":"resource","resource":{"blob":"[secret"}},null]}`))
@@ -27,9 +27,6 @@ func FuzzUpstreamResult(f *testing.F) {
 		}
 		if kept.Encoding != "" || !jsontext.Value(kept.Body).IsValid(jsontext.AllowInvalidUTF8(true)) {
 			t.Errorf("the answer %q became %+v, want plain JSON", body, kept)
-		}
-		if got := result.toToolResult(); len(got.Content) != len(result.Content) || got.IsError != result.IsError {
-			t.Errorf("the result for %q is %+v, want the server's blocks and verdict", body, got)
 		}
 	})
 }

@@ -174,12 +174,12 @@ func (c *operationImportCmd) loadCandidates(e *cli.Env) (all []*importer.Candida
 				"or pass --secrets DIR")
 		}
 	}
-	listing, err := importer.Inspect(e.Ctx, server, secrets, c.Timeout)
+	tools, err := importer.Inspect(e.Ctx, server, secrets, c.Timeout)
 	if err != nil {
 		return nil, clierr.Hint(errors.New(cli.Sanitize(err.Error())), "check the command or URL; note that the server receives only the "+
 			"credentials listed with --secret and the environment variables set in the command")
 	}
-	return importer.FromTools(server, listing.Tools, c.Prefix)
+	return importer.FromTools(server, tools, c.Prefix)
 }
 
 // writeNewFile creates a file that contains text, and never overwrites an existing file. If the

@@ -19,16 +19,6 @@ func (UserAdmin) Add(e *cli.Env, dir, name string, role events.Role) error {
 	return runQuietly(e, &userAddCmd{DataDirFlag: cli.DataDirFlag{Data: dir}, Name: name, Role: string(role), Tenant: string(home.DefaultTenant), isAlone: true}, nil)
 }
 
-// IssueToken runs `user token`.
-func (UserAdmin) IssueToken(e *cli.Env, dir, name string) (string, error) {
-	var issued struct {
-		Token string `json:"token"`
-	}
-	user := tokenOwnerArgs{DataDirFlag: cli.DataDirFlag{Data: dir}, Name: name, Tenant: string(home.DefaultTenant)}
-	err := runQuietly(e, &userTokenCmd{tokenOwnerArgs: user}, &issued)
-	return issued.Token, err
-}
-
 // Invite runs `user invite`.
 func (UserAdmin) Invite(e *cli.Env, dir, name string) (string, error) {
 	var invitation struct {

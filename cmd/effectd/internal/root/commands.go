@@ -75,8 +75,7 @@ type Commands struct {
 	Dev     node.DevCmd     `cmd:"" group:"tools" users:"owner" help:"Run a node for development, which creates this project's ledger and its operation files."`
 	Guard   agent.GuardCmd  `cmd:"" group:"tools" users:"owner" help:"Stand between an agent and its MCP servers, so that writes are logged and each step runs at most once."`
 	MCP     agent.MCPCmd    `cmd:"" name:"mcp" group:"tools" help:"Run a Model Context Protocol server that exposes a task's operations to an agent."`
-	Wrap    agent.WrapCmd   `cmd:"" group:"tools" users:"owner" help:"Move an agent's MCP servers and their credentials into the node. To leave them in place, use guard."`
-	Unwrap  agent.UnwrapCmd `cmd:"" group:"tools" users:"owner" help:"Restore the MCP servers that wrap has replaced in a client's configuration."`
+	Unwrap  agent.UnwrapCmd `cmd:"" group:"tools" users:"owner" help:"Restore the MCP servers in a client's configuration that an earlier version has wrapped."`
 	Console node.ConsoleCmd `cmd:"" group:"tools" users:"any user" help:"Open the web console to review unknown effects, pending approvals and past decisions."`
 
 	Operation owner.OperationCmd `cmd:"" group:"owner" help:"List, check, test and retire operations."`

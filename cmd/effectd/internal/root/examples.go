@@ -110,7 +110,7 @@ var standaloneExamples = []HelpExample{
 	{"Run this project's node. The first start creates effectd-data.", `effectd dev`},
 	{"Run a node for a test, and print its address and token.", `effectd dev --temporary --json`},
 	{"Guard the servers of all your MCP clients. Reads pass, and writes are allowed and logged.", `effectd guard --all --allow '*' --trust-hints --write`},
-	{"Stop the background node of guard or wrap.", `effectd stop`},
+	{"Stop the background node of guard.", `effectd stop`},
 	{"Send December's invoices. Repeating the command sends nothing.", `effectd once invoices 2026-12 -- ./send-invoices.sh`},
 	{"Offer an agent the operations that the strict profile allows, on standard input and output.", `effectd mcp --task bills`},
 	{"Offer every operation, including those whose outcome may stay unknown.", `effectd mcp --task press --profile ordinary`},
@@ -143,7 +143,6 @@ var standaloneExamples = []HelpExample{
 	{"Rebuild the projection of a stopped node.", `effectd rebuild`},
 	{"Prepare the log for archiving. First set archive.dir in effectd.yaml, and stop every node.", `effectd archive enable`},
 	{"Archive the entries that are older than 30 days.", `effectd archive run --keep 30d`},
-	{"Move the servers into the node, and update the client's configuration.", `effectd wrap .mcp.json --write`},
 	{"Put the original servers back into the client's configuration.", `effectd unwrap .mcp.json`},
 	{"Measure sends to a local HTTPS service, with 64 effects in flight.", `effectd bench --service https --in-flight 64`},
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/agent"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/node"
@@ -50,6 +51,9 @@ func Run(ctx context.Context, args []string, e *cli.Env) (code int) {
 	if i := slices.IndexFunc(args, func(arg string) bool { return !utf8.ValidString(arg) }); i >= 0 {
 		return e.ReportError(clierr.Usage(fmt.Sprintf("the argument %.80q is not valid UTF-8", args[i]),
 			"switch the terminal to UTF-8, or convert the script or the file that the argument comes from"))
+	}
+	if err := agent.RefuseWrap(ctx, e, args); err != nil {
+		return e.ReportError(err)
 	}
 	parser, err := NewParser(RestrictToCommand(args[0]), append(e.ParserOptions(),
 		node.ExampleOption(e.Bundled),

@@ -69,7 +69,7 @@ func startRemoteBank(t *testing.T, oauth *oauthServer) *remoteBank {
 }
 
 // runAndSignIn runs a command, and fills in the provider's forms at the link that the command prints.
-func (p *wrappedProject) runAndSignIn(args ...string) {
+func (p *mcpProject) runAndSignIn(args ...string) {
 	t := p.t
 	cmd := exec.CommandContext(t.Context(), testkit.Effectd(t), args...)
 	cmd.Env, cmd.Stdout = p.env, t.Output()
@@ -98,7 +98,7 @@ func TestTwoGuardsShareASignIn(t *testing.T) {
 	oauth := startOAuthScript(t, "testdata/oauth-signin.mjs")
 	bank := startRemoteBank(t, oauth)
 	original := `{"mcpServers": {"bank": {"type": "http", "url": "` + bank.url + `?key=query-secret", "headers": {"X-Team": "team-secret"}}}}`
-	p := newWrappedProject(t, original)
+	p := newMCPProject(t, original)
 	p.runAndSignIn("guard", p.file, "--only", "bank", "--allow", "pay", "--write")
 	tokenFile := must(filepath.Glob(p.dir + "/oauth/*.json"))(t)[0]
 	if got := must(os.Stat(tokenFile))(t).Mode(); got != 0o600 {
@@ -149,14 +149,14 @@ func TestGuardedFileWorksForASecondUser(t *testing.T) {
 	t.Parallel()
 	original := fmt.Sprintf(`{"mcpServers": {"files": {"command": "node", "args": [%q, "files"]}}}`, installedPath(t, officialServers+"filesystem/dist/index.js"))
 	path := "PATH=" + filepath.Dir(testkit.Effectd(t)) + ":" + os.Getenv("PATH")
-	first := newWrappedProject(t, original)
+	first := newMCPProject(t, original)
 	first.env = append(first.env, path)
 	if out := first.mustRun("guard", first.file, "--trust-hints", "--write"); !strings.Contains(out, "http://localhost:") {
 		t.Errorf("output = %s, want an invitation", out)
 	}
 	first.mustRun("guard", first.file, "--allow", "files/write_file", "--write")
 
-	second := newWrappedProject(t, first.read(first.file))
+	second := newMCPProject(t, first.read(first.file))
 	second.env = append(second.env, path)
 	entry, note := second.entries()["files"], second.project+"/files/note"
 	if entry.Command != "effectd" {

@@ -9,103 +9,42 @@ import (
 	"strings"
 
 	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/base/atomicfile"
 )
 
-// Records holds all of a ledger's records. They are kept among its secrets, because the original
-// entries contain credentials. The zero value is empty.
+// Records holds all of a ledger's records. The zero value is empty.
 type Records struct {
-	all       []*Record
-	sightings []sighting // oldest first
+	all       []*record
+	sightings []sighting
 }
 
-// A sighting records that an entry in some place was given an ID, or was unwrapped and lost it.
+// A sighting names a file in which an entry has had an ID.
 type sighting struct {
-	Place     place  `json:"place"`
-	ID        string `json:"id"`
-	Unwrapped bool   `json:"unwrapped,omitzero"`
+	Place struct {
+		File string `json:"file"` // without symbolic links
+	} `json:"place"`
+	ID string `json:"id"`
 }
 
-// A Record describes what has been wrapped from one configuration file, and from its copies.
-type Record struct {
-	File string           `json:"file"`
-	User events.Principal `json:"user"`
-	Task events.TaskID    `json:"task,omitzero"`
-	// RunPrefix is the user's first task. A user that is added again cannot use the earlier runs.
-	RunPrefix string          `json:"run_prefix,omitzero"`
-	Servers   []*serverRecord `json:"servers"`
+// A record describes what was wrapped from one configuration file, and from its copies.
+type record struct {
+	User    events.Principal `json:"user"`
+	Task    events.TaskID    `json:"task"`
+	Servers []struct {
+		Key       string `json:"key"` // the `wrapped.server` of its operations
+		Originals []struct {
+			ID   string `json:"id"`
+			Text []byte `json:"text"` // the entry before it was wrapped
+		} `json:"originals"`
+		Tools []struct {
+			Operation  events.OperationName `json:"operation"`
+			ErrorsFail bool                 `json:"errors_fail"`
+		} `json:"tools"`
+	} `json:"servers"`
 }
-
-type serverRecord struct {
-	// Key identifies the server in the ledger. Its operations are named KEY_TOOL, and a key has no
-	// underscore, so the operations of two servers never have the same name.
-	Key       string      `json:"key"`
-	Run       string      `json:"run"` // Key, or the Run of the server whose steps this one shares
-	Place     place       `json:"place"`
-	Folder    string      `json:"folder,omitzero"` // see [folderOf]; 0.4.0 did not record it
-	Originals []*original `json:"originals"`       // every version, because a copy can name an old one
-	Address   string      `json:"address"`         // see [Server.identify]; it never changes
-	Settings  string      `json:"settings"`        // the checksum of the variables and headers that are in use
-	// IsReplaced is set if a later server has taken over the entry and its steps.
-	IsReplaced bool         `json:"replaced,omitzero"`
-	Plain      []string     `json:"plain,omitempty"`
-	Tools      []toolRecord `json:"tools"`
-}
-
-// An original is the text of an entry before it was wrapped.
-type original struct {
-	ID       string `json:"id"`
-	Text     []byte `json:"text"`
-	Settings string `json:"settings"` // the checksum of its variables and headers
-}
-
-func (s *serverRecord) findOriginal(text string) *original {
-	if i := slices.IndexFunc(s.Originals, func(o *original) bool { return string(o.Text) == text }); i >= 0 {
-		return s.Originals[i]
-	}
-	return nil
-}
-
-// An origin is an original, with the records that contain it. The zero value means none.
-type origin struct {
-	record   *Record
-	server   *serverRecord
-	original *original
-}
-
-type toolRecord struct {
-	Name       string `json:"name"`
-	Operation  string `json:"operation"`
-	ReadOnly   bool   `json:"read_only,omitzero"`
-	ByHint     bool   `json:"by_hint,omitzero"` // the tool is a read only while the server calls it one
-	ErrorsFail bool   `json:"errors_fail,omitzero"`
-}
-
-// The names of these files are not valid names of secrets, so no operation can send them.
-func (r *Record) path(h *home.Home, extension string) string {
-	return filepath.Join(h.SecretsDir(), "wrap-"+string(r.User)+extension)
-}
-
-// TokenFile returns the path of the agent's token.
-func (r *Record) TokenFile(h *home.Home) string { return r.path(h, ".token") }
-
-// Save writes the record.
-func (r *Record) Save(h *home.Home) error { return writeJSON(r.path(h, ".json"), r) }
-
-func writeJSON(path string, v any) error {
-	text, err := json.Marshal(v, jsontext.Multiline(true))
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(path, append(text, '\n'), 0o600)
-}
-
-const placesName = "wrap.places.json"
 
 // ReadRecords returns all of a ledger's records.
 func ReadRecords(h *home.Home) (r Records, err error) {
@@ -116,9 +55,9 @@ func ReadRecords(h *home.Home) (r Records, err error) {
 	for _, f := range files {
 		var into any = &r.sightings
 		if strings.HasPrefix(f.Name(), "wrap-") && filepath.Ext(f.Name()) == ".json" {
-			r.all = append(r.all, &Record{})
+			r.all = append(r.all, &record{})
 			into = r.all[len(r.all)-1]
-		} else if f.Name() != placesName {
+		} else if f.Name() != "wrap.places.json" {
 			continue
 		}
 		path := filepath.Join(h.SecretsDir(), f.Name())
@@ -133,42 +72,41 @@ func ReadRecords(h *home.Home) (r Records, err error) {
 	return r, nil
 }
 
-// IsEmpty reports whether nothing was ever wrapped with the ledger.
-func (r Records) IsEmpty() bool { return len(r.all) == 0 }
-
-// Has reports whether the ledger has the original of the entry with this ID.
-func (r Records) Has(id string) bool { return r.find(id).original != nil }
-
-func (r Records) find(id string) origin {
+// find returns the original of the entry with this ID, and its record. Both are nil if there is none.
+func (r Records) find(id string) (original []byte, in *record) {
 	for _, record := range r.all {
 		for _, s := range record.Servers {
-			if i := slices.IndexFunc(s.Originals, func(o *original) bool { return o.ID == id }); i >= 0 {
-				return origin{record, s, s.Originals[i]}
+			for _, o := range s.Originals {
+				if o.ID == id {
+					return o.Text, record
+				}
 			}
 		}
 	}
-	return origin{}
+	return nil, nil
 }
 
-func (r Records) findKey(key string) origin {
-	for _, record := range r.all {
-		if i := slices.IndexFunc(record.Servers, func(s *serverRecord) bool { return s.Key == key }); i >= 0 {
-			return origin{record: record, server: record.Servers[i]}
+// Of returns the records of the entries that a file has, or has had.
+func (r Records) Of(f *clientconfig.File) (own Records) {
+	add := func(id string) {
+		if _, record := r.find(id); record != nil && !slices.Contains(own.all, record) {
+			own.all = append(own.all, record)
 		}
 	}
-	return origin{}
+	for _, e := range f.Entries {
+		add(parseCommand(e).id)
+	}
+	resolved, _ := filepath.EvalSymlinks(f.Path) // empty on error
+	for _, seen := range r.sightings {
+		if seen.Place.File == cmp.Or(resolved, f.Path) {
+			add(seen.ID)
+		}
+	}
+	return own
 }
 
-// addSighting adds a sighting, which replaces the earlier ones of its server in the same file.
-func (r *Records) addSighting(seen sighting) {
-	r.sightings = append(slices.DeleteFunc(r.sightings, func(old sighting) bool {
-		return old.Place.isBeside(seen.Place) && r.find(old.ID).server == r.find(seen.ID).server
-	}), seen)
-}
-
-func (r Records) savePlaces(h *home.Home) error {
-	return writeJSON(filepath.Join(h.SecretsDir(), placesName), r.sightings)
-}
+// IsEmpty reports whether there are no records.
+func (r Records) IsEmpty() bool { return len(r.all) == 0 }
 
 // FilesInUse returns the files that still have one of the ledger's entries. It cannot find a file
 // that was moved or copied after it was last wrapped.
@@ -179,18 +117,27 @@ func (r Records) FilesInUse() []string {
 	}
 	slices.Sort(paths)
 	return slices.DeleteFunc(slices.Compact(paths), func(path string) bool {
-		f, err := clientconfig.Read(path)
-		return err != nil || !slices.ContainsFunc(f.Entries, func(e *clientconfig.Entry) bool { return r.Has(parseCommand(e).id) })
+		return !hasEntry(path, func(id string) bool { _, record := r.find(id); return record != nil })
 	})
 }
 
-// command returns the command line of a wrapped entry. The run does not change with the task, so that
-// the ledger still recognizes a step after the task has been replaced.
-func (o origin) command(program, data, tokenFile string) []string {
-	task, run := string(o.record.Task), cmp.Or(o.record.RunPrefix, string(o.record.User))+"."+o.server.Run
-	return []string{program, "mcp", "--server", o.server.Key, "--entry", o.original.ID, "--task", task, "--run-id", run,
-		"--start", "--data", data, "--api-token-file", tokenFile}
+// FindFile returns the first of the paths whose file has the entry with this ID, or "".
+func FindFile(id string, paths []string) string {
+	for _, path := range paths {
+		if id != "" && hasEntry(path, func(other string) bool { return other == id }) {
+			return path
+		}
+	}
+	return ""
 }
+
+func hasEntry(path string, matches func(id string) bool) bool {
+	f, err := clientconfig.ReadFound(path)
+	return err == nil && slices.ContainsFunc(f.Entries, func(e *clientconfig.Entry) bool { return matches(parseCommand(e).id) })
+}
+
+// commandLength is the number of words in the command line of an unedited entry.
+const commandLength = 15
 
 // A wrappedCommand holds flags of a wrapped entry. They are empty if the entry is not wrapped.
 type wrappedCommand struct{ id, data string }

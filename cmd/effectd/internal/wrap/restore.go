@@ -6,10 +6,11 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/atomicfile"
 )
 
-// An Unwrapped describes what [Unwrap] did.
+// An Unwrapped describes what [Records.Unwrap] did.
 type Unwrapped struct {
 	Restored []string `json:"restored"`
 	Merged   []string `json:"merged,omitempty"` // the edits that were kept, as SERVER/MEMBER
@@ -17,54 +18,30 @@ type Unwrapped struct {
 	Foreign  []string `json:"-"` // the wrapped entries whose original is not among the records
 }
 
-// restore returns the original of a wrapped entry, with the edits that the entry has received.
-func (o origin) restore(e *clientconfig.Entry) (string, clientconfig.Edits) {
-	text, edits := e.MergeInto(string(o.original.Text))
-	if len(e.Command()) != len(o.command("", "", "")) {
-		edits.Unmerged = append(edits.Unmerged, "args")
-	}
-	return text, edits
-}
-
-// restoreAll returns the file's text with the originals of its wrapped entries.
-func (r Records) restoreAll(f *clientconfig.File) []byte {
-	texts := map[*clientconfig.Entry]string{}
-	for _, e := range f.Entries {
-		if o := r.find(parseCommand(e).id); o.original != nil {
-			texts[e], _ = o.restore(e)
-		}
-	}
-	return f.Replace(texts)
-}
-
 // Unwrap replaces the file's wrapped entries with their originals.
-func Unwrap(h *home.Home, f *clientconfig.File) (u Unwrapped, err error) {
-	records, err := ReadRecords(h)
-	if err != nil {
-		return u, err
-	}
+func (r Records) Unwrap(h *home.Home, f *clientconfig.File) (u Unwrapped, err error) {
+	texts := map[*clientconfig.Entry]string{}
 	var unmerged []string
 	for _, e := range f.Entries {
 		c := parseCommand(e)
-		if o := records.find(c.id); o.original != nil {
-			_, edits := o.restore(e)
+		if original, _ := r.find(c.id); original != nil {
+			text, edits := e.MergeInto(string(original))
+			if len(e.Command()) != commandLength {
+				edits.Unmerged = append(edits.Unmerged, "args")
+			}
+			texts[e], unmerged = text, append(unmerged, qualify(e, edits.Unmerged)...)
 			u.Restored, u.Merged = append(u.Restored, e.Name), append(u.Merged, qualify(e, edits.Merged)...)
-			unmerged = append(unmerged, qualify(e, edits.Unmerged)...)
-			records.addSighting(sighting{Place: placeOf(f, e), ID: c.id, Unwrapped: true})
 		} else if c.data != "" {
 			u.Foreign = append(u.Foreign, e.Name)
 		}
 	}
-	if len(u.Restored) == 0 {
+	if len(texts) == 0 {
 		return u, nil
 	}
 	if u.Warnings, err = saveEdits(h, f, unmerged); err != nil {
 		return u, err
 	}
-	if err := records.savePlaces(h); err != nil {
-		return u, err
-	}
-	return u, f.Write(records.restoreAll(f))
+	return u, f.Write(f.Replace(texts))
 }
 
 func qualify(e *clientconfig.Entry, members []string) (names []string) {
@@ -74,7 +51,7 @@ func qualify(e *clientconfig.Entry, members []string) (names []string) {
 	return names
 }
 
-// saveEdits keeps a copy of a file that is about to lose the named edits (invariant W7).
+// saveEdits keeps a copy of a file that is about to lose the named edits (invariant W2).
 func saveEdits(h *home.Home, f *clientconfig.File, lost []string) (warnings []string, err error) {
 	if len(lost) == 0 {
 		return nil, nil
@@ -83,3 +60,5 @@ func saveEdits(h *home.Home, f *clientconfig.File, lost []string) (warnings []st
 	return []string{"your edits of " + strings.Join(lost, ", ") + " were not carried over; the file as it was is in " + path},
 		atomicfile.Write(path, f.Text, 0o600)
 }
+
+func checksum(text []byte) string { return string(events.DigestBytes(text)[:16]) }

@@ -1955,7 +1955,9 @@
         - cmd/effectd/internal/e2e.TestFormat4LedgerOpensUnchanged
         - cmd/effectd/internal/e2e.TestFormat4BackupRestoresWithItsKeyring
         - embedded/internal/recoverytest.TestFormat4BackupInObjectsRestores
-        - cmd/effectd/internal/e2e.TestFormat4WrappedServerWorks
+        - cmd/effectd/internal/e2e.TestFormat4WrappedServerIsUnwrapped
+        - cmd/effectd/internal/e2e.TestUnwrapRestoresEveryKindOfFile
+        - cmd/effectd/internal/e2e.TestUpgradeRetiresWrappedOperations
         - aggregate.TestFormat3StaysReadable
         - aggregate.TestFormat4StaysReadable
         - aggregate.TestFormat5StaysReadable
@@ -1998,11 +2000,6 @@
     - guarantee: A secret's value never appears in anything that a node writes or returns
       code: [aggregate/result.go, aggregate/operation/extracted.go]
       tests: [embedded/internal/effecttest.TestSecretsNeverLeak (system)]
-
-    - guarantee: >-
-        `wrap` keeps a server's secrets out of operation files
-      code: [cmd/effectd/internal/wrap/]
-      tests: [cmd/effectd/internal/wrap.TestSecretsNeverReachAnOperationFile]
 
     - guarantee: >-
         The unexposed fields of a protected payload never appear in anything that a node writes or returns. The log

@@ -50,7 +50,7 @@ func (n Node) checkUsers() error {
 
 // install adds the operations, the policies and the users.
 func (n Node) install(ctx context.Context, h *home.Home) error {
-	unlock, err := filelock.Lock(ctx, filepath.Join(n.Dir, "wrap.lock")) // wrap edits the policy too
+	unlock, err := filelock.Lock(ctx, filepath.Join(n.Dir, "wrap.lock")) // earlier versions lock the same file
 	if err != nil {
 		return err
 	}
