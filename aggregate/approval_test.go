@@ -136,9 +136,6 @@ func TestInvalidQuorumsAreRefused(t *testing.T) {
 			t.Errorf("%s: %v", text, d.Refusal)
 		}
 	}
-	w.World = rehearsal.NewInFormat(2)
-	w.runAndExpect(wire.Unsupported, aggregate.ChangePolicy{Text: `@approvals("2")` + forbid})
-	w.runAndExpect(wire.Unsupported, aggregate.ChangeAccess{Users: rehearsal.Committee()})
 }
 
 // If a soft limit is reached between two approvals, both approvers must sign the override.

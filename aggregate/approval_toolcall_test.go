@@ -166,10 +166,11 @@ func TestToolErrorCountsForItsHour(t *testing.T) {
 		status  int64
 		outcome events.Outcome
 	}
-	const most = 4
+	const most, recorded = 4, 4
 	seed := tiertest.Seed(t)
 	for n := range tiertest.Pick[uint64](4, 20, 500) {
-		pick, w := rand.New(rand.NewPCG(seed, n)).IntN, addTools(t, rehearsal.NewInFormat(5))
+		// The calls before the upgrade are those of the recorded log.
+		pick, w := rand.New(rand.NewPCG(0, n%recorded)).IntN, addTools(t, rehearsal.ReenactNamed(t, fmt.Sprint(n%recorded), 5))
 		limits := []events.TaskLimit{{Unit: aggregate.UnitEffects, Max: most, Window: events.WindowHour}}
 		w.must(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Limits: &limits}))
 		var calls []call
@@ -188,9 +189,8 @@ func TestToolErrorCountsForItsHour(t *testing.T) {
 			}
 			switch {
 			case step == 15:
-				upgrade := w.Takeover().(aggregate.OpenLedger)
-				upgrade.Upgrade = true
-				w.must(upgrade)
+				w.Upgrade()
+				pick = rand.New(rand.NewPCG(seed, n)).IntN
 			case want < most:
 				c := call{w.request("allowed", "write", digestMember(fmt.Sprint(step))), w.At, []int64{1, 1, 1, 5}[pick(4)], ""}
 				w.answer(c.id, c.status)

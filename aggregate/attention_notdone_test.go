@@ -20,7 +20,7 @@ type billRun struct {
 }
 
 func newBillRun(t *testing.T, format int) *billRun {
-	w := &billRun{World: rehearsal.NewInFormat(format), t: t}
+	w := &billRun{World: rehearsal.Reenact(t, format), t: t}
 	w.must(aggregate.RegisterOperation{Contract: rehearsal.Bill(3)})
 	w.must(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
 	return w
@@ -229,9 +229,7 @@ func TestEveryDroppedStepCanBeRevoked(t *testing.T) {
 				t.Run(fmt.Sprintf("%s/format %d/collected %v", name, format, isCollected), func(t *testing.T) {
 					w := newBillRun(t, format)
 					x := drop(w)
-					upgrade := w.Takeover().(aggregate.OpenLedger)
-					upgrade.Upgrade = true
-					w.must(upgrade)
+					w.Upgrade()
 					if w.Tick(2 * time.Minute); isCollected {
 						w.collect(x)
 					}
@@ -250,14 +248,5 @@ func TestEveryDroppedStepCanBeRevoked(t *testing.T) {
 				})
 			}
 		}
-	}
-}
-
-func TestRevokingExpiredApprovalInOlderFormatNamesUpgrade(t *testing.T) {
-	w := newBillRun(t, 4)
-	x := w.expire(500)
-	w.want(x, "expired dropped")
-	if d := w.Do(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: x}); d.Refusal == nil || !strings.Contains(d.Refusal.Message, "effectd ledger upgrade") {
-		t.Errorf("refusal = %v, want one that names the upgrade", d.Refusal)
 	}
 }

@@ -163,7 +163,7 @@ func TestUpgradeRaisesOnlyDroppedSteps(t *testing.T) {
 			w.Tick(48 * time.Hour)
 			w.mustDo(aggregate.Collect{Limit: 10})
 		}
-		w.upgradeLog()
+		w.Upgrade()
 		w.Tick(2 * aggregate.DroppedFor)
 		w.wantCause(declined, aggregate.Wait{}, "")
 		w.wantCause(expired, aggregate.Wait{}, "expired")
@@ -251,9 +251,9 @@ func TestJobFailureIsExpectedOnlyAtAStatedCost(t *testing.T) {
 		rule   string
 		want   bool
 	}{
-		"expected at a cost": {7, `expected: true, cost: {usd_cents: "5"}`, false},
-		"without a cost":     {7, `expected: true`, true},
-		"not expected":       {7, `cost: {usd_cents: "5"}`, true},
+		"expected at a cost": {events.NewestLogFormat, `expected: true, cost: {usd_cents: "5"}`, false},
+		"without a cost":     {events.NewestLogFormat, `expected: true`, true},
+		"not expected":       {events.NewestLogFormat, `cost: {usd_cents: "5"}`, true},
 		"an older contract":  {6, `expected: true, cost: {usd_cents: "5"}`, true},
 	} {
 		w := newBillFixtureInFormat(t, c.format)
@@ -272,7 +272,7 @@ func TestJobFailureIsExpectedOnlyAtAStatedCost(t *testing.T) {
 		}
 		w.mustDo(end)
 		if c.format < 7 {
-			w.upgradeLog()
+			w.Upgrade()
 		}
 		if got := w.State.ConcernAt(id, aggregate.Wait{}, w.At.Add(time.Hour)) != nil; got != c.want || w.State.Effect(id).Completion == nil {
 			t.Errorf("%s: needs attention = %v, want %v after a completion", name, got, c.want)

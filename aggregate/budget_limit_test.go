@@ -301,14 +301,6 @@ func TestEveryAncestorsBudgetApplies(t *testing.T) {
 	}
 }
 
-func TestAmendmentsAndLimitsRequireFormat3(t *testing.T) {
-	w := rehearsal.NewInFormat(2)
-	wantRefusal(t, w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Budgets: usdCents(1)})), wire.Unsupported)
-	open := w.OpenTask(rehearsal.Operator, "new", "", usdCents(1))
-	open.Request.Limits = []events.TaskLimit{{Unit: "effects", Max: 1, Window: "day"}}
-	wantRefusal(t, w.Do(open), wire.Unsupported)
-}
-
 func TestSoftLimitOverrideRequiresPolicyPermission(t *testing.T) {
 	s := newTaskFixture(t)
 	s.setLimits("t", events.TaskLimit{Unit: "usd_cents", Max: 200, Window: "day", Over: events.OverApproval})
@@ -386,13 +378,12 @@ func TestCorrectionReturnsOnlyTheEffectsOwnUsage(t *testing.T) {
 
 func TestCorrectionReturnsUsageFromBeforeTheUpgrade(t *testing.T) {
 	s := newTaskFixture(t)
-	s.World = rehearsal.NewInFormat(3)
+	s.World = rehearsal.Reenact(t, 3)
 	open := s.OpenTask(rehearsal.Operator, "limited", "", usdCents(1000), rehearsal.Producer)
 	open.Request.Limits = []events.TaskLimit{{Unit: "usd_cents", Max: 500, Window: "day"}}
 	mustSucceed(t, s.Do(open))
 	id := s.claimAndReport(s.submit(rehearsal.Producer, "limited", "a", 500), events.OutcomeSucceeded, nil)
-	wantRefusal(t, s.Do(s.Correct(rehearsal.Operator, id, usdCents(100), false)), wire.Unsupported)
-	retryFixture{s.World, t}.upgrade()
+	s.Upgrade()
 	mustSucceed(t, s.Do(s.Correct(rehearsal.Operator, id, usdCents(100), false)))
 	s.checkLimitUsage("limited", 100, 0)
 	s.pay("limited", 400)
@@ -461,7 +452,7 @@ func TestSoftLimitKeepsApproversWhileItIsHard(t *testing.T) {
 
 func TestOlderCounterFromBeforeTheUpgradeIsKept(t *testing.T) {
 	s := newTaskFixture(t)
-	s.World = rehearsal.NewInFormat(3)
+	s.World = rehearsal.Reenact(t, 3)
 	mustSucceed(t, s.Do(s.OpenTask(rehearsal.Operator, "limited", "", usdCents(1000), rehearsal.Producer)))
 	hard := events.TaskLimit{Unit: "usd_cents", Max: 500, Window: "day"}
 	soft := hard
@@ -469,7 +460,7 @@ func TestOlderCounterFromBeforeTheUpgradeIsKept(t *testing.T) {
 	s.setLimits("limited", soft)
 	s.pay("limited", 300)
 	s.setLimits("limited", hard, soft)
-	retryFixture{s.World, t}.upgrade()
+	s.Upgrade()
 	s.setLimits("limited", hard)
 	s.checkLimitUsage("limited", 300, 0)
 }

@@ -12,16 +12,10 @@ import (
 
 // newBillFixtureInFormat is like [newBillFixture], for a log in the given format.
 func newBillFixtureInFormat(t *testing.T, format int) *billFixture {
-	w := &billFixture{retryFixture: retryFixture{rehearsal.NewInFormat(format), t}}
+	w := &billFixture{retryFixture: retryFixture{rehearsal.Reenact(t, format), t}}
 	t.Cleanup(func() { checkAuditAndDigest(t, w.World) })
 	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
 	return w
-}
-
-func (w *billFixture) upgradeLog() {
-	open := w.Takeover().(aggregate.OpenLedger)
-	open.Upgrade = true
-	w.mustDo(open)
 }
 
 // pay makes a payment with the reference "a".
@@ -187,19 +181,20 @@ func TestFreeFailureAgreesWithReleasedKey(t *testing.T) {
 		cents     int64
 		agrees    bool
 	}{
-		"a return":                          {5, events.OutcomeFailed, "a", 0, true},
-		"a return that states no cost":      {5, events.OutcomeFailed, "a", -1, true},
-		"a return with its own reference":   {5, events.OutcomeFailed, "r", 0, true},
-		"another failure of unknown cost":   {5, events.OutcomeFailed, "r", -1, false},
-		"a return with a fee":               {5, events.OutcomeFailed, "a", 1, false},
-		"a partial result":                  {5, events.OutcomePartial, "a", 0, false},
+		"a return":                          {events.NewestLogFormat, events.OutcomeFailed, "a", 0, true},
+		"a return that states no cost":      {events.NewestLogFormat, events.OutcomeFailed, "a", -1, true},
+		"a return with its own reference":   {events.NewestLogFormat, events.OutcomeFailed, "r", 0, true},
+		"another failure of unknown cost":   {events.NewestLogFormat, events.OutcomeFailed, "r", -1, false},
+		"a return with a fee":               {events.NewestLogFormat, events.OutcomeFailed, "a", 1, false},
+		"a partial result":                  {events.NewestLogFormat, events.OutcomePartial, "a", 0, false},
+		"a release in log format 5":         {5, events.OutcomeFailed, "a", 0, true},
 		"a release from before the upgrade": {4, events.OutcomeFailed, "a", 0, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newBillFixtureInFormat(t, c.format)
 			id := w.pay(billHoldsKeyForever)
 			w.release(id)
-			w.upgradeLog()
+			w.Upgrade()
 			w.report(id, c.outcome, c.reference, c.cents)
 			if hasAlarm, isHeld := w.openAlarms() > 0, w.isKeyHeld(); hasAlarm == c.agrees || isHeld == c.agrees {
 				t.Errorf("alarm, key held = %v, %v; want both %v", hasAlarm, isHeld, !c.agrees)
@@ -212,7 +207,7 @@ func TestReleaseChangesAdviceFromFormat5AndWithoutAKeyFromFormat7(t *testing.T) 
 	w := newBillFixtureInFormat(t, 4)
 	id := w.pay(billHoldsKeyForever)
 	w.release(id)
-	w.upgradeLog()
+	w.Upgrade()
 	w.wantAdvice(id, wire.AdviceDone)
 	w.release(id)
 	w.wantAdvice(id, wire.AdviceNewStep)

@@ -30,22 +30,22 @@ func TestOvertakenStepIsNotRequestedAgain(t *testing.T) {
 		other       func(*billFixture)
 		isOvertaken bool
 	}{
-		"another step was declined":       {5, decline, false},
-		"another step paid, and lapsed":   {5, func(w *billFixture) { w.pay(kind); lapse(w) }, true},
-		"a third step has taken that key": {5, func(w *billFixture) { w.pay(kind); lapse(w); decline(w) }, true},
-		"a third step holds that key":     {5, func(w *billFixture) { w.pay(kind); lapse(w); w.submitAndClaim(kind) }, true},
-		"that payment was returned":       {5, func(w *billFixture) { w.release(w.pay(kind)) }, false},
-		"the key changed afterward":       {5, func(w *billFixture) { w.pay(kind); w.changeKey(5, "bill") }, true},
-		"the key changed and came back":   {5, func(w *billFixture) { w.changeKey(5, "bill"); w.pay(kind); w.changeKey(9, "account") }, true},
-		"another step was denied":         {5, deny, true},
-		"declined before the upgrade":     {4, func(w *billFixture) { decline(w); lapse(w); w.upgradeLog() }, false},
+		"another step was declined":       {events.NewestLogFormat, decline, false},
+		"another step paid, and lapsed":   {events.NewestLogFormat, func(w *billFixture) { w.pay(kind); lapse(w) }, true},
+		"a third step has taken that key": {events.NewestLogFormat, func(w *billFixture) { w.pay(kind); lapse(w); decline(w) }, true},
+		"a third step holds that key":     {events.NewestLogFormat, func(w *billFixture) { w.pay(kind); lapse(w); w.submitAndClaim(kind) }, true},
+		"that payment was returned":       {events.NewestLogFormat, func(w *billFixture) { w.release(w.pay(kind)) }, false},
+		"the key changed afterward":       {events.NewestLogFormat, func(w *billFixture) { w.pay(kind); w.changeKey(5, "bill") }, true},
+		"the key changed and came back":   {events.NewestLogFormat, func(w *billFixture) { w.changeKey(5, "bill"); w.pay(kind); w.changeKey(9, "account") }, true},
+		"another step was denied":         {events.NewestLogFormat, deny, true},
+		"declined before the upgrade":     {4, func(w *billFixture) { decline(w); lapse(w); w.Upgrade() }, false},
 		"lapsed in format 3":              {3, func(w *billFixture) { w.pay(kind); lapse(w) }, true},
 		"lapsed in format 4":              {4, func(w *billFixture) { w.pay(kind); lapse(w) }, true},
-		"lapsed before the upgrade":       {4, func(w *billFixture) { w.pay(kind); lapse(w); w.upgradeLog() }, true},
-		"lapsed after the upgrade":        {4, func(w *billFixture) { w.pay(kind); w.upgradeLog(); lapse(w); decline(w) }, true},
-		"taken again in format 4":         {4, func(w *billFixture) { w.pay(kind); lapse(w); decline(w); w.upgradeLog() }, true},
-		"paid after the upgrade":          {4, func(w *billFixture) { w.upgradeLog(); w.pay(kind); lapse(w) }, true},
-		"denied after the upgrade":        {4, func(w *billFixture) { w.upgradeLog(); deny(w) }, true},
+		"lapsed before the upgrade":       {4, func(w *billFixture) { w.pay(kind); lapse(w); w.Upgrade() }, true},
+		"lapsed after the upgrade":        {4, func(w *billFixture) { w.pay(kind); w.Upgrade(); lapse(w); decline(w) }, true},
+		"taken again in format 4":         {4, func(w *billFixture) { w.pay(kind); lapse(w); decline(w); w.Upgrade() }, true},
+		"paid after the upgrade":          {4, func(w *billFixture) { w.Upgrade(); w.pay(kind); lapse(w) }, true},
+		"denied after the upgrade":        {4, func(w *billFixture) { w.Upgrade(); deny(w) }, true},
 		"the key changed in format 4":     {4, func(w *billFixture) { w.pay(kind); w.changeKey(5, "bill") }, true},
 	} {
 		for _, advice := range []wire.Advice{wire.AdviceRetry, wire.AdviceNewStep} {
@@ -64,6 +64,9 @@ func TestOvertakenStepIsNotRequestedAgain(t *testing.T) {
 					want = wire.AdviceStop
 				}
 				w.wantAdvice(id, want)
+				if w.State.Format() < events.NewestLogFormat {
+					w.Upgrade()
+				}
 				if isRetried := w.Do(request).EffectID != id; isRetried != (want == wire.AdviceRetry) {
 					t.Errorf("a retry created an attempt = %v, want that only with the advice retry", isRetried)
 				}
@@ -86,7 +89,7 @@ func TestOlderStepKeepsItsAdviceOnlyWhileTheKeyStopsANewStep(t *testing.T) {
 			w.mustDo(aggregate.Sweep{Limit: 10})
 			holder := w.submitAndClaim(kind)
 			w.wantAdvice(expired, wire.AdviceNewStep)
-			w.upgradeLog()
+			w.Upgrade()
 			w.wantAdvice(expired, wire.AdviceNewStep)
 			wantRefusal(t, w.Do(w.newBillCommand(rehearsal.Producer, kind, 5)), wire.DuplicateEffect)
 			change(w, holder)
@@ -159,7 +162,7 @@ func TestGapPutsDeclinedStepInDoubt(t *testing.T) {
 		w.wantAdvice(id, wire.AdviceNewStep)
 		w.loseHistory()
 		w.wantAdvice(id, wire.AdviceAskOperator)
-		w.upgradeLog()
+		w.Upgrade()
 		if w.wantAdvice(id, wire.AdviceAskOperator); w.State.NotDoneAt(id, w.At) != nil {
 			t.Errorf("after a gap in format %d, the step is listed as not done, want it in doubt instead", format)
 		}
@@ -217,14 +220,14 @@ func TestEffectThatWaitedWhileAnotherPaidStaysADuplicate(t *testing.T) {
 	for _, c := range []struct {
 		format          int
 		isKeyTakenAgain bool
-	}{{5, false}, {5, true}, {4, false}, {4, true}} {
+	}{{events.NewestLogFormat, false}, {events.NewestLogFormat, true}, {5, false}, {5, true}, {4, false}, {4, true}} {
 		w := newBillFixtureInFormat(t, c.format)
 		waiting := w.mustDo(w.newBillCommand(rehearsal.Producer, billRefusesDuplicates, needsApproval))
 		held := w.newBillCommand(rehearsal.Producer, billRefusesDuplicates, 6)
 		held.Admit = false
 		permitted := w.mustDo(held)
 		paid := w.pay(billRefusesDuplicates)
-		w.upgradeLog()
+		w.Upgrade()
 		if w.Tick(2 * rehearsal.BillWithin); c.isKeyTakenAgain {
 			w.report(w.submitAndClaim(billRefusesDuplicates), events.OutcomeFailed, "b", 0)
 		}
@@ -244,7 +247,7 @@ func TestWaitingDuplicateStaysOneAfterTheKeyHasLapsed(t *testing.T) {
 		waiting := w.mustDo(w.newBillCommand(rehearsal.Producer, billRequiresDuplicateApproval, 5))
 		w.Tick(2 * rehearsal.BillWithin)
 		later := w.mustDo(w.newBillCommand(rehearsal.Producer, billRequiresDuplicateApproval, needsApproval))
-		w.upgradeLog()
+		w.Upgrade()
 		if d := w.pendingApproval(waiting).Duplicate; d == nil || d.EffectID != paid {
 			t.Errorf("format %d: the approver sees the duplicate %+v, want %s", format, d, paid)
 		}
@@ -263,7 +266,7 @@ func TestPaymentThatIsNoLongerListedStillOvertakes(t *testing.T) {
 		waiting := w.mustDo(w.newBillCommand(rehearsal.Producer, kind, needsApproval))
 		first := w.pay(kind)
 		w.Tick(rehearsal.BillWithin)
-		w.upgradeLog()
+		w.Upgrade()
 		last := w.pay(kind)
 		w.Tick(rehearsal.BillWithin)
 		w.report(w.submitAndClaim(kind), events.OutcomeFailed, "b", 0)
@@ -298,7 +301,7 @@ func TestDroppedHolderSupersedesWithoutChangingTheDigest(t *testing.T) {
 	if got, want := w.State.Digest(), earlier.Digest(); got != want {
 		t.Errorf("digest = %s, want %s as with an empty record", got, want)
 	}
-	if w.upgradeLog(); w.State.NotDoneAt(limited, w.At) != nil {
+	if w.Upgrade(); w.State.NotDoneAt(limited, w.At) != nil {
 		t.Error("the step is listed as not done, want it superseded by the payment")
 	}
 	wantRefusal(t, w.Do(w.Approve(rehearsal.Approver, waiting)), wire.DuplicateEffect)
@@ -312,6 +315,7 @@ func TestWaitingNeverAllowsAResubmission(t *testing.T) {
 		unknown := w.lose(w.mustDo(w.newBillCommand(rehearsal.Producer, kind, 5)))
 		w.end(w.mustDo(w.Approve(rehearsal.Approver, w.mustDo(w.newBillCommand(rehearsal.Producer, kind, 5)))), events.OutcomeSucceeded, 5)
 		w.Tick(2 * rehearsal.BillWithin)
+		w.Upgrade()
 		wantRefusal(t, w.Do(w.Start(rehearsal.Operator, unknown, events.MethodResubmitSameKey)), wire.DuplicateEffect)
 	}
 }
@@ -359,9 +363,7 @@ func TestUpgradeKeepsTheAdviceToStop(t *testing.T) {
 	w := newBillFixtureInFormat(t, 5)
 	w.pay(billHoldsKeyForever)
 	second := w.report(w.submitAndClaim(billHasNoKey), events.OutcomeFailed, "", 0).EffectID
-	upgrade := w.Takeover().(aggregate.OpenLedger)
-	upgrade.Upgrade = true
-	w.mustDo(upgrade)
+	w.Upgrade()
 	if got := w.view(second).Advice; got != wire.AdviceStop {
 		t.Errorf("advice = %s, want %s", got, wire.AdviceStop)
 	}
@@ -390,15 +392,14 @@ func TestTwinOfWaitingEffectIsRefused(t *testing.T) {
 		between   func(*billFixture, events.EffectID)
 		isRefused bool
 	}{
-		"the same request":             {format: 5, kind: billRefusesDuplicates, amount: needsApproval, isRefused: true},
-		"another amount":               {format: 5, kind: billRefusesDuplicates, amount: needsApproval + 1},
-		"duplicates may be approved":   {format: 5, kind: billRequiresDuplicateApproval, amount: needsApproval},
-		"the operation has no key":     {format: 5, kind: billHasNoKey, amount: needsApproval},
-		"the log is in an old format":  {format: 4, kind: billRefusesDuplicates, amount: needsApproval},
-		"it waited before the upgrade": {4, billRefusesDuplicates, needsApproval, func(w *billFixture, _ events.EffectID) { w.upgradeLog() }, true},
-		"the first has expired": {5, billRefusesDuplicates, needsApproval,
+		"the same request":             {format: events.NewestLogFormat, kind: billRefusesDuplicates, amount: needsApproval, isRefused: true},
+		"another amount":               {format: events.NewestLogFormat, kind: billRefusesDuplicates, amount: needsApproval + 1},
+		"duplicates may be approved":   {format: events.NewestLogFormat, kind: billRequiresDuplicateApproval, amount: needsApproval},
+		"the operation has no key":     {format: events.NewestLogFormat, kind: billHasNoKey, amount: needsApproval},
+		"it waited before the upgrade": {4, billRefusesDuplicates, needsApproval, func(w *billFixture, _ events.EffectID) { w.Upgrade() }, true},
+		"the first has expired": {events.NewestLogFormat, billRefusesDuplicates, needsApproval,
 			func(w *billFixture, id events.EffectID) { w.At = w.view(id).ExpiresAt }, false},
-		"the first was denied": {5, billRefusesDuplicates, needsApproval,
+		"the first was denied": {events.NewestLogFormat, billRefusesDuplicates, needsApproval,
 			func(w *billFixture, id events.EffectID) { w.mustDo(w.Deny(rehearsal.Approver, id)) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -462,6 +463,7 @@ func TestUnansweredApprovalIsRetryableSinceFormat5(t *testing.T) {
 	}{
 		"the expiry is in the log":     {5, true, wire.AdviceRetry},
 		"the expiry is not logged yet": {5, false, wire.AdviceRetry},
+		"prepared in this format":      {events.NewestLogFormat, true, wire.AdviceRetry},
 		"prepared before the upgrade":  {4, true, wire.AdviceNewStep},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -469,7 +471,7 @@ func TestUnansweredApprovalIsRetryableSinceFormat5(t *testing.T) {
 			request := withRetry(w.newBillCommand(rehearsal.Producer, billRefusesDuplicates, needsApproval))
 			first := w.mustDo(request)
 			approval := w.Approve(rehearsal.Approver, first)
-			w.upgradeLog()
+			w.Upgrade()
 			w.At = w.view(first).ExpiresAt
 			if c.isSwept {
 				w.mustDo(aggregate.Sweep{Limit: 10})

@@ -329,12 +329,6 @@ func TestRefusalListsPoliciesAndReasons(t *testing.T) {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
-	old := rehearsal.NewInFormat(2)
-	id := old.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"forbidden","amount":1}`, "run", "1")).EffectID
-	if r := old.State.Effect(id).Refused; r.Refusal != nil {
-		t.Errorf("log format 2 records %+v", r.Refusal)
-	}
-	wantRefusal(t, old.Do(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)}), wire.Unsupported)
 }
 
 // A duplicate must not be resubmitted once evidence shows that the original effect happened after

@@ -246,8 +246,4 @@ func TestTaskCanRequireThatTheNodeSends(t *testing.T) {
 	if !slices.Contains(sent.GuaranteesIn(7), events.GuaranteeSentByNode) || slices.Contains(sent.GuaranteesIn(6), events.GuaranteeSentByNode) {
 		t.Errorf("guarantees = %v in format 7 and %v in format 6, want sent_by_node only in the first", sent.GuaranteesIn(7), sent.GuaranteesIn(6))
 	}
-
-	old := rehearsal.NewInFormat(6)
-	wantRefusal(t, old.Do(task), wire.Unsupported)
-	wantRefusal(t, old.Do(aggregate.ChangePolicy{Text: `forbid(principal, action, resource) unless { context.supports.contains("sent_by_node") };`}), wire.Unsupported)
 }

@@ -29,16 +29,9 @@ adapter: {kind: nats}
 // A contract is always interpreted according to the log format in which it was registered, even
 // after the log has been upgraded (invariant O11).
 func TestContractKeepsItsRegistrationFormat(t *testing.T) {
-	w := rehearsal.NewInFormat1()
+	w := rehearsal.Reenact(t, 1)
 	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: newFormatDependentContract("2")}))
-	// This contract needs a later log format.
-	unread := rehearsal.Contract(strings.Replace(evidenceContract, "version: 2", "version: 9", 1))
-	if d := w.Do(aggregate.RegisterOperation{Contract: unread}); d.Refusal == nil || d.Refusal.Code != wire.Unsupported || !strings.Contains(d.Refusal.Message, "audit: unknown key") {
-		t.Errorf("refusal = %v, want unsupported because of the unknown key audit", d.Refusal)
-	}
-	open := w.Takeover().(aggregate.OpenLedger)
-	open.Upgrade = true
-	mustSucceed(t, w.Do(open))
+	w.Upgrade()
 	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: newFormatDependentContract("3")}))
 
 	submit := func(version int64, causal events.CausalID, payload string) aggregate.Decision {
@@ -182,7 +175,7 @@ func TestLowerConfigRevisionCannotUndoHigher(t *testing.T) {
 // A schema's `format` keyword has no effect in log format 1. The ledger warns about it until the
 // operation has a version that enforces it.
 func TestIgnoredSchemaFormatsAreReported(t *testing.T) {
-	w := rehearsal.NewInFormat(1)
+	w := rehearsal.Reenact(t, 1)
 	register := func(version string) {
 		t.Helper()
 		c, err := operation.Compile("mail.yaml", []byte(`
@@ -207,9 +200,7 @@ outcomes: [{when: response.status == 200, outcome: succeeded}]
 	}
 	register("1")
 	wantWarning("To enforce them, run effectd ledger upgrade")
-	upgrade := w.Takeover().(aggregate.OpenLedger)
-	upgrade.Upgrade = true
-	mustSucceed(t, w.Do(upgrade))
+	w.Upgrade()
 	wantWarning("To enforce them, increase the version")
 	register("2")
 	if got := w.State.DescribeUnenforcedRules(); got != nil {
@@ -217,36 +208,31 @@ outcomes: [{when: response.status == 200, outcome: succeeded}]
 	}
 }
 
-// A policy file with thousands of policies is accepted only in log format 3 or later, because older
-// versions cannot read such a large policy.
-func TestLargePolicyNeedsNewerFormat(t *testing.T) {
+func TestPolicyCanHaveThousandsOfStatements(t *testing.T) {
 	var text strings.Builder
 	for i := range 3000 {
 		fmt.Fprintf(&text, "permit (principal == Principal::\"main/p%d\", action == Action::\"commit\", resource);\n", i)
 	}
 	change := aggregate.ChangePolicy{Text: text.String() + rehearsal.Policy}
-	wantRefusal(t, rehearsal.NewInFormat(2).Do(change), wire.Unsupported)
 	w := rehearsal.New()
 	mustSucceed(t, w.Do(change))
 	mustSucceed(t, w.Do(submitCharge("c")))
 	checkAudit(t, w)
 }
 
-func TestTrailIsLoggedOnlySinceFormat7(t *testing.T) {
-	for format, want := range map[int]int{6: 0, 7: 3} {
-		w := rehearsal.NewInFormat(format)
-		id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "pay")).EffectID
-		w.Do(w.Abandon(id))
-		got := len(w.Do(aggregate.RecordShred{Caller: rehearsal.Operator, Effects: []events.EffectID{id}}).Events)
-		for _, incarnation := range []events.Incarnation{"former", w.State.Head().Writer().Incarnation} {
-			got += len(w.Do(aggregate.RecordStop{Dispatcher: events.Dispatcher{Node: rehearsal.Node, Incarnation: incarnation}}).Events)
-		}
-		retired := w.Do(aggregate.RetireOperation{Name: "charge", Version: 1, Attribution: events.Attribution{By: "ana"}})
-		if events.AttributionOf(retired.Events[0].Data).By != "" {
-			got++
-		}
-		if got != want {
-			t.Errorf("format %d records %d of the erasure, the stop and the author, want %d", format, got, want)
-		}
+func TestTrailIsLogged(t *testing.T) {
+	w := rehearsal.New()
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "pay")).EffectID
+	w.Do(w.Abandon(id))
+	got := len(w.Do(aggregate.RecordShred{Caller: rehearsal.Operator, Effects: []events.EffectID{id}}).Events)
+	for _, incarnation := range []events.Incarnation{"former", w.State.Head().Writer().Incarnation} {
+		got += len(w.Do(aggregate.RecordStop{Dispatcher: events.Dispatcher{Node: rehearsal.Node, Incarnation: incarnation}}).Events)
+	}
+	retired := w.Do(aggregate.RetireOperation{Name: "charge", Version: 1, Attribution: events.Attribution{By: "ana"}})
+	if events.AttributionOf(retired.Events[0].Data).By != "" {
+		got++
+	}
+	if got != 3 {
+		t.Errorf("the log records %d of the erasure, the stop and the author, want 3", got)
 	}
 }

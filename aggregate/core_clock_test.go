@@ -113,7 +113,7 @@ func TestCalendarWindowFollowsTheWallClock(t *testing.T) {
 // newNoonFixture returns a ledger at 12:00 whose task may spend 10 cents in the window.
 func newNoonFixture(t *testing.T, format int, window events.Window) *taskFixture {
 	w := newTaskFixture(t)
-	w.World = rehearsal.NewInFormat(format)
+	w.World = rehearsal.Reenact(t, format)
 	w.At = events.InstantOf(w.At.Time().Truncate(24 * time.Hour)).Add(36 * time.Hour)
 	open := w.OpenTask(rehearsal.Operator, "limited", "", usdCents(1000), rehearsal.Producer)
 	open.ExpiresAt = w.At.Add(20 * 24 * time.Hour)
@@ -129,9 +129,7 @@ func TestUsageOutlastsClockThatWasAhead(t *testing.T) {
 				t.Run(fmt.Sprint(window, "/", jump, "/", format), func(t *testing.T) {
 					w := newNoonFixture(t, format, window)
 					w.pay("limited", 1)
-					if format < 5 {
-						retryFixture{w.World, t}.upgrade()
-					}
+					w.Upgrade()
 					corrected := w.claimAndReport(w.submit(rehearsal.Producer, "limited", "a", 3), events.OutcomeSucceeded, nil)
 					late := mustSucceed(t, w.Do(w.Claim(w.submit(rehearsal.Producer, "limited", "a", 2).EffectID))).EffectID
 					for i := range time.Duration(2) {
@@ -153,7 +151,7 @@ func TestUsageOutlastsClockThatWasAhead(t *testing.T) {
 }
 
 func TestConfirmedClockStopsEffectOverLimit(t *testing.T) {
-	w := newNoonFixture(t, 5, "day")
+	w := newNoonFixture(t, events.NewestLogFormat, "day")
 	w.pay("limited", 7)
 	w.Tick(100 * time.Hour)
 	excess := mustSucceed(t, w.submit(rehearsal.Producer, "limited", "a", 5)).EffectID
@@ -172,7 +170,7 @@ func TestConfirmedClockStopsEffectOverLimit(t *testing.T) {
 }
 
 func TestLoweredLimitDoesNotStopEffectAdmittedByConfirmedClock(t *testing.T) {
-	w := newNoonFixture(t, 5, "day")
+	w := newNoonFixture(t, events.NewestLogFormat, "day")
 	mustSucceed(t, w.Do(aggregate.ConfirmClock{Offset: time.Hour}))
 	id := mustSucceed(t, w.submit(rehearsal.Producer, "limited", "a", 5)).EffectID
 	lower := []events.TaskLimit{{Unit: "usd_cents", Max: 1, Window: "day"}}
@@ -183,7 +181,7 @@ func TestLoweredLimitDoesNotStopEffectAdmittedByConfirmedClock(t *testing.T) {
 }
 
 func TestUsageFromWrongClockEndsWithTheTrueDay(t *testing.T) {
-	w := newNoonFixture(t, 5, "day")
+	w := newNoonFixture(t, events.NewestLogFormat, "day")
 	w.pay("limited", 7)
 	w.Tick((24 + 100) * time.Hour)
 	w.pay("limited", 2)
@@ -194,7 +192,7 @@ func TestUsageFromWrongClockEndsWithTheTrueDay(t *testing.T) {
 }
 
 func TestUsageOutlastsClockThatWasBehind(t *testing.T) {
-	w := newNoonFixture(t, 5, "day")
+	w := newNoonFixture(t, events.NewestLogFormat, "day")
 	w.pay("limited", 10)
 	w.Tick(13 * time.Hour)
 	mustSucceed(t, w.Do(aggregate.ConfirmClock{}))

@@ -3,10 +3,7 @@ package aggregate_test
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
-	"flag"
 	"fmt"
-	"io/fs"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -50,53 +47,6 @@ func loadReleasedSchemas(t *testing.T, format int) map[events.Type]*jsonschema.S
 	return out
 }
 
-// Nodes running version 0.1.0 can coexist with newer nodes until the log is upgraded. Until then,
-// decisions must use only the events and fields that version 0.1.0 understands.
-func TestFormat1StaysReadable(t *testing.T) {
-	checkFormatStaysReadable(t, 1, events.TypeLedgerRecovered)
-}
-
-// TestFormat2StaysReadable checks that a log in format 2 uses only the events and fields that
-// version 0.2.0 understands.
-func TestFormat2StaysReadable(t *testing.T) {
-	checkFormatStaysReadable(t, 2, events.TypeLedgerRecovered, events.TypeKeyChanged)
-}
-
-// TestFormat3StaysReadable checks that a log in format 3 uses only the events and fields that
-// version 0.3.0 understands.
-func TestFormat3StaysReadable(t *testing.T) {
-	checkFormatStaysReadable(t, 3, events.TypeLedgerRecovered, events.TypeKeyChanged, events.TypeArchived, events.TypeTokenAdded, events.TypeTokenRemoved)
-}
-
-// TestFormat4StaysReadable checks that a log in format 4 uses only the events and fields that
-// version 0.4.0 understands.
-func TestFormat4StaysReadable(t *testing.T) {
-	checkFormatStaysReadable(t, 4, events.TypeLedgerRecovered, events.TypeKeyChanged, events.TypeArchived, events.TypeTokenAdded, events.TypeTokenRemoved,
-		events.TypeAccountPinned, events.TypeConfigApplied, events.TypeMarkForgotten, events.TypeRetained)
-}
-
-// TestFormat5StaysReadable checks that a log in format 5 uses only the events and fields that
-// version 0.5.0 understands.
-func TestFormat5StaysReadable(t *testing.T) {
-	checkFormatStaysReadable(t, 5, events.TypeLedgerRecovered, events.TypeKeyChanged, events.TypeArchived, events.TypeTokenAdded, events.TypeTokenRemoved,
-		events.TypeAccountPinned, events.TypeConfigApplied, events.TypeMarkForgotten, events.TypeRetained, events.TypeClockConfirmed)
-}
-
-// TestFormat6StaysReadable checks that a log in format 6 uses only the events and fields that
-// version 0.6.0 understands.
-func TestFormat6StaysReadable(t *testing.T) {
-	checkFormatStaysReadable(t, 6, events.TypeLedgerRecovered, events.TypeKeyChanged, events.TypeArchived, events.TypeTokenAdded, events.TypeTokenRemoved,
-		events.TypeAccountPinned, events.TypeConfigApplied, events.TypeMarkForgotten, events.TypeRetained, events.TypeClockConfirmed)
-}
-
-// TestFormat7StaysReadable checks that a log in format 7 uses only the events and fields that
-// version 0.7.0 understands.
-func TestFormat7StaysReadable(t *testing.T) {
-	checkFormatStaysReadable(t, 7, events.TypeLedgerRecovered, events.TypeKeyChanged, events.TypeArchived,
-		events.TypeAccountPinned, events.TypeConfigApplied, events.TypeMarkForgotten, events.TypeRetained, events.TypeClockConfirmed,
-		events.TypeCallEnded, events.TypeStepReopened, events.TypeNodeStopped, events.TypePayloadShredded)
-}
-
 // TestFormat8StaysReadable checks that a log in format 8 uses only the events and fields that
 // version 0.8.0 understands.
 func TestFormat8StaysReadable(t *testing.T) {
@@ -113,10 +63,10 @@ func checkFormatStaysReadable(t *testing.T, format int, absent ...events.Type) {
 	all := len(known) - len(absent)
 	want := tiertest.Pick(all-6, all, all) // the rarest event types need hundreds of runs to appear
 	walk := func(t interface{ Fatalf(string, ...any) }, pick func(int) int) {
-		w := rehearsal.Walker{World: rehearsal.NewInFormat(format)}
+		w := rehearsal.Walker{World: rehearsal.Recorded(fmt.Sprintf("format%d/start", format))}
 		w.Pick = pick
 		w.Calm = w.Pick(4) > 0
-		w.Controls = format >= 3 && w.Pick(2) == 0
+		w.Controls = w.Pick(2) == 0
 		if w.Controls {
 			w.AddControls()
 		}
@@ -159,8 +109,6 @@ func checkFormatStaysReadable(t *testing.T, format int, absent ...events.Type) {
 // newestReleasedFormat is the log format of the newest release.
 const newestReleasedFormat = 8
 
-var recordWalks = flag.Bool("record-walks", false, "write the missing testdata/formatN.walks.json files")
-
 // A pinnedWalk is a fixed sequence of random commands.
 type pinnedWalk struct {
 	name                 string
@@ -174,75 +122,37 @@ var pinnedWalks = []pinnedWalk{
 	{name: "calm", steps: 70, isCalm: true},
 	{name: "controls", steps: 40, isCalm: true, hasControls: true},
 	{name: "extras", steps: 70, isCalm: true, hasExtras: true},
-	{name: "upgraded", steps: 40, isCalm: true, hasExtras: true, isUpgrade: true},
+	{name: "upgraded", steps: 20, isCalm: true, hasExtras: true, isUpgrade: true},
 }
 
-// laterStops has the steps of the walks in log format 7 with a correction that 0.7.0 only refused, and that now
-// also stops its step. 0.7.0 applies and verifies such a stop like any other, so the walks leave it out.
-var laterStops = map[string][]int{"rough": {93, 109, 308}, "calm": {242, 398}, "extras": {242, 275, 281, 332, 360, 386, 397, 400, 429, 471}}
-
-// stepWithoutStops is like [rehearsal.Walker.Step], but drops the commands that stop a step.
-func stepWithoutStops(w *rehearsal.Walker) {
-	before := *w.World
-	commands, decisions := w.Step()
-	isStop := func(ev events.Event) bool {
-		ended, isEnd := ev.Data.(events.StepEnded)
-		return isEnd && ended.Reason == events.ReasonSuperseded
-	}
-	for i, d := range decisions {
-		if slices.ContainsFunc(d.Events, isStop) {
-			commands[i] = aggregate.Withdraw{} // it is refused, and uses up the same IDs
-		}
-	}
-	before.At = w.At.Add(-time.Millisecond)
-	*w.World = before
-	w.Batch(commands...)
-}
-
-func dropLastEntry(w *rehearsal.World) {
-	w.Entries, w.State = w.Entries[:len(w.Entries)-1], aggregate.New()
-	for i := range w.Entries {
-		w.State.Apply(&w.Entries[i])
-	}
-}
-
-// A walkRecord is the result of a pinnedWalk.
-type walkRecord struct {
-	// Log is the digest of the last entry, which the hash chain makes depend on every event.
-	Log events.Digest `json:"log"`
-	// States has the state digest after every 100 steps, and at the end.
-	States []events.Digest `json:"states"`
-	// Entries has the first two digits of each entry's digest, to locate the first difference.
-	Entries string `json:"entries"`
-}
-
-// In a released log format, the same commands always lead to the same entries and the same state
-// digest. The nodes of a cluster run different versions during an upgrade, and must agree on both.
+// In a released log format that this version still writes, the same commands always lead to the same entries. The
+// nodes of a cluster run different versions during an upgrade, and must agree on them.
 //
 // If this test fails, restrict the changed rule to the unreleased format. The same applies to a new
 // move of [rehearsal.Walker], which must test the format before it calls Pick.
-func TestReleasedFormatsKeepDecisionsAndDigests(t *testing.T) {
-	for format := 1; format <= newestReleasedFormat; format++ {
-		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
-			t.Parallel()
-			got, logs := map[string]walkRecord{}, map[string][]events.Stored{}
-			missing := loadReleasedEventTypes(t, format)
-			for i, walk := range pinnedWalks {
-				got[walk.name], logs[walk.name] = walk.run(t, format, uint64(i))
-				for _, entry := range logs[walk.name] {
-					for _, ev := range entry.Events {
-						delete(missing, "event."+string(ev.Type))
-					}
-				}
+func TestReleasedFormatKeepsItsDecisions(t *testing.T) {
+	const format = newestReleasedFormat
+	check := func(name string, got []events.Stored) {
+		t.Helper()
+		file := fmt.Sprintf("rehearsal/logs/format%d/%s.jsonl.zst", format, name)
+		if *record {
+			recordIfMissing(t, file, rehearsal.EncodeLog(got))
+			return
+		}
+		want := rehearsal.Recorded(fmt.Sprintf("format%d/%s", format, name)).Entries
+		for i := range min(len(got), len(want)) {
+			if got[i].SHA256 != want[i].SHA256 {
+				t.Errorf("entry %d differs from %s:\n%s\nwant\n%s", i+1, file, got[i].Body, want[i].Body)
+				return
 			}
-			want := loadWalkRecords(t, format, got)
-			for _, walk := range pinnedWalks {
-				compareWalk(t, walk.name, logs[walk.name], got[walk.name], want[walk.name])
-			}
-			if len(missing) > 0 && !t.Failed() {
-				t.Errorf("the walks lack the events %v, want every event of the format", slices.Sorted(maps.Keys(missing)))
-			}
-		})
+		}
+		if len(got) != len(want) {
+			t.Errorf("%d entries, want the %d of %s", len(got), len(want), file)
+		}
+	}
+	check("start", rehearsal.New().Entries)
+	for i, walk := range pinnedWalks {
+		check(walk.name, walk.run(format, uint64(i)))
 	}
 }
 
@@ -259,113 +169,33 @@ func loadReleasedEventTypes(t *testing.T, format int) (schemas map[string]json.R
 	return schemas
 }
 
-// loadWalkRecords reads the records of a format. With -record-walks, it creates a missing file from got.
-func loadWalkRecords(t *testing.T, format int, got map[string]walkRecord) (want map[string]walkRecord) {
-	t.Helper()
-	file := filepath.Join("testdata", fmt.Sprintf("format%d.walks.json", format))
-	text, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) && *recordWalks {
-		if text, err = json.MarshalIndent(got, "", " "); err == nil {
-			err = os.WriteFile(file, append(text, '\n'), 0o644)
-		}
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &want)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return want
-}
-
-func compareWalk(t *testing.T, name string, log []events.Stored, got, want walkRecord) {
-	t.Helper()
-	if got.Log == want.Log {
-		if !slices.Equal(got.States, want.States) {
-			t.Errorf("walk %s: the entries are unchanged, but the state digests = %v, want %v", name, got.States, want.States)
-		}
-		return
-	}
-	same := 0
-	for same < min(len(got.Entries), len(want.Entries)) && got.Entries[same] == want.Entries[same] {
-		same++
-	}
-	first := log[min(same/2, len(log)-1)]
-	t.Errorf("walk %s: log digest = %s, want %s; the first entry that differs is %d:\n%s", name, got.Log, want.Log, first.Seq, first.Body)
-}
-
-// run performs the walk, and checks that a replay of the stored entries arrives at the same state.
-func (p pinnedWalk) run(t *testing.T, format int, seed uint64) (r walkRecord, log []events.Stored) {
-	t.Helper()
-	first := format
-	if p.isUpgrade {
-		first = max(1, format-1)
-	}
-	w := &rehearsal.Walker{World: rehearsal.NewInFormat(first), Calm: p.isCalm, Controls: p.hasControls && format >= 3,
-		Pick: rand.New(rand.NewPCG(uint64(format), seed)).IntN}
-	if w.Controls {
-		w.AddControls()
-	}
-	if p.hasExtras {
+// run performs the walk in the newest format, and returns its log.
+func (p pinnedWalk) run(format int, seed uint64) []events.Stored {
+	w := &rehearsal.Walker{World: rehearsal.New(), Calm: p.isCalm, Controls: p.hasControls, Pick: rand.New(rand.NewPCG(uint64(format), seed)).IntN}
+	switch {
+	case p.isUpgrade:
+		earlier := rehearsal.Recorded(fmt.Sprintf("format%d/extras", format-1)).Entries
+		w.World = rehearsal.Resume(earlier[:len(earlier)/3])
+		w.Upgrade()
+		registerExtraOperations(w.World)
+	case p.hasExtras:
 		w.Do(w.OpenTask(rehearsal.Operator, "extras", "", events.Amounts{"usd_cents": 1_000_000}, rehearsal.Producer))
 		registerExtraOperations(w.World)
+	case p.hasControls:
+		w.AddControls()
 	}
-	steps := p.steps * max(format, 3) // later formats have more rules
-	for step := 1; step <= steps; step++ {
-		if p.isUpgrade && step == steps/2 {
-			upgradeTo(w.World, format)
-			registerExtraOperations(w.World)
-		}
-		isExtra, hasLaterStop := p.hasExtras && w.Pick(2) == 0, format == 7 && slices.Contains(laterStops[p.name], step)
-		switch {
-		case isExtra && hasLaterStop:
+	for range p.steps * format { // later formats have more rules
+		if p.hasExtras && w.Pick(2) == 0 {
 			doExtraCommand(w)
-			dropLastEntry(w.World)
-		case isExtra:
-			doExtraCommand(w)
-		case hasLaterStop:
-			stepWithoutStops(w)
-		default:
+		} else {
 			w.Step()
-		}
-		if step%100 == 0 {
-			r.States = append(r.States, w.State.Digest())
 		}
 	}
 	if p.hasExtras {
 		doRareCommands(w.World)
 	}
 	expireAndCollect(w.World)
-	r.Log, r.States = w.State.Head().SHA256, append(r.States, w.State.Digest())
-
-	replayed := aggregate.New()
-	for _, entry := range w.Entries {
-		r.Entries += string(entry.SHA256[:2])
-		stored, err := events.Open(entry.Body)
-		if err != nil {
-			t.Fatalf("walk %s: entry %d: %v", p.name, entry.Seq, err)
-		}
-		replayed.Apply(&stored)
-	}
-	if got, want := replayed.Digest(), w.State.Digest(); got != want {
-		t.Errorf("walk %s: state digest after a replay = %s, want %s", p.name, got, want)
-	}
-	return r, w.Entries
-}
-
-// upgradeTo switches the log to the given format, as the release that introduced the format does.
-func upgradeTo(w *rehearsal.World, format int) {
-	before := w.State
-	w.Restart()
-	last := &w.Entries[len(w.Entries)-1]
-	opened := last.Events[0].Data.(events.LedgerOpened)
-	if format > 1 {
-		opened.Format = format
-	}
-	last.V, last.Events[0].Data = format, opened
-	*last = events.SealEncoded(last.Entry, [][]byte{events.CanonicalOf(&last.Events[0])})
-	w.State = before.Branch()
-	w.State.Apply(last)
+	return w.Entries
 }
 
 // doRareCommands produces the events that a short walk may miss. It must come last, because
@@ -394,23 +224,19 @@ func doRareCommands(w *rehearsal.World) {
 	w.Do(aggregate.Acknowledge{Caller: rehearsal.Operator, EffectID: unknown, Reason: "accepted"})
 	w.Do(w.Settle(rehearsal.Operator, late, events.OutcomeSucceeded))
 	accept(late)
-	if w.State.Format() >= 8 {
-		spooled := w.Report(unknown, events.OutcomeUnknown, nil)
-		spooled.AuditIncomplete = true
-		w.Do(spooled)
-		w.AddControls()
-		w.Do(w.Approve(rehearsal.Ann, w.Do(submitExtra("wire", `{"account":"a","amount":1}`, "rare", "approved")).EffectID))
-		w.Do(aggregate.ChangePolicy{Text: rehearsal.Policy + extraPolicies})
-	}
+	spooled := w.Report(unknown, events.OutcomeUnknown, nil)
+	spooled.AuditIncomplete = true
+	w.Do(spooled)
+	w.AddControls()
+	w.Do(w.Approve(rehearsal.Ann, w.Do(submitExtra("wire", `{"account":"a","amount":1}`, "rare", "approved")).EffectID))
+	w.Do(aggregate.ChangePolicy{Text: rehearsal.Policy + extraPolicies})
 
 	w.Do(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "extras", ExpiresAt: w.At.Add(100 * time.Hour).String()}))
 	w.Do(aggregate.CancelRun{Caller: rehearsal.Producer, RunID: "rare", Reason: "stop"})
 	w.Do(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: "t", Reason: "enough"})
-	if w.State.Format() >= 7 {
-		w.Do(aggregate.RecordShred{Caller: rehearsal.Operator, Effects: []events.EffectID{letterID}})
-		doRareCall(w)
-		w.Do(aggregate.RecordStop{Dispatcher: events.Dispatcher{Node: rehearsal.Node, Incarnation: w.State.Head().Writer().Incarnation}})
-	}
+	w.Do(aggregate.RecordShred{Caller: rehearsal.Operator, Effects: []events.EffectID{letterID}})
+	doRareCall(w)
+	w.Do(aggregate.RecordStop{Dispatcher: events.Dispatcher{Node: rehearsal.Node, Incarnation: w.State.Head().Writer().Incarnation}})
 }
 
 // doRareCall reports the end of a call after its deadline, and frees its key after a gap in the history.
@@ -441,7 +267,7 @@ permit(principal in Role::"producer", action == Action::"commit", resource)
 when { [Operation::"payout", Operation::"call", Operation::"refund", Operation::"letter"].contains(resource) };
 `
 
-// registerExtraOperations registers the operations of doExtraCommand that the log's format supports.
+// registerExtraOperations registers the operations of doExtraCommand.
 func registerExtraOperations(w *rehearsal.World) {
 	payout := strings.Replace(rehearsal.RetryingCharge().Text, "name: charge\nversion: 3\n", "name: payout\n", 1) + `secrets: [HOOK]
 webhook:
@@ -449,20 +275,15 @@ webhook:
   provider_ref: request.json.id
   rules: [{when: request.json.paid, outcome: succeeded}, {when: request.json.bounced, outcome: failed, final: true}]
 `
-	for _, c := range []struct {
-		format int
-		text   string
-	}{
-		{2, rehearsal.Letter().Text},
-		{4, rehearsal.Refund().Text},
-		{4, payout + "version: 1\n"},
-		{5, payout + "version: 2\nhold_after: 1\n"},
-		{6, payout + "version: 3\nhold_after: 2\nkeep_trying: true\n"},
-		{6, "name: call\nversion: 1\nadapter: {kind: caller}\nexposes: [amount]\ncost: {usd_cents: payload.amount}\n"},
+	for _, text := range []string{
+		rehearsal.Letter().Text,
+		rehearsal.Refund().Text,
+		payout + "version: 1\n",
+		payout + "version: 2\nhold_after: 1\n",
+		payout + "version: 3\nhold_after: 2\nkeep_trying: true\n",
+		"name: call\nversion: 1\nadapter: {kind: caller}\ntimeout: 2s\nexposes: [amount]\ncost: {usd_cents: payload.amount}\n",
 	} {
-		if w.State.Format() >= c.format {
-			w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(c.text)})
-		}
+		w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(text)})
 	}
 }
 
@@ -471,13 +292,13 @@ func doExtraCommand(w *rehearsal.Walker) {
 	if text, _, _ := w.State.Policy(); !strings.Contains(text, extraPolicies) {
 		w.Do(aggregate.ChangePolicy{Text: text + extraPolicies})
 	}
-	format, step := w.State.Format(), events.CausalID(fmt.Sprint("extra-", len(w.Entries)))
+	step := events.CausalID(fmt.Sprint("extra-", len(w.Entries)))
 	switch n := w.Pick(14); {
-	case n < 3 && format >= 4:
+	case n < 3:
 		doPayout(w, step)
-	case n < 5 && format >= 6:
+	case n < 5:
 		doCall(w)
-	case n == 5 && format >= 4:
+	case n == 5:
 		charge := w.Do(submitExtra("charge", `{"account":"a","amount":5}`, "extras", step)).EffectID
 		w.Do(w.Claim(charge))
 		w.Do(w.Report(charge, pickOne(w, events.OutcomeSucceeded, events.OutcomeSucceeded, events.OutcomeFailed), nil))
@@ -590,7 +411,7 @@ func doCall(w *rehearsal.Walker) {
 	}
 }
 
-// doAdministration executes a random command of the ledger's owner, which the format may not support.
+// doAdministration executes a random command of the ledger's owner.
 func doAdministration(w *rehearsal.Walker) {
 	head := w.State.Head()
 	digest := events.DigestBytes(fmt.Append(nil, head.Seq))

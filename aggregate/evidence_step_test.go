@@ -120,14 +120,14 @@ func TestJobWithCostOutOfRangeIsChargedItsMaximum(t *testing.T) {
 }
 
 func TestSecondChargeIsFoundAfterAContradictionInAnOlderFormat(t *testing.T) {
-	w := newWebhookFixture(t, rehearsal.NewInFormat(3))
+	w := newWebhookFixture(t, rehearsal.Reenact(t, 3))
 	id := w.addRateLimitedAttempt()
 	paid := func(ref, delivery string) aggregate.Result {
 		return aggregate.Result{Outcome: events.OutcomeSucceeded, Means: events.MeansCompleted, ProviderRef: ref,
 			Evidence: events.Evidence{Named: events.CanonicalOf(map[string]string{"provider_ref": ref}), Detail: delivery}}
 	}
 	w.deliver(id, paid("a", "first"))
-	w.upgrade()
+	w.Upgrade()
 	mustSucceed(t, w.acknowledge(id))
 	for want, ref := range []string{"a", "b"} {
 		if w.deliver(id, paid(ref, "later")); w.openAlarms() != want {

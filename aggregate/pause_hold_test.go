@@ -196,20 +196,6 @@ func TestNewestVersionGovernsPacing(t *testing.T) {
 	}
 }
 
-func TestHoldAfterNeedsLogFormat5(t *testing.T) {
-	d := rehearsal.NewInFormat(4).Do(registerPay(1, "hold_after: 5"))
-	if d.Refusal == nil || !strings.Contains(d.Refusal.Message, "requires log format 5, but the log is in format 4; run effectd ledger upgrade") {
-		t.Errorf("refusal = %v, want the advice to upgrade", d.Refusal)
-	}
-}
-
-func (w *controlsFixture) upgradeLog() {
-	w.Helper()
-	open := w.Takeover().(aggregate.OpenLedger)
-	open.Upgrade = true
-	w.runAndExpect("", open)
-}
-
 // holdBacklog holds version 1, registers version 2, and returns two waiting effects of version 1.
 func (w *controlsFixture) holdBacklog() (first, second events.EffectID) {
 	w.Helper()
@@ -250,13 +236,12 @@ func TestResumeOnlyProbesOlderVersion(t *testing.T) {
 }
 
 func TestUpgradeKeepsBacklogHeld(t *testing.T) {
-	w := &controlsFixture{T: t, World: rehearsal.NewInFormat(6)}
+	w := &controlsFixture{T: t, World: rehearsal.Reenact(t, 6)}
 	w.runAndExpect("", aggregate.ChangePolicy{Text: "permit(principal, action, resource);"})
 	w.runAndExpect("", registerPay(1, "hold_after: 1"))
 	probe, old := w.holdBacklog()
 	corrected := w.submit("pay", "a")
-	w.runAndExpect(wire.Paused, w.Claim(corrected))
-	w.upgradeLog()
+	w.Upgrade()
 	w.runAndExpect(wire.Paused, w.Claim(probe))
 	w.runAndExpect(wire.Paused, w.Claim(corrected))
 	w.Tick(5 * time.Second)

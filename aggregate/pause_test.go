@@ -113,8 +113,6 @@ func TestInvalidPauseRequestsAreRefused(t *testing.T) {
 		w.runAndExpect(code, pauseCommand(scope))
 		w.runAndExpect(code, resumeCommand(scope))
 	}
-	w.World = rehearsal.NewInFormat(2)
-	w.runAndExpect(wire.Unsupported, pauseCommand(wire.PauseScope{}))
 }
 
 // During a pause, in-flight work finishes as usual, but no new request reaches a service.
@@ -236,11 +234,8 @@ func TestOtherPausesStopTheQueue(t *testing.T) {
 				t.Errorf("refusal = %v, want the pause of %s", d.Refusal, wide.Describe())
 			}
 		}
-		older := newBillFixtureInFormat(t, 7)
-		older.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.Bill(billHasNoKey).Text + "keep_trying: true\n")})
-		for _, w := range []*billFixture{older, newInvoiceFixture(t, billHasNoKey)} {
-			w.pauseScope(narrow)
-			wantRefusal(t, w.Do(w.queued(invoiceRequest(9, ""))), wire.Paused)
-		}
+		w := newInvoiceFixture(t, billHasNoKey)
+		w.pauseScope(narrow)
+		wantRefusal(t, w.Do(w.queued(invoiceRequest(9, ""))), wire.Paused)
 	}
 }

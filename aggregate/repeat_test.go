@@ -109,22 +109,20 @@ func TestRepeatAdmitsOrSaysWhyNot(t *testing.T) {
 	first, other := "first", "other"
 	restart := func(c *aggregate.Prepare) { c.Request.Process, c.Request.Session = &other, nil }
 	for name, c := range map[string]struct {
-		format     int
 		isPrepared bool // the first request is not a submit
 		change     func(*aggregate.Prepare)
 		want       string // empty if the repeat admits the effect
 	}{
-		"after a restart":                   {5, false, restart, ""},
-		"after a restart, with a token":     {5, false, func(c *aggregate.Prepare) { restart(c); c.TokenID = "token" }, ""},
-		"after a restart in format 4":       {4, false, restart, `in "session" and "process"`},
-		"for another subject":               {5, false, func(c *aggregate.Prepare) { restart(c); c.Request.Subject = &other }, `in "subject";`},
-		"from another service":              {5, false, func(c *aggregate.Prepare) { c.Request.Service = &other }, `in "service"`},
-		"with another host binding":         {5, false, func(c *aggregate.Prepare) { c.Request.HostBinding = &other }, `in "host_binding"`},
-		"only prepared, by another process": {5, true, restart, `in "session" and "process"`},
-		"only prepared, with a key":         {5, true, func(c *aggregate.Prepare) { c.TokenID = "token" }, "key or token"},
+		"after a restart":                   {false, restart, ""},
+		"after a restart, with a token":     {false, func(c *aggregate.Prepare) { restart(c); c.TokenID = "token" }, ""},
+		"for another subject":               {false, func(c *aggregate.Prepare) { restart(c); c.Request.Subject = &other }, `in "subject";`},
+		"from another service":              {false, func(c *aggregate.Prepare) { c.Request.Service = &other }, `in "service"`},
+		"with another host binding":         {false, func(c *aggregate.Prepare) { c.Request.HostBinding = &other }, `in "host_binding"`},
+		"only prepared, by another process": {true, restart, `in "session" and "process"`},
+		"only prepared, with a key":         {true, func(c *aggregate.Prepare) { c.TokenID = "token" }, "key or token"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := &controlsFixture{T: t, World: rehearsal.NewInFormat(c.format)}
+			w := &controlsFixture{T: t, World: rehearsal.New()}
 			request := rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":20000}`, "run", "step")
 			request.Request.Process, request.Request.Session, request.Admit = &first, &first, !c.isPrepared
 			id := w.Do(request).EffectID

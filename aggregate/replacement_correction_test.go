@@ -191,30 +191,28 @@ func TestOnlyTheProducerStopsARequest(t *testing.T) {
 
 // Invariant A32.
 func TestCorrectionWithAnEarlierIDStopsTheStep(t *testing.T) {
-	for _, format := range []int{7, 8} {
-		for _, last := range []int{7, 6} { // a new amount, and the first one
-			for _, isQueued := range []bool{false, true} {
-				t.Run(fmt.Sprintf("format %d, amount %d, queued %t", format, last, isQueued), func(t *testing.T) {
-					w := newBillFixtureInFormat(t, format)
-					w.govern(billHasNoKey)
-					first := w.mustDo(invoiceRequest(6, ""))
-					applied, c := invoiceRequest(9, first), invoiceRequest(last, first)
-					if isQueued {
-						applied, c = w.queued(applied), w.queued(c)
-					}
-					second := w.mustDo(applied)
-					if m := w.wantStop(c, wire.BindingMismatch, "name that one").Mismatch; m.Superseded || !m.Stopped || !m.Replaceable {
-						t.Errorf("mismatch = %+v, want stopped and replaceable, and not superseded", m)
-					}
-					w.wantRepeat(applied, second)
-					w.wantStopped(second, int64(last))
-					w.wantCause(second, aggregate.Wait{}, "superseded")
-					w.wantOldRequestNeverSent(second)
-					w.mustDo(invoiceRequest(last, second))
-					w.wantUnchanged(applied, wire.BindingMismatch, "superseded")
-					checkAuditAndDigest(t, w.World)
-				})
-			}
+	for _, last := range []int{7, 6} { // a new amount, and the first one
+		for _, isQueued := range []bool{false, true} {
+			t.Run(fmt.Sprintf("amount %d, queued %t", last, isQueued), func(t *testing.T) {
+				w := newBillFixture(t)
+				w.govern(billHasNoKey)
+				first := w.mustDo(invoiceRequest(6, ""))
+				applied, c := invoiceRequest(9, first), invoiceRequest(last, first)
+				if isQueued {
+					applied, c = w.queued(applied), w.queued(c)
+				}
+				second := w.mustDo(applied)
+				if m := w.wantStop(c, wire.BindingMismatch, "name that one").Mismatch; m.Superseded || !m.Stopped || !m.Replaceable {
+					t.Errorf("mismatch = %+v, want stopped and replaceable, and not superseded", m)
+				}
+				w.wantRepeat(applied, second)
+				w.wantStopped(second, int64(last))
+				w.wantCause(second, aggregate.Wait{}, "superseded")
+				w.wantOldRequestNeverSent(second)
+				w.mustDo(invoiceRequest(last, second))
+				w.wantUnchanged(applied, wire.BindingMismatch, "superseded")
+				checkAuditAndDigest(t, w.World)
+			})
 		}
 	}
 }
@@ -448,7 +446,7 @@ func TestCorrectionDoesNotReviveADeadEnd(t *testing.T) {
 	w := newBillFixtureInFormat(t, 6)
 	w.govern(billHasNoKey)
 	ended := w.endByPolicy(w.mustDo(invoiceRequest(9, "")))
-	w.upgradeLog()
+	w.Upgrade()
 	w.Do(w.queued(invoiceRequest(6, ended)))
 	w.wantAdvice(ended, wire.AdviceStop)
 	w.wantUnchanged(invoiceRequest(6, ended), wire.BindingMismatch, "cannot be replaced")
@@ -545,7 +543,7 @@ func TestOnlyTheSameReplacesMakesACopy(t *testing.T) {
 }
 
 func TestWaitingReturnWins(t *testing.T) {
-	for _, format := range []int{7, 8} {
+	for _, format := range []int{7, events.NewestLogFormat} {
 		w := newBillFixtureInFormat(t, format)
 		w.govern(billHasNoKey)
 		first := w.mustDo(invoiceRequest(6, ""))
@@ -553,13 +551,12 @@ func TestWaitingReturnWins(t *testing.T) {
 		for _, c := range []aggregate.Prepare{correction, back, correction, back} {
 			w.mustDo(aggregate.Supersede{Prepare: c})
 		}
-		w.wantUnchanged(correction, wire.BindingMismatch, "superseded")
 		if format == 7 {
-			w.wantUnchanged(back, wire.BindingMismatch, "requires log format 8")
 			w.wantCause(first, aggregate.Wait{}, "superseded")
-			w.upgradeLog()
+			w.Upgrade()
 			back = invoiceRequest(6, first)
 		}
+		w.wantUnchanged(correction, wire.BindingMismatch, "superseded")
 		second := w.mustDo(back)
 		w.wantUnchanged(correction, wire.BindingMismatch, "superseded")
 		w.wantCharged(w.end(second, events.OutcomeSucceeded, 6), 6)

@@ -65,9 +65,7 @@ func TestUndoneAttemptIsNotReplacedWhileAnotherIsInDoubt(t *testing.T) {
 	second := w.end(w.mustDo(rehearsal.Retry(w.State.Effect(first), "t")), events.OutcomeSucceeded, 9)
 	w.mustDo(w.Correct(rehearsal.Operator, first, usdCents(9), false))
 	w.release(first)
-	upgrade := w.Takeover().(aggregate.OpenLedger)
-	upgrade.Upgrade = true
-	w.mustDo(upgrade)
+	w.Upgrade()
 	w.release(second)
 	w.wantStop(invoiceRequest(8, second), wire.BindingMismatch, "an earlier attempt")
 }
@@ -164,36 +162,59 @@ func TestOnlyAnAttemptThatDoesNotStandIsReplaced(t *testing.T) {
 	}
 }
 
-// Log format 6 has no stops, which would hide a withdrawal.
-func TestRefusedReplacementWithdrawsNothing(t *testing.T) {
-	w := newBillFixtureInFormat(t, 6)
-	w.govern(billRefusesDuplicates)
+// A correction that is refused stops its step, and is never sent in place of the open attempt.
+func TestRefusedReplacementCreatesNoAttempt(t *testing.T) {
+	payload := func(text string) func(*wire.PrepareRequest) {
+		return func(r *wire.PrepareRequest) { r.Payload = events.Raw(text) }
+	}
+	for name, c := range map[string]struct {
+		amount int
+		change func(*wire.PrepareRequest)
+		code   wire.Code
+	}{
+		"an invalid payload": {0, payload(`{}`), wire.InputSchemaViolation},
+		"a duplicate":        {0, payload(`{"account":"b","amount":1}`), wire.DuplicateEffect},
+		"above the budget":   {10_000, func(*wire.PrepareRequest) {}, wire.BudgetExceeded},
+		"an unknown task":    {6, func(r *wire.PrepareRequest) { r.TaskID = "none" }, wire.UnknownTask},
+		"a forbidden amount": {13, func(*wire.PrepareRequest) {}, wire.PolicyDenied},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, _, open := newOpenInvoice(t)
+			wantRefusal(t, w.Do(invoiceRequest(c.amount, open, c.change)), c.code)
+			if got := w.State.LatestAttempt("main", "run", w.State.Effect(open).FirstCausalID()); got != open {
+				t.Errorf("latest attempt = %s, want %s", got, open)
+			}
+			if w.Do(w.Claim(open)).Claimed {
+				t.Error("the old request was claimed, want it stopped")
+			}
+		})
+	}
+}
+
+// newOpenInvoice returns a ledger with an open attempt that takes most of the budget, and another step.
+func newOpenInvoice(t *testing.T) (w *billFixture, other, open events.EffectID) {
+	w = newInvoiceFixture(t, billRefusesDuplicates)
 	w.mustDo(aggregate.ChangePolicy{Text: `permit(principal, action, resource);
 		@reason("unlucky") forbid(principal, action, resource) when { context.max_cost.usd_cents == 13 };`})
-	other := w.mustDo(rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"b","amount":1}`, "run", "INV-8"))
-	open := w.mustDo(invoiceRequest(9_000, ""))
-	payload := func(text string) aggregate.Prepare {
-		return invoiceRequest(0, open, func(r *wire.PrepareRequest) { r.Payload = events.Raw(text) })
-	}
-	for code, c := range map[wire.Code]aggregate.Prepare{
-		wire.InputSchemaViolation: payload(`{}`),
-		wire.DuplicateEffect:      payload(`{"account":"b","amount":1}`),
-		wire.BudgetExceeded:       invoiceRequest(10_000, open),
-		wire.UnknownTask:          invoiceRequest(6, open, func(r *wire.PrepareRequest) { r.TaskID = "none" }),
-	} {
-		if got := w.wantUnchanged(c, code, "can still be sent").NotReplaced; got != open {
-			t.Errorf("%s: not_replaced = %q, want %s", code, got, open)
-		}
-	}
-	w.wantUnchanged(invoiceRequest(13, open), wire.PolicyDenied, "unlucky")
-	w.wantUnchanged(invoiceRequest(6, other), wire.BindingMismatch, "not an attempt of this step")
+	other = w.mustDo(rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"b","amount":1}`, "run", "INV-8"))
+	return w, other, w.mustDo(invoiceRequest(9_000, ""))
+}
+
+func TestReplacementOfAnotherStepWithdrawsNothing(t *testing.T) {
+	w, _, open := newOpenInvoice(t)
 	w.wantUnchanged(invoiceRequest(6, open, func(r *wire.PrepareRequest) { r.SealedContext = rehearsal.Sealed("run", "INV-7b") }),
 		wire.BindingMismatch, "not an attempt of this step")
-	w.wantUnchanged(invoiceRequest(6, open, func(r *wire.PrepareRequest) { r.Operation = "charge" }), wire.BindingMismatch, "cannot change its operation")
 	w.wantRepeat(invoiceRequest(9_000, open), open)
 
 	w.mustDo(invoiceRequest(9_500, open)) // it fits only in place of the open attempt
 	wantRefusal(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: open}), wire.TooLate)
+
+	w, other, _ := newOpenInvoice(t)
+	wantRefusal(t, w.Do(invoiceRequest(6, other)), wire.BindingMismatch)
+	w.mustDo(w.Claim(other))
+
+	w, _, open = newOpenInvoice(t)
+	wantRefusal(t, w.Do(invoiceRequest(6, open, func(r *wire.PrepareRequest) { r.Operation = "charge" })), wire.BindingMismatch)
 }
 
 func TestSupersededPayloadChangesNothing(t *testing.T) {
@@ -331,12 +352,11 @@ func TestAttemptFromBeforeFormat6NeedsABusinessKey(t *testing.T) {
 		w := newBillFixtureInFormat(t, 5)
 		w.govern(c.kind)
 		id := w.mustDo(invoiceRequest(9, ""))
-		w.wantUnchanged(invoiceRequest(6, id), wire.Unsupported, "ledger upgrade")
 		if !c.hadEnded {
-			w.upgradeLog()
+			w.Upgrade()
 		}
 		w.end(id, events.OutcomeFailed, 0)
-		w.upgradeLog()
+		w.Upgrade()
 		w.mustDo(w.Correct(rehearsal.Operator, id, usdCents(0), false)) // a later event does not move its end
 		if got := w.Do(invoiceRequest(6, id)).Refusal == nil; got != c.want {
 			t.Errorf("%+v: replaced = %v, want %v", c, got, c.want)
@@ -390,14 +410,12 @@ func TestMistypedCorrectionLeavesTheStepReplaceable(t *testing.T) {
 }
 
 func TestPauseHoldsACorrection(t *testing.T) {
-	w := newBillFixtureInFormat(t, 6)
+	w := newBillFixture(t)
 	w.govern(billHasNoKey)
 	correction := invoiceRequest(6, w.mustDo(invoiceRequest(9, "")))
 	w.mustDo(aggregate.Pause{Caller: rehearsal.Operator, Reason: "check"})
-	w.wantUnchanged(correction, wire.Paused, "can still be sent")
 	queued := w.mustDo(w.queued(correction))
 	wantRefusal(t, w.Do(w.Claim(queued)), wire.Paused)
-	w.upgradeLog()
 	wantRefusal(t, w.Do(w.Claim(w.mustDo(invoiceRequest(5, queued)))), wire.Paused)
 }
 

@@ -449,8 +449,7 @@ func TestRequiredGuarantees(t *testing.T) {
 	}
 }
 
-// The audit detects an effect that was prepared without the guarantees that its task requires. In
-// log format 1, a request that requires guarantees is refused.
+// The audit detects an effect that was prepared without the guarantees that its task requires.
 func TestRequiredGuaranteesAreAudited(t *testing.T) {
 	w := rehearsal.New()
 	open := w.OpenTask(rehearsal.Operator, strictTask, "", events.Amounts{"usd_cents": 100}, rehearsal.Producer)
@@ -491,10 +490,4 @@ func TestRequiredGuaranteesAreAudited(t *testing.T) {
 			t.Errorf("%s: %+v", name, first)
 		}
 	}
-
-	old := rehearsal.NewInFormat1()
-	wantRefusal(t, old.Do(open), wire.Unsupported)
-	r.TaskID = "t"
-	wantRefusal(t, old.Do(rehearsal.PrepareAs(rehearsal.Producer, r)), wire.Unsupported)
-	wantRefusal(t, old.Do(aggregate.ChangePolicy{Text: guaranteePolicies[2]}), wire.Unsupported)
 }

@@ -238,10 +238,6 @@ func TestRevisionEndsUnsentEffects(t *testing.T) {
 	}
 }
 
-func TestConditionsNeedLogFormat4(t *testing.T) {
-	wantRefusal(t, rehearsal.NewInFormat(3).Do(aggregate.RegisterOperation{Contract: rehearsal.Refund()}), wire.Unsupported)
-}
-
 // A payment by another route must not rely on an attempt whose retry can still pay.
 func TestRetryableAttemptHasNoFinalOutcome(t *testing.T) {
 	w := newRefundFixture(t)

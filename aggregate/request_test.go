@@ -389,31 +389,8 @@ func TestRecordCountLimitIsExact(t *testing.T) {
 	}
 }
 
-// In log format 1, a new effect is accepted if it brings the total size of the live records to
-// exactly 64 MiB, and is refused if the total would be any larger.
-func TestLiveBytesLimitIsExactInFormat1(t *testing.T) {
-	w := rehearsal.NewInFormat1()
-	before := w.State.Head().LiveBytes
-	mustSucceed(t, w.Do(prepareNote("1", 0)))
-	size := w.State.Head().LiveBytes - before
-	with := func(live int64) *rehearsal.World {
-		return reloadWithModifiedRecords(t, w, func(k aggregate.Key, b []byte, load func(aggregate.Key, []byte)) {
-			if k.Kind == aggregate.KindHead {
-				b = bytes.Replace(b, fmt.Appendf(nil, `"live_bytes":%d`, w.State.Head().LiveBytes), fmt.Appendf(nil, `"live_bytes":%d`, live), 1)
-			}
-			load(k, b)
-		})
-	}
-	fits := with(64<<20 - size)
-	mustSucceed(t, fits.Do(prepareNote("2", 0)))
-	if live := fits.State.Head().LiveBytes; live != 64<<20 {
-		t.Fatalf("%d live bytes", live)
-	}
-	wantRefusal(t, with(64<<20-size+1).Do(prepareNote("2", 0)), wire.CapacityExhausted)
-}
-
 // A change to the ledger's limits must be based on the current revision. Opening the ledger with
-// different limits changes them only in log format 1.
+// different limits does not change them.
 func TestLimitsChangeRequiresCurrentRevision(t *testing.T) {
 	w := rehearsal.New()
 	more := rehearsal.Limits
@@ -431,11 +408,5 @@ func TestLimitsChangeRequiresCurrentRevision(t *testing.T) {
 	wantRefusal(t, w.Do(aggregate.ChangeLimits{Limits: rehearsal.Limits, Replaces: 1}), wire.IllegalTransition)
 	if h := w.State.Head(); h.Limits != more || h.LimitsRevision != 2 {
 		t.Errorf("revision %d: %+v", h.LimitsRevision, h.Limits)
-	}
-	w = rehearsal.NewInFormat1()
-	wantRefusal(t, w.Do(aggregate.ChangeLimits{Limits: more, Replaces: 1}), wire.Unsupported)
-	mustSucceed(t, w.Do(opens(more)))
-	if h := w.State.Head(); h.Limits != more {
-		t.Errorf("%+v", h.Limits)
 	}
 }

@@ -229,7 +229,6 @@ func TestAlreadySentKeysFitInRecords(t *testing.T) {
 	if d := w.Do(all); !d.Repeat {
 		t.Errorf("recording the keys again emits %d events and is refused with %v, want a repeat", len(d.Events), d.Refusal)
 	}
-	wantRefusal(t, rehearsal.NewInFormat(4).Do(sentAccount), wire.Unsupported)
 }
 
 // One scan of a snapshot, with later changes in memory, finds what version 0.9.0 finds in the whole state.

@@ -103,12 +103,10 @@ func newConfirmGapCommand(since events.Instant, allow ...events.OperationName) a
 // repeated request would get a new key that the service does not recognize, so new effects are
 // refused.
 func TestGapInFormat1BlocksNewEffects(t *testing.T) {
-	w := rehearsal.NewInFormat1()
+	w := rehearsal.Recorded("format1/start")
 	since := w.State.Head().Time
 	w.Tick(time.Minute)
-	up := w.Takeover().(aggregate.OpenLedger)
-	up.Upgrade = true
-	mustSucceed(t, w.Do(up))
+	w.Upgrade()
 	mustSucceed(t, w.Do(newConfirmGapCommand(since)))
 	wantRefusal(t, w.Do(submitCharge("c")), wire.Unsupported)
 	mustSucceed(t, w.Do(newConfirmGapCommand(w.State.Head().Time)))
@@ -117,10 +115,8 @@ func TestGapInFormat1BlocksNewEffects(t *testing.T) {
 	mustSucceed(t, w.Do(submitCharge("c")))
 	checkAuditAndDigest(t, w)
 
-	w = rehearsal.NewInFormat1()
-	up = w.Takeover().(aggregate.OpenLedger)
-	up.Upgrade = true
-	mustSucceed(t, w.Do(up))
+	w = rehearsal.Recorded("format1/start")
+	w.Upgrade()
 	w.Tick(time.Minute)
 	mustSucceed(t, w.Do(newConfirmGapCommand(w.State.Head().Time)))
 	mustSucceed(t, w.Do(submitCharge("c"))) // the missing history used the current key format
@@ -225,7 +221,7 @@ func TestGapBlocksEffectsAfterKeyRetention(t *testing.T) {
 func TestGapReservationCanExceedMaxAmount(t *testing.T) {
 	// Use format 2, because later formats do not reserve anything for an effect that exceeds its
 	// budget.
-	w := rehearsal.NewInFormat(2)
+	w := rehearsal.Reenact(t, 2)
 	for i, amount := range []int64{events.MaxAmount, 2} {
 		cmd := rehearsal.Prepare(rehearsal.Producer, "charge", fmt.Sprintf(`{"account":"a","amount":%d}`, amount), "run", events.CausalID(fmt.Sprint(i)))
 		mustSucceed(t, w.Do(cmd))
@@ -250,15 +246,15 @@ func TestGapReservesBudgetOnlyForAdmissibleEffects(t *testing.T) {
 		earlier          string // the outcome of an earlier charge, if there is one
 		holds            bool
 	}{
-		"fits exactly":         {3, cents(100), nil, "", true},
-		"above the budget":     {3, cents(99), nil, "", false},
-		"above the exposure":   {3, cents(500), cents(99), "", false},
-		"budget is spent":      {3, cents(150), nil, "spent", false},
-		"budget only reserved": {3, cents(150), nil, "reserved", true},
+		"fits exactly":         {events.NewestLogFormat, cents(100), nil, "", true},
+		"above the budget":     {events.NewestLogFormat, cents(99), nil, "", false},
+		"above the exposure":   {events.NewestLogFormat, cents(500), cents(99), "", false},
+		"budget is spent":      {events.NewestLogFormat, cents(150), nil, "spent", false},
+		"budget only reserved": {events.NewestLogFormat, cents(150), nil, "reserved", true},
 		"format 2":             {2, cents(99), nil, "", true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := rehearsal.NewInFormat(c.format)
+			w := rehearsal.Reenact(t, c.format)
 			open := w.OpenTask(rehearsal.Operator, "small", "", c.budget, rehearsal.Producer)
 			open.Request.Exposure = c.exposure
 			mustSucceed(t, w.Do(open))
@@ -280,6 +276,7 @@ func TestGapReservesBudgetOnlyForAdmissibleEffects(t *testing.T) {
 			if x := w.State.View(w.State.Effect(id), w.At); x.State != wire.StateUnknown || len(x.Reservation) > 0 != c.holds {
 				t.Errorf("the effect is %s and holds %v", x.State, x.Reservation)
 			}
+			w.Upgrade()
 			if !c.holds {
 				if held := w.State.Task("main", "small").Accounts["usd_cents"].Reserved; held != 0 {
 					t.Errorf("the task holds %d", held)

@@ -406,18 +406,17 @@ reconcile:
 `
 
 // A send by the exec adapter does not count as ended while any of the program's child processes are
-// still running. This applies in every log format.
+// still running.
 func TestSendDoesNotEndWhileChildProcessesRun(t *testing.T) {
-	for name, w := range map[string]*rehearsal.World{"format 1": rehearsal.NewInFormat1(), "format 2": rehearsal.New()} {
-		for _, over := range []bool{true, false} {
-			id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":1}`, "run", events.CausalID(strconv.FormatBool(over))))).EffectID
-			mustSucceed(t, w.Do(w.Claim(id)))
-			report := w.Report(id, events.OutcomeUnknown, nil)
-			report.Result.Evidence.Cleanup = &events.Cleanup{By: "cgroup", Over: over}
-			mustSucceed(t, w.Do(report))
-			if u := w.State.Effect(id).Unknown; u.SendEnded != over || (u.Evidence.Cleanup != nil) != (w.State.Format() >= 2) {
-				t.Errorf("%s, over %v: %+v", name, over, u)
-			}
+	w := rehearsal.New()
+	for _, over := range []bool{true, false} {
+		id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":1}`, "run", events.CausalID(strconv.FormatBool(over))))).EffectID
+		mustSucceed(t, w.Do(w.Claim(id)))
+		report := w.Report(id, events.OutcomeUnknown, nil)
+		report.Result.Evidence.Cleanup = &events.Cleanup{By: "cgroup", Over: over}
+		mustSucceed(t, w.Do(report))
+		if u := w.State.Effect(id).Unknown; u.SendEnded != over || u.Evidence.Cleanup == nil {
+			t.Errorf("over %v: %+v", over, u)
 		}
 	}
 }

@@ -143,12 +143,12 @@ func TestRequestExpiresInTheQueue(t *testing.T) {
 
 // Invariant A28.
 func TestOperatorNeverExtendsTheProducersExpiry(t *testing.T) {
-	for _, format := range []int{5, 6} {
+	for _, format := range []int{5, 6, events.NewestLogFormat} {
 		for _, ms := range []int64{0, 1000} {
 			w := newBillFixtureInFormat(t, format)
 			w.govern(billHasNoKey)
 			first := w.expire(w.mustDo(invoiceRequest(9, "", func(r *wire.PrepareRequest) { r.ExpiresInMS = ms })))
-			w.upgradeLog()
+			w.Upgrade()
 			if d := w.Do(retryByOperator(first)); (d.Refusal == nil) != (ms == 0) {
 				t.Errorf("format %d, expires_in_ms %d: refusal = %v, want one only with an expiry", format, ms, d.Refusal)
 			}

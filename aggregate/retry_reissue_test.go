@@ -1,6 +1,7 @@
 package aggregate_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -235,17 +236,18 @@ func TestDeadEndWithoutABusinessKeyOutlastsTheUpgrade(t *testing.T) {
 		"return": func(w *billFixture, id events.EffectID) { w.release(w.end(id, events.OutcomeSucceeded, 9)) },
 	} {
 		for _, kind := range []int64{billHasNoKey, billHoldsKeyForever} {
-			w := newBillFixtureInFormat(t, 6)
-			w.govern(kind)
-			id := w.mustDo(invoiceRequest(9, ""))
-			end(w, id)
-			wantRefusal(t, w.Do(reissue(id)), wire.Unsupported)
-			if w.upgradeLog(); name == "return" {
-				w.release(id)
-			}
-			if refusal := w.Do(reissue(id)).Refusal; (refusal != nil) != (kind == billHasNoKey) {
-				t.Errorf("%s with kind %d: refusal = %v, want one only without a business key", name, kind, refusal)
-			}
+			t.Run(fmt.Sprint(name, " ", kind), func(t *testing.T) {
+				w := newBillFixtureInFormat(t, 6)
+				w.govern(kind)
+				id := w.mustDo(invoiceRequest(9, ""))
+				end(w, id)
+				if w.Upgrade(); name == "return" {
+					w.release(id)
+				}
+				if refusal := w.Do(reissue(id)).Refusal; (refusal != nil) != (kind == billHasNoKey) {
+					t.Errorf("refusal = %v, want one only without a business key", refusal)
+				}
+			})
 		}
 	}
 }

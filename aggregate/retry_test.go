@@ -441,24 +441,16 @@ func TestRepeatIsNoMismatchWhilePayloadKeyIsMissing(t *testing.T) {
 	wantRefusal(t, w.Do(sealedWith("another payload", "new", "old")), wire.BindingMismatch)
 }
 
-func TestRetryNeedsFormat3(t *testing.T) {
-	w := retryFixture{rehearsal.NewInFormat(2), t}
-	for _, c := range []aggregate.Command{withRetry(submitCharge("pay")), aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()}} {
-		d := w.Do(c)
-		if wantRefusal(t, d, wire.Unsupported); !strings.Contains(d.Refusal.Message, "effectd ledger upgrade") {
-			t.Errorf("the message does not mention the command: %s", d.Refusal.Message)
-		}
-	}
+func TestEffectOfFormat2IsNotRetryable(t *testing.T) {
+	w := retryFixture{rehearsal.Reenact(t, 2), t}
 	old := w.mustDo(w.Abandon(w.mustDo(submitCharge("pay"))))
-	upgrade := w.Takeover().(aggregate.OpenLedger)
-	upgrade.Upgrade = true
-	w.mustDo(upgrade)
+	w.Upgrade()
 	if w.view(old).Retryable {
 		t.Error("an effect of format 2 is retryable")
 	}
 	w.wantRepeat(withRetry(submitCharge("pay")), old)
 	if id := w.mustDo(w.Abandon(w.mustDo(submitCharge("new")))); !w.view(id).Retryable {
-		t.Error("an effect of format 3 is not retryable")
+		t.Error("a new effect is not retryable")
 	}
 	checkAuditAndDigest(t, w.World)
 }

@@ -148,30 +148,27 @@ func TestKeyIsNotReleasedDuringResubmission(t *testing.T) {
 }
 
 func TestInterruptedResubmissionIsAwaited(t *testing.T) {
-	for format := 1; format <= events.NewestLogFormat; format++ {
-		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
-			w := retryFixture{rehearsal.NewInFormat(format), t}
-			id := w.lose(w.mustDo(submitCharge("step")))
-			w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
-			w.mustDo(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: "t", Reason: "enough"})
-			w.mustDo(aggregate.Sweep{Limit: 10, Recheck: true})
-			if w.State.Effect(id).Running() != nil {
-				t.Fatal("the attempt is running, want it to be interrupted")
-			}
-			wantRefusal(t, w.Do(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect)), wire.AttemptInProgress)
-			w.Tick(aggregate.DefaultAttemptDeadline)
-			w.mustDo(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect))
-		})
+	w := newRetryFixture(t)
+	id := w.lose(w.mustDo(submitCharge("step")))
+	w.mustDo(w.Start(rehearsal.Operator, id, events.MethodResubmitSameKey))
+	w.mustDo(aggregate.CloseTask{Caller: rehearsal.Operator, TaskID: "t", Reason: "enough"})
+	w.mustDo(aggregate.Sweep{Limit: 10, Recheck: true})
+	if w.State.Effect(id).Running() != nil {
+		t.Fatal("the attempt is running, want it to be interrupted")
 	}
+	wantRefusal(t, w.Do(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect)), wire.AttemptInProgress)
+	w.Tick(aggregate.DefaultAttemptDeadline)
+	w.mustDo(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect))
 }
 
 func TestGapRestrictsOnlyOlderEffects(t *testing.T) {
 	for format := 2; format <= events.NewestLogFormat; format++ {
 		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
-			w := retryFixture{rehearsal.NewInFormat(format), t}
+			w := retryFixture{rehearsal.Reenact(t, format), t}
 			older := w.lose(w.mustDo(submitCharge("older")))
 			w.Restore(len(w.Entries))
 			w.mustDo(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "restored", Allowed: []events.OperationName{"charge"}}})
+			w.Upgrade()
 			w.wantResubmission(older, wire.ReconciliationUnsupported)
 			w.wantResubmission(w.lose(w.mustDo(submitCharge("newer"))), "")
 		})
@@ -380,20 +377,14 @@ func TestTokenIsRecordedAndBindsAdmission(t *testing.T) {
 
 // Log format 3 records every caller as an nkey, so the source of its effects proves nothing.
 func TestEffectPreparedBeforeUpgradeIsAdmittedWithToken(t *testing.T) {
-	w := retryFixture{rehearsal.NewInFormat(3), t}
+	w := retryFixture{rehearsal.Reenact(t, 3), t}
 	add := newAddTokenCommand(w.World, rehearsal.Producer, "secret", 0)
 	w.mustDo(add)
 	held := submitCharge("held")
 	held.Admit, held.TokenID = false, add.Token.ID
 	admit := w.Admit(rehearsal.Producer, w.mustDo(held))
-	w.upgrade()
+	w.Upgrade()
 	admit.TokenID = add.Token.ID
 	w.mustDo(admit)
 	checkAuditAndDigest(t, w.World)
-}
-
-func (w retryFixture) upgrade() {
-	open := w.Takeover().(aggregate.OpenLedger)
-	open.Upgrade = true
-	w.mustDo(open)
 }

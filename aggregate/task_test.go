@@ -176,9 +176,10 @@ func TestCancelAfterFinishPreventsClaims(t *testing.T) {
 		t.Errorf("claimed: %v, effect: %+v", d.Claimed, w.State.Effect(id))
 	}
 
-	w = rehearsal.NewInFormat(2)
+	w = rehearsal.Reenact(t, 2)
 	id = mustSucceed(t, w.Do(submitCharge("1"))).EffectID
 	mustSucceed(t, w.Do(finish))
+	w.Upgrade() // that format did not cancel the run
 	wantRefusal(t, w.Do(cancel), wire.RunFinished)
 	mustSucceed(t, w.Do(aggregate.Withdraw{Caller: rehearsal.Producer, EffectID: id}))
 	mustSucceed(t, w.Do(cancel))

@@ -91,9 +91,10 @@ func TestDeniedRequestDoesNotBlockAnAcceptedOne(t *testing.T) {
 func TestOnlyTheProducerContinuesADenialOfLogFormat7(t *testing.T) {
 	w := newBillFixtureInFormat(t, 7)
 	w.govern(billRefusesDuplicates)
-	denied := w.denyByMistake(invoiceRequest(9, ""))
-	w.wantUnchanged(invoiceRequest(6, denied), wire.BindingMismatch, "requires log format 8")
-	w.upgradeLog()
+	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy + `forbid(principal in Role::"producer", action, resource);`})
+	denied := w.Do(invoiceRequest(9, "")).EffectID
+	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
+	w.Upgrade()
 	w.wantNotReissued(denied, "only its producer")
 	w.mustDo(invoiceRequest(6, denied))
 	checkAuditAndDigest(t, w.World)
@@ -165,8 +166,8 @@ func TestLateDenialNamesItsCause(t *testing.T) {
 }
 
 func TestNewApprovalRuleIsNamed(t *testing.T) {
-	for format, want := range map[int]string{4: "", 5: "policy revision 2 requires an approval, which the effect does not have"} {
-		w := &controlsFixture{T: t, World: rehearsal.NewInFormat(format)}
+	for format, want := range map[int]string{4: "", events.NewestLogFormat: "policy revision 2 requires an approval, which the effect does not have"} {
+		w := &controlsFixture{T: t, World: rehearsal.Reenact(t, format)}
 		id := w.submit("charge", "a")
 		w.runAndExpect("", aggregate.ChangePolicy{Text: rehearsal.ApproveAll})
 		w.Do(w.Claim(id))

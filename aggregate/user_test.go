@@ -277,17 +277,14 @@ func TestOnlyCurrentUserKeepsFormat1Records(t *testing.T) {
 		"the same user":    {changeUserKey(rehearsal.Producer, thirdKey, publicKey(secondKey)), true},
 		"a different user": {changeUserKey(rehearsal.Producer, thirdKey, ""), false},
 	} {
-		w := rehearsal.NewInFormat1()
-		wantRefusal(t, w.Do(changeUserKey(rehearsal.Producer, secondKey, publicKey(rehearsal.Producer))), wire.Unsupported)
+		w := rehearsal.Reenact(t, 1)
 		var held []events.EffectID
 		for _, id := range []events.CausalID{"1", "2", "3"} {
 			held = append(held, mustSucceed(t, w.Do(rehearsal.Prepare(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", id))).EffectID)
 		}
 		mustSucceed(t, w.Do(changeUserKey(rehearsal.Producer, secondKey, "")))
 		mustSucceed(t, w.Do(w.Admit(rehearsal.Producer, held[0])))
-		upgrade := w.Takeover().(aggregate.OpenLedger)
-		upgrade.Upgrade = true
-		mustSucceed(t, w.Do(upgrade))
+		w.Upgrade()
 		mustSucceed(t, w.Do(w.Admit(rehearsal.Producer, held[1])))
 		mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "note", `{}`, "run", "4")))
 		mustSucceed(t, w.Do(c.next))
@@ -381,7 +378,6 @@ func TestEmailIdentifiesOneUser(t *testing.T) {
 	if got, want := events.NormalizeEmail("\u212aim@Example.ORG"), "\u212aim@example.org"; got != want {
 		t.Errorf("normalized address = %+q, want %+q", got, want)
 	}
-	wantRefusal(t, setEmail(rehearsal.NewInFormat1(), rehearsal.Approver, "ana@example.org"), wire.Unsupported)
 }
 
 // An auditor's passkey cannot sign, even after its user has become an approver.
@@ -520,8 +516,6 @@ func TestPasskeyLifecycle(t *testing.T) {
 	if has() != 0 {
 		t.Error("a user who was removed has passkeys")
 	}
-	first := rehearsal.NewInFormat1()
-	wantRefusal(t, first.Do(first.AddPasskey(rehearsal.Approver, phone)), wire.Unsupported)
 }
 
 func newAddTokenCommand(w *rehearsal.World, c aggregate.Caller, secret string, expiresAt events.Instant) aggregate.AddToken {
@@ -613,12 +607,5 @@ func TestTokenIsValidUntilRevokedOrExpired(t *testing.T) {
 	}
 	if f := a.Report().First; f != nil {
 		t.Errorf("first finding = %+v, want none", *f)
-	}
-}
-
-func TestTokensRequireFormat3(t *testing.T) {
-	w := rehearsal.NewInFormat(2)
-	if d := w.Do(newAddTokenCommand(w, rehearsal.Producer, "token", 0)); d.Refusal == nil || d.Refusal.Code != wire.Unsupported {
-		t.Errorf("%+v", d.Refusal)
 	}
 }

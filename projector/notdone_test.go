@@ -44,20 +44,23 @@ func TestNotDoneIndexMatchesState(t *testing.T) {
 	for n := range uint64(tiertest.Pick(3, 12, 300)) {
 		w := &rehearsal.Walker{World: rehearsal.New(), Calm: true, Pick: rand.New(rand.NewPCG(seed, n)).IntN}
 		if n%3 == 1 {
-			w.World = rehearsal.NewInFormat([]int{5, 6, 4}[n/3%3])
+			log := rehearsal.Recorded(fmt.Sprintf("format%d/calm", []int{5, 6, 4}[n/3%3])).Entries
+			w.World = rehearsal.Resume(log[:[]int{len(log) / 2, len(log)}[n%2]]) // before or after the collection
 		}
 		p, err := Open("p", Options{FS: vfs.NewMem(), Resident: 8, Now: func() events.Instant { return w.At }})
 		if err != nil {
 			t.Fatal(err)
 		}
+		if n%3 == 1 {
+			mustApply(t, p, w.Entries...)
+			checkNotDone(t, w.World, p, seen)
+			checkConcerns(t, w.World, p)
+			w.Upgrade()
+		}
 		for step := range 400 {
 			switch {
 			case step == 250 && (n%3 == 0 || n%12 == 7):
 				w.Restore(len(w.Entries))
-			case step == 200+150*int(n%2) && n%3 == 1: // before or after the collection
-				open := w.Takeover().(aggregate.OpenLedger)
-				open.Upgrade = true
-				w.Do(open)
 			case step == 330:
 				w.Tick(49 * time.Hour)
 				w.Do(aggregate.Collect{Limit: aggregate.MaxCollected})
@@ -140,7 +143,7 @@ func checkNotDone(t *testing.T, w *rehearsal.World, p *Projection, seen map[stri
 
 // Only the newer format lists a step that was open across a gap, and then proved to have had no effect.
 func TestUpgradeListsAStepThatHadNoRows(t *testing.T) {
-	w := rehearsal.NewInFormat(5)
+	w := rehearsal.Reenact(t, 5)
 	p, err := Open("p", Options{FS: vfs.NewMem(), Now: func() events.Instant { return w.At }})
 	if err != nil {
 		t.Fatal(err)
@@ -163,15 +166,13 @@ func TestUpgradeListsAStepThatHadNoRows(t *testing.T) {
 	w.Do(w.Settle(rehearsal.Operator, id, events.OutcomeNoEffect))
 	wantListed(0)
 
-	open := w.Takeover().(aggregate.OpenLedger)
-	open.Upgrade = true
-	w.Do(open)
+	w.Upgrade()
 	wantListed(1)
 }
 
 // An upgrade by an earlier version could leave a step without its rows.
 func TestUpgradeRestoresOmittedRows(t *testing.T) {
-	w := rehearsal.NewInFormat(6)
+	w := rehearsal.Reenact(t, 6)
 	p, err := Open("p", Options{FS: vfs.NewMem(), Now: func() events.Instant { return w.At }})
 	if err != nil {
 		t.Fatal(err)
@@ -190,9 +191,7 @@ func TestUpgradeRestoresOmittedRows(t *testing.T) {
 		}
 	}
 
-	open := w.Takeover().(aggregate.OpenLedger)
-	open.Upgrade = true
-	w.Do(open)
+	w.Upgrade()
 	if got := len(notDoneInState(w, "main")); got != 1 {
 		t.Fatalf("%d steps are not done, want 1", got)
 	}

@@ -119,8 +119,8 @@ func TestAuditDetectsUnauthorizedDuplicates(t *testing.T) {
 // so if it was saved while the first effect waited.
 func TestAuditRecomputesTwins(t *testing.T) {
 	// newLog returns a log in which the second effect is refused, unless its amount differs.
-	newLog := func(format, secondAmount int) (*tamperedLog, events.EffectID) {
-		w := rehearsal.NewInFormat(format)
+	newLog := func(t *testing.T, format, secondAmount int) (*tamperedLog, events.EffectID) {
+		w := rehearsal.Reenact(t, format)
 		w.Batch(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)}, aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
 		w.Do(rehearsal.Submit(rehearsal.Producer, "bill", `{"account":"a","amount":200}`, "monday", "bill"))
 		second := w.Do(rehearsal.Submit(rehearsal.Producer, "bill", fmt.Sprintf(`{"account":"a","amount":%d}`, secondAmount), "tuesday", "bill")).EffectID
@@ -128,7 +128,7 @@ func TestAuditRecomputesTwins(t *testing.T) {
 		return newTamperedLogFromStory(&sampleLog{World: w}), second
 	}
 	t.Run("left waiting", func(t *testing.T) {
-		l, second := newLog(4, 200)
+		l, second := newLog(t, 4, 200)
 		if f := runAudit(l.rebuildHashChain()).First; f != nil {
 			t.Fatalf("finding in log format 4 = %+v, want none", *f)
 		}
@@ -144,7 +144,7 @@ func TestAuditRecomputesTwins(t *testing.T) {
 		wantFinding(t, saveAndResume(t, log[:cut], log[cut-1:]).First, audit.DuplicateBusinessKey, want)
 	})
 	t.Run("refused without a twin", func(t *testing.T) {
-		l, second := newLog(5, 201)
+		l, second := newLog(t, events.NewestLogFormat, 201)
 		i, j := findEvent[events.Permitted](l, second, 0)
 		ev := &l.log[i].Events[j]
 		ev.Type, ev.Actor, ev.Data = events.TypeRefused, events.SystemActor, events.Refused{Reason: events.ReasonDuplicate}

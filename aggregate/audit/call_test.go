@@ -246,7 +246,7 @@ func TestAuditDetectsForgedResultsOfCalls(t *testing.T) {
 }
 
 func TestResumedAuditRemembersACollectedCall(t *testing.T) {
-	c := newCalls(newPayouts(t, 6, "")).perform(events.OutcomeFailed).collect()
+	c := newCalls(newPayouts(t, events.NewestLogFormat, "")).perform(events.OutcomeFailed).collect()
 	cut := len(c.Entries)
 	c.next().perform(events.OutcomeSucceeded)
 	if f := saveAndResume(t, c.Entries[:cut], c.Entries[cut-1:]).First; f != nil {
@@ -255,7 +255,7 @@ func TestResumedAuditRemembersACollectedCall(t *testing.T) {
 }
 
 func TestPassportShowsThatACallWasFreedWithoutProof(t *testing.T) {
-	c := newCalls(newPayouts(t, 6, "")).abandon()
+	c := newCalls(newPayouts(t, events.NewestLogFormat, "")).abandon()
 	l, want := c.forgeEvidence("query", events.OutcomeNoEffect, "")
 	x := newPassportIssuer(t, l.rebuildHashChain())
 	wantFinding(t, audit.Passport(x.buildPassport(c.id, false), x.key.Verifier).First, audit.OutcomeUnfounded, want)

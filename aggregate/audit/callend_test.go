@@ -30,7 +30,7 @@ func (c *calls) forgeSearch(by aggregate.Caller) (*tamperedLog, events.Position)
 }
 
 func TestAuditAcceptsASearchAfterALateEnd(t *testing.T) {
-	c := newCalls(newPayouts(t, 7, "")).trustSearches().abandon().end(events.EndingComplete, time.Minute)
+	c := newCalls(newPayouts(t, events.NewestLogFormat, "")).trustSearches().abandon().end(events.EndingComplete, time.Minute)
 	cut := len(c.Entries)
 	c.do(aggregate.FinishCall{Caller: rehearsal.Producer, EffectID: c.id, SearchedAt: c.At, Result: aggregate.Result{Outcome: events.OutcomeNoEffect}})
 	searched := c.id

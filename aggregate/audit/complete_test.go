@@ -79,19 +79,9 @@ func TestFormat2EventsAreAudited(t *testing.T) {
 	}
 }
 
-// A ledger that uses log format 1 never writes format 2 events. If such an event is inserted into
-// its log, the audit reports it.
+// The audit reports an event of format 2 in a log of format 1.
 func TestFormat2EventsAreRejectedInFormat1(t *testing.T) {
-	w := rehearsal.NewInFormat1()
-	s := newFormat2Story(t, w)
-	for _, e := range s.Entries {
-		for _, ev := range e.Events {
-			ended, _ := ev.Data.(events.ReconcileEnded)
-			if ev.Type == events.TypeCompleted || ev.Type == events.TypeAdmissionRefused || ended.Unanswered || e.V != 1 {
-				t.Errorf("an entry of format %d has %s: %+v", e.V, ev.Type, ev.Data)
-			}
-		}
-	}
+	s := newFormat2Story(t, rehearsal.Reenact(t, 1))
 	if r := runAudit(s.Entries); r.First != nil {
 		t.Fatalf("%+v", r.First)
 	}

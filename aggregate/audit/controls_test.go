@@ -168,7 +168,7 @@ func TestPassportChecksEveryApproval(t *testing.T) {
 // the log is upgraded, until a policy with valid annotations is recorded again.
 func TestFormat2PolicyAnnotationsAreIgnoredAfterUpgrade(t *testing.T) {
 	for _, annotated := range []string{rehearsal.Quorums(2), `@approvals("see wiki") permit(principal, action == Action::"preview", resource);`} {
-		d := newTamperedLogFromStory(&sampleLog{World: rehearsal.NewInFormat(2)})
+		d := newTamperedLogFromStory(&sampleLog{World: rehearsal.Recorded("format2/start")})
 		text := rehearsal.Policy + annotated
 		editEvent(d, "", func(_ *event, x *events.PolicyChanged) {
 			x.Policy, x.PolicySHA256 = text, events.DigestBytes([]byte(text))
@@ -188,12 +188,7 @@ func TestFormat2PolicyAnnotationsAreIgnoredAfterUpgrade(t *testing.T) {
 			w.Do(w.Approve(rehearsal.Approver, id))
 			return w.Do(w.Claim(id)).Claimed
 		}
-		if !w.Do(aggregate.ChangePolicy{Text: text}).Repeat || !isSentWithOneSignature("before") {
-			t.Fatal("the annotations have an effect in format 2, want them ignored")
-		}
-		upgrade := w.Takeover().(aggregate.OpenLedger)
-		upgrade.Upgrade = true
-		w.Do(upgrade)
+		w.Upgrade()
 		if !isSentWithOneSignature("after") || !w.State.IgnoresQuorums() {
 			t.Fatal("the upgrade enforced the annotations, want them ignored")
 		}

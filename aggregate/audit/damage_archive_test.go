@@ -7,7 +7,6 @@ import (
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wire"
 )
 
 // An archive segment that does not follow the previous segment is refused by the writer and
@@ -27,9 +26,6 @@ func TestAuditDetectsForgedArchiveEvents(t *testing.T) {
 		if s.World.Do(c).Refusal == nil {
 			t.Errorf("%+v was recorded", c)
 		}
-	}
-	if d := rehearsal.NewInFormat(2).Do(record(1, 1)); d.Refusal == nil || d.Refusal.Code != wire.Unsupported {
-		t.Errorf("in format 2: %+v", d)
 	}
 	if f := runAudit(s.Entries).First; f != nil {
 		t.Fatalf("%+v", *f)

@@ -44,7 +44,7 @@ func (p *payouts) addCommittee(without ...aggregate.Caller) {
 
 func TestAuditDetectsForcedResubmission(t *testing.T) {
 	lose := func(p *payouts) events.EffectID { return p.send(p.submit("a"), 0, "") }
-	p := newPayouts(t, 4, uniqueInvoice)
+	p := newPayouts(t, events.NewestLogFormat, uniqueInvoice)
 	if valid, _ := p.forceResubmission(lose(p)); runAudit(valid.rebuildHashChain()).First != nil {
 		t.Fatalf("finding in a valid resubmission: %+v, want none", *runAudit(valid.rebuildHashChain()).First)
 	}

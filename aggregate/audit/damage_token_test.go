@@ -52,7 +52,7 @@ func TestAuditDetectsForgedTokenEvents(t *testing.T) {
 		})
 	}
 	t.Run("in format 2", func(t *testing.T) {
-		old := &sampleLog{World: rehearsal.NewInFormat(2)}
+		old := &sampleLog{World: rehearsal.Reenact(t, 2)}
 		old.Restart()
 		d := newTamperedLogFromStory(old)
 		want := editNthEvent(d, "", 1, func(*event, *events.LedgerOpened) {})

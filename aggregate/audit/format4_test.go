@@ -22,9 +22,7 @@ func newUpgradedPayouts(t *testing.T) (*payouts, []events.EffectID) {
 	waiting := p.submit("paid")
 	p.webhook(declined, paidWebhook)
 
-	upgrade := p.Takeover().(aggregate.OpenLedger)
-	upgrade.Upgrade = true
-	p.do(upgrade)
+	p.Upgrade()
 	operator := rehearsal.Operator
 	p.do(aggregate.Acknowledge{Caller: operator, EffectID: declined, Reason: "seen"})
 	p.do(p.Approve(rehearsal.Approver, waiting))

@@ -192,11 +192,11 @@ func TestAuditDetectsUnfoundedReissues(t *testing.T) {
 		{"denied outright", audit.RetryUnfounded, "denied", func(p *payouts) (*tamperedLog, events.Position) { return p.forgeReissue(p.denyOutright(), 0) }},
 	})
 	runForgeries(t, 6, "", []forgery{
-		after("denied before the upgrade", "another name", 0, func(p *payouts, e id) { p.denyLater(e); p.upgradeLog() }),
-		after("a gap before the upgrade", "another name", 1, func(p *payouts, e id) { p.decline(e); p.loseHistory("note", "payout"); p.upgradeLog() }),
+		after("denied before the upgrade", "another name", 0, func(p *payouts, e id) { p.denyLater(e); p.Upgrade() }),
+		after("a gap before the upgrade", "another name", 1, func(p *payouts, e id) { p.decline(e); p.loseHistory("note", "payout"); p.Upgrade() }),
 		after("free before the upgrade", "may have happened", 1, func(p *payouts, e id) {
 			p.correct(p.send(e, 201, paidInFull), 1, cents(0), false)
-			p.upgradeLog()
+			p.Upgrade()
 			p.correct(e, 2, cents(0), true)
 		}),
 		{"in format 6", audit.UnknownVersion, "before log format 7", func(p *payouts) (*tamperedLog, events.Position) { return p.forgeReissue(p.decline(p.submit("a")), 1) }},

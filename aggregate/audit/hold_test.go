@@ -40,12 +40,13 @@ func submitPayment(w *rehearsal.World, step int) events.EffectID {
 	return w.Do(rehearsal.Submit(rehearsal.Producer, "pay", fmt.Sprintf(`{"to":"%d"}`, step/50), "run", events.CausalID(fmt.Sprint(step)))).EffectID
 }
 
-// The audit accepts every claim and resume that the ledger grants, in any order of results.
+// The audit accepts every claim and resume that the ledger grants, in any order of results. The recorded logs
+// are in format 6, and end during a hold.
 func TestAuditAgreesWithLedgerAboutHolds(t *testing.T) {
 	random := rand.New(rand.NewPCG(tiertest.Seed(t), 0))
 	refused := 0
-	for range 12 {
-		w := withHeldContract(rehearsal.NewInFormat(6), 2)
+	for _, w := range rehearsal.ResumeAll(t) {
+		w.Upgrade()
 		refused += walkThroughHolds(w, random)
 		if r := runAudit(w.Entries); r.First != nil {
 			t.Fatalf("first finding = %+v, want none", r.First)
@@ -56,22 +57,18 @@ func TestAuditAgreesWithLedgerAboutHolds(t *testing.T) {
 	}
 }
 
-// walkThroughHolds makes random moves, upgrades the log during a hold, and counts the refused claims.
+// walkThroughHolds makes random moves, and counts the refused claims.
 func walkThroughHolds(w *rehearsal.World, random *rand.Rand) (refused int) {
-	version := 1
-	var waiting, sent []events.EffectID
+	version := int(w.State.Operation("pay", 0).Contract.Version)
+	waiting, sent := effectsIn(w, wire.StateAdmitted), effectsIn(w, wire.StateDispatched)
 	take := func(from *[]events.EffectID) events.EffectID {
 		i := random.IntN(len(*from))
 		id := (*from)[i]
 		*from = slices.Delete(*from, i, i+1)
 		return id
 	}
-	for step := range 400 {
+	for step := range 300 {
 		switch n := random.IntN(100); {
-		case w.State.Format() < 7 && step > 100 && w.State.HoldOf("pay").InForce() && n < 20:
-			upgrade := w.Takeover().(aggregate.OpenLedger)
-			upgrade.Upgrade = true
-			w.Do(upgrade)
 		case n < 2:
 			version++
 			w.Do(heldContract(version, random.IntN(4)))
@@ -88,7 +85,7 @@ func walkThroughHolds(w *rehearsal.World, random *rand.Rand) (refused int) {
 			}
 			w.Do(report)
 		case len(waiting) < 3:
-			waiting = append(waiting, submitPayment(w, step))
+			waiting = append(waiting, submitPayment(w, 400+step))
 		default:
 			id := take(&waiting)
 			if d := w.Do(w.Claim(id)); d.Claimed {
@@ -103,14 +100,12 @@ func walkThroughHolds(w *rehearsal.World, random *rand.Rand) (refused int) {
 
 // Neither the upgrade, a newer version's success nor a resume releases the backlog of an older version.
 func TestAuditDetectsReleasedOlderVersion(t *testing.T) {
-	s := &sampleLog{World: withHeldContract(rehearsal.NewInFormat(6), 1)}
+	s := &sampleLog{World: withHeldContract(rehearsal.Reenact(t, 6), 1)}
 	failed, probe, waiting := submitPayment(s.World, 1), submitPayment(s.World, 2), submitPayment(s.World, 3)
 	s.Do(s.Claim(failed))
 	s.Do(s.Report(failed, events.OutcomeUnknown, nil))
 	s.Do(heldContract(2, 1))
-	upgrade := s.Takeover().(aggregate.OpenLedger)
-	upgrade.Upgrade = true
-	s.Do(upgrade)
+	s.Upgrade()
 	s.Do(resumePay)
 	corrected := submitPayment(s.World, 4)
 	s.Do(s.Claim(corrected))
@@ -172,4 +167,14 @@ func TestOtherResourceGetsOneEarlyProbe(t *testing.T) {
 	if r := runAudit(w.Entries); r.First != nil {
 		t.Errorf("finding: %+v", r.First)
 	}
+}
+
+func effectsIn(w *rehearsal.World, state wire.State) (ids []events.EffectID) {
+	w.State.EachEffect(func(e *aggregate.Effect) bool {
+		if e.State == state {
+			ids = append(ids, e.ID)
+		}
+		return true
+	})
+	return ids
 }

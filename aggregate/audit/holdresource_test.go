@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
+	"github.com/effectd/effectd/events/wire"
 )
 
 const resourceContract = `name: pay
@@ -32,9 +33,10 @@ outcomes:
 func TestAuditAgreesWithLedgerAboutProbesOfResources(t *testing.T) {
 	random := rand.New(rand.NewPCG(tiertest.Seed(t), 0))
 	probes := map[bool]int{}
-	for range tiertest.Pick(8, 30, 300) {
-		w := rehearsal.NewInFormat(7)
-		w.Do(aggregate.ChangePolicy{Text: "permit(principal, action, resource);"})
+	recorded := rehearsal.ResumeAll(t) // in format 7
+	for n := range tiertest.Pick(8, 30, 300) {
+		w := rehearsal.Resume(recorded[n%len(recorded)].Entries)
+		w.Upgrade()
 		walkThroughProbes(w, random, probes)
 		if r := runAudit(w.Entries); r.First != nil {
 			t.Fatalf("first finding = %+v, want none", r.First)
@@ -47,16 +49,12 @@ func TestAuditAgreesWithLedgerAboutProbesOfResources(t *testing.T) {
 
 // walkThroughProbes makes random moves, and counts the probes by whether their resource was untried.
 func walkThroughProbes(w *rehearsal.World, random *rand.Rand, probes map[bool]int) {
-	var waiting, sent []events.EffectID
-	for step := range 500 {
+	waiting, sent := effectsIn(w, wire.StateAdmitted), effectsIn(w, wire.StateDispatched)
+	for step := 41; step < 500; step++ { // the recorded log has the earlier steps
 		switch n := random.IntN(100); {
 		case step%125 == 0:
-			settings := []string{"", "per_resource: {}"}[min(step, random.IntN(2))]
+			settings := []string{"", "per_resource: {}"}[random.IntN(2)]
 			w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(fmt.Sprintf(resourceContract, step+1, 1+random.IntN(3), settings))})
-		case step == 40:
-			upgrade := w.Takeover().(aggregate.OpenLedger)
-			upgrade.Upgrade = true
-			w.Do(upgrade)
 		case n < 1:
 			w.Do(resumePay)
 		case n < 25:

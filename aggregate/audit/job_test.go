@@ -18,7 +18,7 @@ func TestJobAfterOperatorsSettlementKeepsTheKey(t *testing.T) {
 	for _, isResubmitted := range []bool{false, true} {
 		for state, contradictions := range map[string]int{"paid": 0, "failed": 1} {
 			t.Run(fmt.Sprintf("%s/resubmitted=%v", state, isResubmitted), func(t *testing.T) {
-				p, operator := newPayouts(t, 4, uniqueInvoice), rehearsal.Operator
+				p, operator := newPayouts(t, events.NewestLogFormat, uniqueInvoice), rehearsal.Operator
 				id := p.send(p.submit("a"), 0, "")
 				report := p.report(id, 202, "")
 				var acceptance aggregate.Command = report
@@ -58,7 +58,7 @@ func TestJobAfterOperatorsSettlementKeepsTheKey(t *testing.T) {
 // newPayoutsWithJobs is like [newPayouts], but the service names each job, and reports its acceptance
 // in a webhook too.
 func newPayoutsWithJobs(t *testing.T, unique string) *payouts {
-	p := &payouts{World: rehearsal.NewInFormat(4), t: t}
+	p := &payouts{World: rehearsal.New(), t: t}
 	const failed = `    - {when: request.json.state == "failed", outcome: failed, final: true,`
 	const queued = `    - {when: request.json.state == "queued", outcome: succeeded, means: accepted, provider_ref: request.json.id}`
 	text := strings.NewReplacer("means: accepted}", "means: accepted, provider_ref: response.json.id}",
@@ -162,7 +162,7 @@ func TestAcceptanceAfterItsResultHoldsNoKey(t *testing.T) {
 
 // The service may decline the original request, and still pay its resubmission.
 func TestLateDeclineDuringResubmissionKeepsTheKey(t *testing.T) {
-	p := newPayouts(t, 4, uniqueInvoice)
+	p := newPayouts(t, events.NewestLogFormat, uniqueInvoice)
 	id := p.submit("a")
 	p.do(p.Claim(id))
 	p.Tick(5 * time.Minute)

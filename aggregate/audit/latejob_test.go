@@ -73,7 +73,7 @@ func TestAdviceWhileLateJobRuns(t *testing.T) {
 		unique                   string
 		running, ended, released wire.Advice
 	}{
-		{events.OutcomeSucceeded, uniqueInvoice, wire.AdviceAccepted, wire.AdviceDone, wire.AdviceDone},
+		{events.OutcomeSucceeded, uniqueInvoice, wire.AdviceAccepted, wire.AdviceDone, wire.AdviceNewStep},
 		{events.OutcomeFailed, uniqueInvoice, wire.AdviceAskOperator, wire.AdviceAskOperator, wire.AdviceNewStep},
 		{events.OutcomeFailed, "", wire.AdviceAskOperator, wire.AdviceNewStep, wire.AdviceNewStep},
 	} {
@@ -120,7 +120,8 @@ func TestFailureWithoutReferenceEndsNoJobAfterResubmission(t *testing.T) {
 }
 
 func TestResultOfFinishedJobRetakesReleasedKey(t *testing.T) {
-	for result, isHeld := range map[string]bool{"paid": true, "failed": true, "queued": false} {
+	// A failure at no cost agrees with the release.
+	for result, isHeld := range map[string]bool{"paid": true, "failed": false, "queued": false} {
 		t.Run(result, func(t *testing.T) {
 			p := newPayoutsWithJobs(t, uniqueInvoice)
 			id := p.sendUnknown(false)
@@ -166,15 +167,13 @@ func TestAuditRejectsCorrectionThatMisstatesLateJob(t *testing.T) {
 }
 
 func TestResultFromLogFormat3EndsLateJob(t *testing.T) {
-	p := &payouts{World: rehearsal.NewInFormat(3), t: t, contract: newPayoutsWithJobs(t, uniqueInvoice).contract}
+	p := &payouts{World: rehearsal.Reenact(t, 3), t: t, contract: newPayoutsWithJobs(t, uniqueInvoice).contract}
 	p.do(aggregate.RegisterOperation{Contract: p.contract})
 	p.do(aggregate.ChangePolicy{Text: permitAll})
 	id := p.sendUnknown(false)
 	p.do(p.Settle(rehearsal.Operator, id, events.OutcomeSucceeded))
 	p.webhook(id, jobBody("failed", "job_1"))
-	upgrade := p.Takeover().(aggregate.OpenLedger)
-	upgrade.Upgrade = true
-	p.do(upgrade)
+	p.Upgrade()
 	p.webhook(id, jobBody("queued", "job_1"))
 	p.correct(id, 1, cents(0), true)
 	p.wantKeyHeld(false)

@@ -79,7 +79,7 @@ func TestAuditDetectsForgedAmendment(t *testing.T) {
 		})
 	}
 	t.Run("in format 2", func(t *testing.T) {
-		d := newTamperedLogFromStory(&sampleLog{World: rehearsal.NewInFormat(2)})
+		d := newTamperedLogFromStory(&sampleLog{World: rehearsal.Recorded("format2/start")})
 		want := d.appendEvent(len(d.log)-1, event{Tenant: "main", Actor: "main/operator", TaskID: "t", Data: events.TaskAmended{Revision: 2, Budgets: cents(1)}})
 		wantFinding(t, runAudit(d.rebuildHashChain()).First, audit.UnknownVersion, want)
 	})
@@ -109,7 +109,7 @@ func TestApprovalOverridesOnlyListedSoftLimits(t *testing.T) {
 
 // A release frees exactly its amount of a limit.
 func TestReleaseFreesLimit(t *testing.T) {
-	p := newPayouts(t, 4, "")
+	p := newPayouts(t, events.NewestLogFormat, "")
 	p.setLimits(events.TaskLimit{Unit: "usd_cents", Max: 140, Window: events.WindowDay})
 	p.webhook(p.send(p.submit("a"), 202, ""), `{"state":"failed"}`)
 	p.correct(p.send(p.submit("b"), 201, paidBody), 1, cents(40), false)

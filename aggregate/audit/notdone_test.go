@@ -27,9 +27,7 @@ func collectAll(p *payouts) {
 func TestAuditAcceptsRevocationOfDroppedSteps(t *testing.T) {
 	p := newPayouts(t, 4, "")
 	throttled, expired, collected := p.send(p.submit("a"), 429, ""), expireApproval(p), p.submit("b")
-	upgrade := p.Takeover().(aggregate.OpenLedger)
-	upgrade.Upgrade = true
-	p.do(upgrade)
+	p.Upgrade()
 	p.do(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: expired})
 	p.Tick(time.Hour)
 	p.do(aggregate.Sweep{Limit: 8})

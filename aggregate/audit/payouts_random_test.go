@@ -126,9 +126,7 @@ func (r *randomPayouts) command() aggregate.Command {
 		return oneOf[aggregate.Command](r, aggregate.ChangeAccess{Users: append(rehearsal.Users(), rehearsal.Committee()[r.IntN(2):]...)},
 			aggregate.ReportUnapplied{Tenant: "main", RunID: c.RunID, CausalID: c.CausalID, Operation: "payout", Fingerprint: events.ZeroDigest})
 	case 39:
-		upgrade := r.Takeover().(aggregate.OpenLedger)
-		upgrade.Upgrade = true
-		return upgrade
+		return r.Takeover()
 	case 40, 41, 42, 43:
 		return aggregate.RetryByOperator{Caller: operator, EffectID: r.pick(oneOf(r, wire.StateSettled, wire.StateSettled, wire.StateAdmitted)).ID, Replace: true}
 	case 44:
@@ -148,10 +146,15 @@ func (r *randomPayouts) command() aggregate.Command {
 // is upgraded midway.
 func TestRandomPayoutsVerify(t *testing.T) {
 	seed := tiertest.Seed(t)
+	recorded := rehearsal.ResumeAll(t) // in formats 3 to 7
 	for run := range tiertest.Pick[uint64](8, 100, 1000) {
 		r := &randomPayouts{Rand: rand.New(rand.NewPCG(run, 4*seed)), version: 1}
-		r.payouts = newPayouts(t, oneOf(r, 3, 4, 5, 6, 6, 7), oneOf(r, "", uniqueInvoice))
-		r.addCommittee()
+		if run%4 == 3 {
+			r.payouts = newPayouts(t, events.NewestLogFormat, oneOf(r, "", uniqueInvoice))
+			r.addCommittee()
+		} else {
+			r.resume(t, rehearsal.Resume(oneOf(r, recorded...).Entries))
+		}
 		for range 250 {
 			if c := r.command(); c != nil {
 				if d := r.Do(c); slices.ContainsFunc(d.Events, func(ev events.Event) bool { return ev.Type == events.TypePrepared }) {
@@ -175,4 +178,17 @@ func TestRandomPayoutsVerify(t *testing.T) {
 			}
 		}
 	}
+}
+
+// resume upgrades a recorded log of random payouts, and continues it.
+func (r *randomPayouts) resume(t *testing.T, w *rehearsal.World) {
+	r.payouts = &payouts{World: w, t: t, contract: w.State.Operation("payout", 1).Contract}
+	for w.State.Operation("payout", int64(r.version+1)) != nil {
+		r.version++
+	}
+	w.State.EachEffect(func(e *aggregate.Effect) bool {
+		r.effects = append(r.effects, e)
+		return true
+	})
+	w.Upgrade()
 }

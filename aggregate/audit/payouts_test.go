@@ -65,7 +65,7 @@ type payouts struct {
 }
 
 func newPayouts(t *testing.T, format int, sections string) *payouts {
-	p := &payouts{World: rehearsal.NewInFormat(format), t: t}
+	p := &payouts{World: rehearsal.Reenact(t, format), t: t}
 	p.register(1, sections)
 	p.do(aggregate.ChangePolicy{Text: permitAll})
 	return p

@@ -112,10 +112,10 @@ func TestAuditDetectsForgedReadOnlyEffects(t *testing.T) {
 }
 
 // A gap in the history blocks every version of an operation that writes, whether it is older or
-// newer than a read-only one. Before log format 4, it blocks reads too.
+// newer than a read-only one.
 func TestGapDoesNotBlockReads(t *testing.T) {
-	for _, format := range []int{3, 4} {
-		w := rehearsal.NewInFormat(format)
+	for _, format := range []int{3, events.NewestLogFormat} {
+		w := rehearsal.Reenact(t, format)
 		must := func(c aggregate.Command) {
 			t.Helper()
 			if d := w.Do(c); d.Refusal != nil {
@@ -139,11 +139,12 @@ func TestGapDoesNotBlockReads(t *testing.T) {
 		register("version: 1", "version: 2")
 		must(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
 		must(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Place: "elsewhere"}, HistoryMissing: true, Since: w.State.Head().Time})
-		wantBlocked(0, "read", format < 4)
+		w.Upgrade()
+		wantBlocked(0, "read", false)
 		wantBlocked(1, "older-write", true)
 		register("version: 1", "version: 3", "read_only: true\n", "")
 		wantBlocked(0, "newer-write", true)
-		wantBlocked(2, "older-read", format < 4)
+		wantBlocked(2, "older-read", false)
 		a := audit.New()
 		for _, s := range w.Entries {
 			a.Entry(s)

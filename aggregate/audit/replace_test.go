@@ -23,12 +23,6 @@ func (p *payouts) replace(id events.EffectID, invoice string) events.EffectID {
 	return p.do(replacement(p.State.Effect(id), `{"amount":100,"invoice":"`+invoice+`"}`))
 }
 
-func (p *payouts) upgradeLog() {
-	c := p.Takeover().(aggregate.OpenLedger)
-	c.Upgrade = true
-	p.do(c)
-}
-
 // stepKey derives the key of an effect's step as the specification does.
 func (p *payouts) stepKey(id events.EffectID, changes int) events.IdempotencyKey {
 	body := map[string]any{"v": 2, "ledger_id": rehearsal.LedgerID, "tenant": "main", "run_id": "run", "causal_id": p.State.Effect(id).FirstCausalID()}
@@ -132,7 +126,7 @@ func TestAuditDetectsUnfoundedReplacements(t *testing.T) {
 	})
 	runForgeries(t, 5, "", []forgery{after("ended without a key before the upgrade", "another name", 1, func(p *payouts, e id) {
 		p.decline(e)
-		p.upgradeLog()
+		p.Upgrade()
 	})})
 }
 
@@ -182,7 +176,7 @@ func TestReleaseOfAnUndisputedAttemptKeepsTheIdempotencyKey(t *testing.T) {
 	first := p.throttle()
 	p.correct(first, 1, cents(0), true)
 	second := p.do(rehearsal.Retry(p.State.Effect(first), "t"))
-	p.upgradeLog()
+	p.Upgrade()
 	p.correct(first, 2, cents(0), true)
 	third := p.State.Effect(p.replace(second, "b"))
 	if changes := third.Prepared.Binding.Retry.KeyChanges; changes != 0 {

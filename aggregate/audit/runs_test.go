@@ -49,41 +49,29 @@ func TestAuditDetectsContradictedRunOutcome(t *testing.T) {
 			}
 			want := editEvent(d, "", func(_ *event, r *events.RunFinished) { r.Outcome = c.run })
 			wantFinding(t, runAudit(d.rebuildHashChain()).First, audit.IllegalTransition, want)
-			if r := runAudit(newFinishedRunLog(t, rehearsal.NewInFormat1(), c.effect, c.spooled, c.run).Entries); r.First != nil {
+			if r := runAudit(newFinishedRunLog(t, rehearsal.Reenact(t, 1), c.effect, c.spooled, c.run).Entries); r.First != nil {
 				t.Fatalf("first finding in log format 1 = %+v, want none", r.First)
 			}
 		})
 	}
 }
 
-// An effect is marked as spooled at most once, and never in log format 1.
+// An effect is marked as spooled at most once.
 func TestSpooledResultIsMarkedOnce(t *testing.T) {
-	spooled := func(w *rehearsal.World) *sampleLog {
-		s := newFinishedRunLog(t, w, events.OutcomeSucceeded, false, events.RunSucceeded)
-		late := s.Report(s.sent, events.OutcomeSucceeded, nil)
-		late.AuditIncomplete = true
-		for range 2 {
-			if d := s.Do(late); d.Refusal != nil {
-				t.Fatal(d.Refusal)
-			}
+	s := newFinishedRunLog(t, rehearsal.New(), events.OutcomeSucceeded, false, events.RunSucceeded)
+	late := s.Report(s.sent, events.OutcomeSucceeded, nil)
+	late.AuditIncomplete = true
+	for range 2 {
+		if d := s.Do(late); d.Refusal != nil {
+			t.Fatal(d.Refusal)
 		}
-		return s
 	}
-	s := spooled(rehearsal.New())
 	if r, v := runAudit(s.Entries), s.State.View(s.State.Effect(s.sent), s.At); r.First != nil || !v.AuditIncomplete || v.State != wire.StateSettled {
 		t.Fatalf("%+v %+v", r.First, v)
 	}
 	d := newTamperedLogFromStory(s)
 	want := duplicateEvent[events.Spooled](d, s.sent)
 	wantFinding(t, runAudit(d.rebuildHashChain()).First, audit.IllegalTransition, want)
-	first := spooled(rehearsal.NewInFormat1())
-	for _, e := range first.Entries {
-		for _, ev := range e.Events {
-			if ev.Type == events.TypeSpooled {
-				t.Error("a log in format 1 has a spooled event")
-			}
-		}
-	}
 }
 
 // If an effect is garbage-collected while the log is in format 1, its run does not record that the
@@ -91,7 +79,7 @@ func TestSpooledResultIsMarkedOnce(t *testing.T) {
 // collected before the log was upgraded to a newer format.
 func TestRunIgnoresSpooledEffectCollectedInFormat1(t *testing.T) {
 	for _, before := range []bool{true, false} {
-		w := rehearsal.NewInFormat1()
+		w := rehearsal.Reenact(t, 1)
 		do := func(c aggregate.Command) aggregate.Decision {
 			t.Helper()
 			d := w.Do(c)

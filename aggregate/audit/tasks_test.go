@@ -1,6 +1,7 @@
 package audit_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -20,7 +21,7 @@ func TestTaskLifetimeIsCheckedByTheRulesOfItsFormat(t *testing.T) {
 		{3, 500 * time.Millisecond, true}, {3, 2 * time.Minute, false},
 		{4, 0, true}, {4, time.Nanosecond, false},
 	} {
-		d := newTamperedLogFromStory(&sampleLog{World: rehearsal.NewInFormat(c.format)})
+		d := newTamperedLogFromStory(&sampleLog{World: rehearsal.Recorded(fmt.Sprintf("format%d/start", c.format))})
 		at := editEvent(d, "", func(ev *events.Event, opened *events.TaskOpened) {
 			opened.ExpiresInMS, opened.ExpiresAt = time.Hour.Milliseconds(), ev.Time.Add(time.Hour+c.excess)
 		})

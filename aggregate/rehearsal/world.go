@@ -31,6 +31,10 @@ type World struct {
 	IsFull       bool               // see [aggregate.Input]
 	decided      uint64             // number of decisions so far, used to generate IDs
 	incarnations int
+
+	// isReenacting is set until the upgrade of a recorded log, and past has the entries that are still to come.
+	isReenacting bool
+	past         []events.Stored
 }
 
 // Limits holds the default ledger limits of a [World].
@@ -116,6 +120,12 @@ func (w *World) Do(c aggregate.Command) aggregate.Decision { return w.Batch(c)[0
 // Batch decides commands in order and appends all their events as one entry.
 func (w *World) Batch(commands ...aggregate.Command) []aggregate.Decision {
 	w.At += events.Instant(time.Millisecond)
+	if open, _ := commands[0].(aggregate.OpenLedger); open.Upgrade && len(w.past) == 0 {
+		w.isReenacting = false
+	}
+	if w.isReenacting {
+		return w.reenact(commands)
+	}
 	head, branch := w.State.Head(), w.State.Branch()
 	entry := events.Entry{LedgerID: LedgerID, Seq: head.Seq + 1, Prev: head.SHA256, Time: w.At, Writer: w.Life}
 	var decisions []aggregate.Decision

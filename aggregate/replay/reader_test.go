@@ -246,12 +246,13 @@ func TestStartTellsOnlyWhatTheLogProvesAboutThePreviousStop(t *testing.T) {
 		before func(*rehearsal.World)
 		want   string
 	}{
-		"a stop":                    {7, stop, "stopped cleanly"},
-		"a crash":                   {7, func(*rehearsal.World) {}, "may have crashed"},
-		"a crash after a stop":      {7, func(w *rehearsal.World) { stop(w); w.Restart() }, "may have crashed"},
-		"a format without any stop": {6, stop, ""},
+		"a stop":                    {events.NewestLogFormat, stop, "stopped cleanly"},
+		"a crash":                   {events.NewestLogFormat, func(*rehearsal.World) {}, "may have crashed"},
+		"a crash after a stop":      {events.NewestLogFormat, func(w *rehearsal.World) { stop(w); w.Restart() }, "may have crashed"},
+		"a stop in format 7":        {7, stop, "stopped cleanly"},
+		"a format without any stop": {6, func(*rehearsal.World) {}, ""},
 	} {
-		w := rehearsal.NewInFormat(c.format)
+		w := rehearsal.Reenact(t, c.format)
 		c.before(w)
 		w.Restart()
 		starts := selectAll(t, w, replay.Filter{Types: []events.Type{events.TypeLedgerOpened}})
@@ -269,29 +270,31 @@ func TestHandoverDoesNotReadAsCrash(t *testing.T) {
 		isAsked, stops bool
 		want           string
 	}{
-		"a handover":                        {8, true, false, "handed over cleanly"},
-		"the request of an earlier leader":  {8, false, false, "may have crashed"},
+		"a handover":                        {events.NewestLogFormat, true, false, "handed over cleanly"},
+		"the request of an earlier leader":  {events.NewestLogFormat, false, false, "may have crashed"},
 		"a handover and a stop in format 7": {7, true, true, "stopped cleanly afterward"},
 		"a handover in format 7":            {7, true, false, "unless it handed over"},
 	} {
-		w := rehearsal.NewInFormat(c.format)
-		leader := w.Dispatcher()
-		open := w.Takeover().(aggregate.OpenLedger)
-		open.Node, open.Store.Kind, open.HandedOverBy = "successor", events.StoreExternal, "earlier"
-		if c.isAsked {
-			open.HandedOverBy = leader.Incarnation
-		}
-		mustDo(t, w, open)
-		for range 200 {
-			mustDo(t, w, aggregate.RecordStop{Dispatcher: events.Dispatcher{Node: open.Node, Incarnation: open.Writer}})
-		}
-		if c.stops {
-			mustDo(t, w, aggregate.RecordStop{Dispatcher: leader})
-		}
-		starts := selectAll(t, w, replay.Filter{Types: []events.Type{events.TypeLedgerOpened}})
-		if got := starts[len(starts)-1].Summary; !strings.Contains(got, c.want) {
-			t.Errorf("after %s: %q, want %q", name, got, c.want)
-		}
+		t.Run(name, func(t *testing.T) {
+			w := rehearsal.Reenact(t, c.format)
+			leader := w.Dispatcher()
+			open := w.Takeover().(aggregate.OpenLedger)
+			open.Node, open.Store.Kind, open.HandedOverBy = "successor", events.StoreExternal, "earlier"
+			if c.isAsked {
+				open.HandedOverBy = leader.Incarnation
+			}
+			mustDo(t, w, open)
+			for range 200 {
+				mustDo(t, w, aggregate.RecordStop{Dispatcher: events.Dispatcher{Node: open.Node, Incarnation: open.Writer}})
+			}
+			if c.stops {
+				mustDo(t, w, aggregate.RecordStop{Dispatcher: leader})
+			}
+			starts := selectAll(t, w, replay.Filter{Types: []events.Type{events.TypeLedgerOpened}})
+			if got := starts[len(starts)-1].Summary; !strings.Contains(got, c.want) {
+				t.Errorf("summary = %q, want %q", got, c.want)
+			}
+		})
 	}
 }
 

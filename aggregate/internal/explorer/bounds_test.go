@@ -75,34 +75,3 @@ func TestEveryLongHistoryOfAStep(t *testing.T) {
 		bounds{attempts: 3, changes: 1}.in(tryingWithoutKey), bounds{attempts: 2, rare: 1}.in(refusing, inFormat6),
 		bounds{attempts: 2, changes: 1}.in(refusing, inFormat6))
 }
-
-// The rules of log format 6 lose corrections and have dead ends, so a search that misses them is too weak.
-func TestSearchFindsTheFaultsOfLogFormat6(t *testing.T) {
-	s := search{subject: steps, configuration: inFormat6, t: t, limit: bounds{attempts: 2}, counts: map[string]int{},
-		faults: map[string]*history{}, staysInFormat: true}
-	s.run()
-	for _, fault := range []string{
-		"a superseded amount is sent",
-		"a late correction is not reported",
-		"a revoked step is sent",
-		"an operator alone cannot finish the work",
-		"an operator cannot close a step that did not happen",
-	} {
-		if s.faults[fault] == nil {
-			t.Errorf("the search did not find that %s, want a history", fault)
-			continue
-		}
-		t.Logf("%s, after:%s", fault, s.faults[fault])
-	}
-}
-
-func TestSearchFindsTheDeadEndsOfLogFormat7(t *testing.T) {
-	s := search{subject: steps, configuration: configuration{unique: refusing.unique, format: 7}, t: t, limit: bounds{attempts: 1},
-		counts: map[string]int{}, faults: map[string]*history{}, staysInFormat: true}
-	s.run()
-	for _, fault := range []string{"a stopped amount can never be paid", "an operator alone cannot finish the work"} {
-		if s.faults[fault] == nil {
-			t.Errorf("the search did not find that %s, want a history", fault)
-		}
-	}
-}

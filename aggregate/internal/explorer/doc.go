@@ -37,9 +37,6 @@
 //     remedies. The second is not required of a step that was superseded, collected, only prepared
 //     or a dead end before log format 7, or is past its producer's expiry.
 //
-// TestSearchFindsTheFaultsOfLogFormat6 and TestSearchFindsTheDeadEndsOfLogFormat7 require it to
-// find known faults.
-//
 // TestEveryShortHistoryOfCalls fails if a function can start while an earlier one runs, may have
 // paid, or has left work or a request behind.
 //
@@ -98,5 +95,6 @@
 //	system   2-1-0, 2-0-1         3-0-0         3-0-0               16,000
 //	soak     2-1-1, 3-1-0, 3-0-1  2-1-0, 2-0-1  2-1-0, 2-0-1        320,000
 //
-// Each triple has the attempts, rare events and changes. The upgrade is the one from log format 6.
+// Each triple has the attempts, rare events and changes. The search across the upgrade begins
+// with the histories that were recorded in log format 6.
 package explorer

@@ -114,7 +114,7 @@ func (w *world) isEndedByPolicy() bool {
 
 // isPromised reports whether the guarantees of log format 7 apply ("Differences in formats 1 to 6"
 // in the specification).
-func (w *world) isPromised() bool { return w.State.Format() >= 7 || w.staysInFormat }
+func (w *world) isPromised() bool { return w.State.Format() >= 7 }
 
 // noteReply records that a later request of the producer has created the latest attempt.
 func (w *world) noteReply() {

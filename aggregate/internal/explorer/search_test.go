@@ -34,7 +34,7 @@ var (
 type configuration struct {
 	name, unique string
 	keepsTrying  bool
-	format       int // of the log at the start; zero for the newest
+	format       int // of the recorded histories from which the search begins, or zero
 }
 
 // Each situation must occur, and each move must change something. A move that must be refused counts itself.
@@ -105,10 +105,6 @@ type search struct {
 	limit    bounds
 	counts   map[string]int
 	version2 *operation.Contract
-	// faults has a shortest history for each fault. If it is nil, the first fault fails the test.
-	faults map[string]*history
-	// staysInFormat rules out an upgrade, and demands the guarantees of log format 7 all the same.
-	staysInFormat bool
 }
 
 func (c configuration) hasWithin() bool { return strings.Contains(c.unique, "within") }
@@ -146,14 +142,7 @@ func (w *world) effect(i int) *aggregate.Effect { return w.State.Effect(w.ids[i]
 func (w *world) number(id events.EffectID) int  { return slices.Index(w.ids[:w.used.attempts], id) }
 func (w *world) count(situation string)         { w.counts[situation]++ }
 
-func (w *world) fail(fault string) {
-	if w.faults == nil {
-		w.t.Fatalf("%s, after:%s", fault, w.history)
-	}
-	if w.faults[fault] == nil {
-		w.faults[fault] = w.history
-	}
-}
+func (w *world) fail(fault string) { w.t.Fatalf("%s, after:%s", fault, w.history) }
 
 func (w *world) must(c aggregate.Command) {
 	if d := w.Do(c); d.Refusal != nil {
@@ -211,16 +200,25 @@ func judgeCalls(w *world) {
 	w.judgeFreeKeys()
 }
 
+// starts returns the worlds from which the search begins.
+func (s *search) starts() []*world {
+	if s.format != 0 {
+		return s.upgradedWorlds()
+	}
+	return []*world{s.newWorld(rehearsal.New())}
+}
+
+func (s *search) newWorld(ledger *rehearsal.World) *world {
+	w := &world{search: s, World: *ledger}
+	w.must(aggregate.RegisterOperation{Contract: s.contract("1", "old", s.unique)})
+	s.setUp(w)
+	return w
+}
+
 // run searches breadth first, so the first fault that it finds has a shortest history.
 func (s *search) run() {
-	start := &world{search: s, World: *rehearsal.New()}
-	if s.format != 0 {
-		start.World = *rehearsal.NewInFormat(s.format)
-	}
-	start.must(aggregate.RegisterOperation{Contract: s.contract("1", "old", s.unique)})
-	s.setUp(start)
 	seen, merges := map[fingerprint]bool{}, 0
-	for level := []*world{start}; len(level) > 0; {
+	for level := s.starts(); len(level) > 0; {
 		var nextLevel []*world
 		recent := map[fingerprint]*world{}
 		for i, w := range level {

@@ -71,7 +71,6 @@ var stepMoves = []move{
 	{"the task is closed", change, onStep(canEndTask), closeTask},
 	{"an operator opens a second task", free, onStep(lacksTask), openSecondTask},
 	{"ended attempts are collected", free, onStep(func(w *world) bool { return w.hasTaskEnded }), collectStep},
-	{"the log is upgraded", free, onStep(canUpgrade), upgrade},
 	{"a restore leaves a gap", change, onStep(canRestore), restore},
 	{"a restore leaves a gap, in which the bank has paid", change, onStep(canLosePayment), losePayment},
 	{"the owner allows the operation", free, onStep(isBlockedByGap), allow},
@@ -132,7 +131,6 @@ func hasRightPolicy(w *world) bool    { return w.policy == "" }
 func canOutwaitRequest(w *world) bool { return !w.hasWaited && !w.isSending() }
 func canEndTask(w *world) bool        { return !w.hasTaskEnded && !w.isSending() }
 func lacksTask(w *world) bool         { return w.hasTaskEnded && !w.hasLongTask }
-func canUpgrade(w *world) bool        { return !w.isPromised() }
 func canRestore(w *world) bool        { return !w.hasGap }
 func isBlockedByGap(w *world) bool    { return w.hasGap && !w.isAllowedAfterTheGap }
 
@@ -477,7 +475,7 @@ func openSecondTask(w *world, _ int) {
 
 func collectStep(w *world, _ int) { w.must(aggregate.Collect{Limit: maxAttempts}) }
 
-func upgrade(w *world, _ int) {
+func (w *world) upgrade() {
 	wasCutOff := w.hasGap && !w.isOutcomeOpen()
 	w.wasDeadEnd = w.unique == "" && (w.hasReturn() || w.isEndedByPolicy() || wasCutOff)
 	w.must(aggregate.OpenLedger{LedgerID: rehearsal.LedgerID, Writer: w.Life, Node: rehearsal.Node, Program: "explorer",
