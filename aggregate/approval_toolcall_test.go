@@ -169,8 +169,8 @@ func TestToolErrorCountsForItsHour(t *testing.T) {
 	const most, recorded = 4, 4
 	seed := tiertest.Seed(t)
 	for n := range tiertest.Pick[uint64](4, 20, 500) {
-		// The calls before the upgrade are those of the recorded log.
-		pick, w := rand.New(rand.NewPCG(0, n%recorded)).IntN, addTools(t, rehearsal.ReenactNamed(t, fmt.Sprint(n%recorded), 5))
+		// The calls before the upgrade are those of a recorded log in format 5.
+		pick, w := rand.New(rand.NewPCG(0, n%recorded)).IntN, addTools(t, rehearsal.ReenactNamed(t, fmt.Sprint(n%recorded)))
 		limits := []events.TaskLimit{{Unit: aggregate.UnitEffects, Max: most, Window: events.WindowHour}}
 		w.must(rehearsal.Amend(rehearsal.Operator, wire.TaskAmendRequest{TaskID: "t", Limits: &limits}))
 		var calls []call

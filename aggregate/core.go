@@ -116,10 +116,31 @@ type Decision struct {
 // command sees them. The result depends only on the state, the command and the input. If there are
 // no events, the state is unchanged.
 func (s *State) Decide(c Command, in Input) Decision {
+	if !s.IsWritable() {
+		return s.decideInOldFormat(c, in)
+	}
 	if s.isNearCapacity() {
 		return s.decideWithinCapacity(c, in)
 	}
 	return s.decide(c, in)
+}
+
+// IsWritable reports whether this version writes the log's format. An empty log begins in the newest.
+func (s *State) IsWritable() bool {
+	return s.head.LedgerID == "" || s.Format() >= events.OldestWrittenLogFormat
+}
+
+// decideInOldFormat refuses everything but the upgrade, and the move to a new store that must precede it in
+// a recovery. No other rule therefore decides in such a format. The refusal is not final, so a queued
+// request stays in its queue.
+func (s *State) decideInOldFormat(c Command, in Input) Decision {
+	open, _ := c.(OpenLedger)
+	if _, isRecovery := c.(RecoverLedger); isRecovery || open.Upgrade {
+		return s.decide(c, in)
+	}
+	return Decision{ID: in.ID, Refusal: wire.NewError(wire.LedgerUnavailable, "the log is in format "+strconv.Itoa(s.Format())+
+		", which this version reads but does not write; stop all nodes and start this version, or run effectd ledger "+
+		"upgrade with effectd 0.8.0 to 0.10.0")}
 }
 
 func (s *State) decide(c Command, in Input) Decision {

@@ -456,3 +456,45 @@ func doAdministration(w *rehearsal.Walker) {
 		w.Do(aggregate.ChangeLimits{Limits: limits})
 	}
 }
+
+// A log in a format that this version does not write takes only its upgrade, and the recovery before it.
+func TestOldFormatTakesOnlyItsUpgrade(t *testing.T) {
+	for format := 1; format < events.OldestWrittenLogFormat; format++ {
+		log := rehearsal.Recorded(fmt.Sprintf("format%d/calm", format)).Entries
+		w := &rehearsal.Walker{World: rehearsal.Resume(log[:len(log)/2]), Pick: rand.New(rand.NewPCG(uint64(format), 0)).IntN}
+		commands := []aggregate.Command{w.Takeover(), aggregate.EnterStandby{Node: "node-2", Incarnation: "other"}, aggregate.ReadBarrier{},
+			aggregate.ConfirmClock{}, aggregate.ConfirmPlace{}, aggregate.Sweep{Limit: 10}, aggregate.ChangePolicy{Text: rehearsal.DenyAll}}
+		for range 100 {
+			commands = append(commands, w.Random())
+		}
+		for _, c := range commands {
+			if d := w.Do(c); len(d.Events) > 0 || d.Refusal == nil || d.Refusal.Code != wire.LedgerUnavailable {
+				t.Fatalf("format %d, %T: %d events and the refusal %v, want only ledger_unavailable", format, c, len(d.Events), d.Refusal)
+			}
+		}
+		mustSucceed(t, w.Do(aggregate.RecoverLedger{From: "backup", Fingerprint: events.DigestBytes([]byte("new store")), HistoryMissing: true}))
+		if hasGap := w.State.Head().Gap != nil; w.State.Format() != format || hasGap != (format > 1) {
+			t.Errorf("format %d: a recovery leaves format %d with a gap = %v, want the same format, and a gap if it can record one", format, w.State.Format(), hasGap)
+		}
+		if w.Upgrade(); !w.State.IsWritable() || w.Entries[len(w.Entries)-1].V != events.NewestLogFormat {
+			t.Errorf("format %d: the upgrade leaves format %d, want %d", format, w.State.Format(), events.NewestLogFormat)
+		}
+		mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: rehearsal.DenyAll}))
+		checkAuditAndDigest(t, w.World)
+	}
+}
+
+// Format 1 reserves no space for open effects, so its upgrade can take the live state above its limit.
+func TestFullLogIsUpgraded(t *testing.T) {
+	log := rehearsal.Recorded("format1/calm").Entries
+	old := rehearsal.Resume(log[:cutsOf(log, 1)[0]])
+	w := reloadWithModifiedRecords(t, old, func(k aggregate.Key, b []byte, load func(aggregate.Key, []byte)) {
+		if k.Kind == aggregate.KindHead {
+			b = bytes.Replace(b, fmt.Appendf(nil, `"live_bytes":%d`, old.State.Head().LiveBytes), fmt.Appendf(nil, `"live_bytes":%d`, 64<<20), 1)
+		}
+		load(k, b)
+	})
+	if w.Upgrade(); w.State.Held() <= w.State.Head().Limits.LiveBytes {
+		t.Errorf("%d bytes are held after the upgrade, want more than the limit", w.State.Held())
+	}
+}

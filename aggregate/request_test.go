@@ -305,26 +305,6 @@ func TestSecretsAreScrubbed(t *testing.T) {
 	}
 }
 
-// A log keeps its format until it is upgraded, and is never downgraded.
-func TestFormatChangesOnlyOnUpgrade(t *testing.T) {
-	s := aggregate.New()
-	open := aggregate.OpenLedger{LedgerID: "01LEDGER", Writer: "W", Node: "n", Program: "p", Fingerprint: events.ZeroDigest}
-	if s.Decide(open, aggregate.Input{At: 1}); s.Format() != events.NewestLogFormat {
-		t.Fatalf("a new ledger begins with format %d", s.Format())
-	}
-	old := aggregate.New()
-	old.Apply(&events.Stored{Entry: events.Entry{V: 1, Seq: 1, Events: []events.Event{{Data: events.LedgerOpened{LedgerID: "01LEDGER", Node: "n", Writer: "W", StoreFingerprint: events.ZeroDigest}}}}, Sizes: []int{1}})
-	for i, c := range []struct {
-		upgrade bool
-		want    int
-	}{{false, 1}, {true, events.NewestLogFormat}, {false, events.NewestLogFormat}} {
-		open.Upgrade = c.upgrade
-		if old.Decide(open, aggregate.Input{At: events.Instant(i + 2)}); old.Format() != c.want {
-			t.Errorf("opening %d: the log is in format %d, want %d", i, old.Format(), c.want)
-		}
-	}
-}
-
 // prepareNote returns a command that prepares a "note" effect whose payload has an unexposed text
 // field of the given size in bytes.
 func prepareNote(causal string, size int) aggregate.Prepare {

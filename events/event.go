@@ -6,14 +6,13 @@ const Format = 1
 
 // NewestLogFormat is the newest entry format that this version reads and writes. The format
 // determines which members and events an entry may contain, and which decision rules apply to the
-// entry. A ledger keeps writing its log's existing format (see [LedgerOpened]), so that older and
-// newer nodes can run together.
+// entry. This version reads every earlier format.
 const NewestLogFormat = 8
 
-// LogFormat is the newest log format that version 0.2.0 supports.
-//
-// Deprecated: use [NewestLogFormat].
-const LogFormat = 2
+// OldestWrittenLogFormat is the oldest entry format that this version writes. A ledger keeps a format
+// from this one on until it is upgraded (see [LedgerOpened]), so that the nodes of neighboring
+// releases can run together. An older log must be upgraded before anything is decided.
+const OldestWrittenLogFormat = 8
 
 // Type identifies a kind of event. Its values are in the past tense, such as "task-opened".
 type Type string

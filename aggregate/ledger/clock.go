@@ -138,6 +138,6 @@ func (l *Ledger) logClock(b *batch) {
 	head := b.branch.Head()
 	isLogged := head.Clock.Latest().At >= at && head.Clock.Offset() == offset
 	if !isLogged && head.Writer().Incarnation == l.cfg.Writer {
-		l.decideOne(b, aggregate.ConfirmClock{Offset: offset}) // refused until the log is upgraded to format 5
+		l.decideOne(b, aggregate.ConfirmClock{Offset: offset}) // an old log refuses it, so it follows the upgrade
 	}
 }

@@ -31,15 +31,12 @@ func Reenact(t testing.TB, format int) *World {
 	}
 	n, _ := reenactments.LoadOrStore(reenactment{t, format}, new(int))
 	*n.(*int)++
-	return ReenactNamed(t, fmt.Sprintf("%s format %d log %d", t.Name(), format, *n.(*int)), format)
+	return ReenactNamed(t, fmt.Sprintf("%s format %d log %d", t.Name(), format, *n.(*int)))
 }
 
 // ReenactNamed is like [Reenact] for the test's log with the given name.
-func ReenactNamed(t testing.TB, name string, format int) *World {
+func ReenactNamed(t testing.TB, name string) *World {
 	t.Helper()
-	if isRecording {
-		return record(t, name, format)
-	}
 	entries, err := LogsOf(t)[name].Open()
 	if err != nil || len(entries) == 0 {
 		t.Fatalf("no log %q was recorded: %v", name, err)

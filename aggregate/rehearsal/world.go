@@ -53,34 +53,6 @@ func New() *World { return NewLimited(Limits) }
 func NewLimited(l events.Limits) *World {
 	w := Empty()
 	w.mustDo(w.startIncarnation(l))
-	return w.populate()
-}
-
-// NewInFormat1 is like [New], but uses log format 1.
-func NewInFormat1() *World { return NewInFormat(1) }
-
-// NewInFormat is like [New], but uses the given log format.
-func NewInFormat(format int) *World {
-	w := Empty()
-	w.At += events.Instant(time.Millisecond)
-	opened := w.State.Branch().Decide(w.startIncarnation(Limits), w.nextInput(0)).Events[0]
-	data := opened.Data.(events.LedgerOpened)
-	data.Format = format
-	if format == 1 {
-		data.Format = 0 // log format 1 does not record a format number
-	}
-	opened.Data = data
-	first := events.Seal(events.Entry{V: format, LedgerID: LedgerID, Seq: 1, Prev: events.ZeroDigest, Time: w.At, Writer: w.Life, Events: []events.Event{opened}})
-	first.Sizes = []int{len(events.CanonicalOf(&opened))}
-	w.State.Apply(&first)
-	w.State.ClearTouched()
-	w.Entries = append(w.Entries, first)
-	return w.populate()
-}
-
-// populate adds the default users, operations, policy and root task to a ledger that has just been
-// opened.
-func (w *World) populate() *World {
 	w.mustDo(aggregate.ChangeAccess{Users: Users()})
 	for _, c := range Contracts() {
 		w.mustDo(aggregate.RegisterOperation{Contract: c})
