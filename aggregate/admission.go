@@ -29,10 +29,11 @@ import (
 // Admission respects the holders of a business key (A11) and every limit that no approval lifts
 // (A12).
 //
-// The chapter has no other file. See specification section 7, and "Permits" in section 11.
+// admission_format1.go explains the refused admissions that log format 1 did not record. See
+// specification section 7, and "Permits" in section 11.
 //
-// Replay: Apply reaches [Effect.applyAdmissionRefused] and [State.policyContext]. In log format 1
-// it also runs [draft.buildAdmittedEvent], and stores the text of its errors. The rest, including a
+// Replay: Apply reaches [Effect.applyAdmissionRefused], [State.policyContext] and
+// admission_format1.go, which calls [draft.admissionWith]. The rest, including a
 // permit's expiry, only decides new commands or builds views. aggregate/audit rechecks permits in
 // its permit.go and admissions in its admit.go, which need the same change.
 
@@ -207,13 +208,9 @@ func (tx *draft) consumePermit(e *Effect, actor events.Actor) *wire.Error {
 }
 
 // buildAdmittedEvent builds the event that admits a permitted effect, without emitting it.
-//
-// Do not reword the errors that this method and [draft.reserve] return for log format 1. When a
-// format 1 log is replayed, these errors are recomputed and stored in [Effect.AdmitError], so their
-// text is part of the state digest.
 func (tx *draft) buildAdmittedEvent(e *Effect) (admitted events.Admitted, refusal *wire.Error) {
 	if run := tx.s.Run(e.Tenant, e.Prepared.Context.RunID); run != nil && run.Outcome != "" {
-		return admitted, wire.FieldError(wire.RunFinished, "run_id", tx.refusalText("the run has its outcome", "the run has already finished"))
+		return admitted, wire.FieldError(wire.RunFinished, "run_id", "the run has already finished")
 	}
 	chain := tx.s.taskWithAncestors(e.Tenant, e.TaskID())
 	lines, refusal := tx.reserve(e, chain)
@@ -223,6 +220,15 @@ func (tx *draft) buildAdmittedEvent(e *Effect) (admitted events.Admitted, refusa
 	if refusal := tx.checkLimits(e, chain); refusal != nil {
 		return admitted, refusal
 	}
+	admitted, fits := tx.admissionWith(e, lines)
+	if !fits {
+		return admitted, tx.recordTooLarge("", "the record that reserves budget in the task and its ancestors")
+	}
+	return admitted, nil
+}
+
+// admissionWith builds the event that admits e with a reservation, and reports whether it fits in a record.
+func (tx *draft) admissionWith(e *Effect, lines []events.ReservationLine) (admitted events.Admitted, fits bool) {
 	reservation := events.Reservation{ReservationID: events.ReservationID(tx.nextID()), Lines: lines}
 	admitted = events.Admitted{
 		PermitID: e.Permit.ID,
@@ -231,20 +237,7 @@ func (tx *draft) buildAdmittedEvent(e *Effect) (admitted events.Admitted, refusa
 			IdempotencyKey: e.Prepared.Binding.IdempotencyKey, Reservation: reservation},
 		ReservationID: reservation.ReservationID, Reservation: lines,
 	}
-	if len(lines) > maxUncheckedLines && tx.exceedsRecordLimit(tx.maxEventSize(eventEnvelope{actor: e.Actor(), effect: e}, admitted)) {
-		return admitted, wire.NewError(wire.RecordTooLarge, tx.refusalText(
-			"the reservation in task and ancestors exceeds the record limit of the ledger",
-			tx.recordTooLarge("", "the record that reserves budget in the task and its ancestors").Message))
-	}
-	return admitted, nil
-}
-
-// refusalText selects the text of an admission refusal according to the log format.
-func (tx *draft) refusalText(format1, current string) string {
-	if tx.s.Format() < formatWithAdmissionRefusals {
-		return format1
-	}
-	return current
+	return admitted, len(lines) <= maxUncheckedLines || !tx.exceedsRecordLimit(tx.maxEventSize(eventEnvelope{actor: e.Actor(), effect: e}, admitted))
 }
 
 // NotAdmitted describes the most recent recorded refusal to admit an effect that has a permit.
@@ -263,14 +256,10 @@ const MaxAdmissionRefusals = 8
 // visible after the effect expires. It returns the refusal.
 func (tx *draft) refuseAdmission(e *Effect, why *wire.Error) *wire.Error {
 	last := e.NotAdmitted
-	if tx.s.Format() < formatWithAdmissionRefusals || last != nil && (last.Times >= MaxAdmissionRefusals || last.Code == string(why.Code) && last.Field == why.Field) {
+	if last != nil && (last.Times >= MaxAdmissionRefusals || last.Code == string(why.Code) && last.Field == why.Field) {
 		return why
 	}
-	refused := events.AdmissionRefused{Code: string(why.Code), Field: why.Field, Message: why.Message}
-	if tx.s.Format() >= formatWithShortfalls {
-		refused.Shortfall = why.Shortfall
-	}
-	tx.emitEffectEvent(e, events.SystemActor, refused)
+	tx.emitEffectEvent(e, events.SystemActor, events.AdmissionRefused{Code: string(why.Code), Field: why.Field, Message: why.Message, Shortfall: why.Shortfall})
 	tx.hasAdvanced = true
 	return why
 }

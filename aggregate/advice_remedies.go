@@ -117,7 +117,7 @@ func (r *review) waitRemedies() []wire.Remedy {
 // awaitsNewPermit reports whether the service rejects the secrets of the held attempt, and replacing them
 // will void its permit.
 func (r *review) awaitsNewPermit() bool {
-	isRejected := r.s.Format() >= formatWithHoldCredential && r.s.RejectedCredential(r.latest.Operation()) != ""
+	isRejected := r.s.RejectedCredential(r.latest.Operation()) != ""
 	return isRejected && r.contract().CredentialIdentity == "" && r.s.newerVersion(r.latest) == nil
 }
 
@@ -411,9 +411,6 @@ func (r *review) isRevocable() bool {
 		if n == nil || n.Revoked {
 			return false
 		}
-		if s.Format() < formatWithStepRevocation {
-			return n.Interrupted && !n.Unlisted
-		}
 		return s.hasCollectedComeToNothing(r.attempts)
 	}
 	switch {
@@ -421,10 +418,6 @@ func (r *review) isRevocable() bool {
 		return true
 	case e.isRevoked(), s.isGuarded(e), s.isReadOnly(e):
 		return false
-	case s.Format() >= formatWithStepRevocation:
-		return s.HasLapsed(e, r.at) || s.hasComeToNothing(e, r.attempts)
-	case s.Format() >= formatWithExpiredRevocation && e.StepEnded == nil && s.endingReason(e, r.at) == events.ReasonExpired:
-		return true
 	}
-	return s.Format() >= formatWithStepEnding && s.canHaveNextAttempt(r.attempts, e, r.at)
+	return s.HasLapsed(e, r.at) || s.hasComeToNothing(e, r.attempts)
 }

@@ -32,7 +32,7 @@ import (
 // calls, and approval_view.go what an approver sees. Package policy verifies the signatures. See
 // "Approvals" and "Several approvers" in specification section 11.
 //
-// Replay: Apply reaches [Effect.addApproval], [State.computeAdmitError], [State.ballot] with its
+// Replay: Apply reaches [Effect.addApproval], [State.ballot] with its
 // quorums and required lifts, [State.lacksQuorum], [State.openSameCalls], the handling of tool
 // errors, and [exposedFields]. An edit there can change how existing logs are replayed. [Approve],
 // [Deny], [draft.applyControls] and [draft.checkLifts] only decide new commands. aggregate/audit
@@ -87,20 +87,6 @@ func (c Approve) decide(tx *draft) *wire.Error {
 		_ = tx.consumePermit(e, e.Actor()) // if admission is refused, consumePermit records the refusal
 	}
 	return nil
-}
-
-// computeAdmitError returns the reason why an approved effect cannot be admitted, or nil if it can.
-// Log format 1 does not record the reason, so the reason is recomputed whenever the permit is
-// applied to the state.
-func (s *State) computeAdmitError(e *Effect) *wire.AdmitError {
-	if e.Permit.Authorization.Kind != events.AuthorizationApproval || e.Prepared.OnPermit != events.OnPermitAdmit {
-		return nil
-	}
-	_, refusal := (&draft{s: s}).buildAdmittedEvent(e)
-	if refusal == nil {
-		return nil
-	}
-	return &wire.AdmitError{Code: refusal.Code, Message: prefixField(refusal.Field, refusal.Message)}
 }
 
 // buildApprovalPermit builds the permit for a verified approval.
@@ -426,24 +412,16 @@ func (s *State) addApprovalsToView(e *Effect, p *wire.Permit, at events.Instant)
 
 // checkQuorums rejects a proposed policy if the ledger cannot enforce the policy's @approvals or
 // @approvers annotations.
-func (s *State) checkQuorums(p *policy.Policy) *wire.Error {
-	if p.HasQuorums() && s.Format() < formatWithQuorums {
-		return wire.FieldError(wire.Unsupported, "policy", "the @approvals and @approvers annotations require log format 3; "+
-			"run effectd ledger upgrade")
-	}
+func checkQuorums(p *policy.Policy) *wire.Error {
 	if err := p.CheckQuorums(); err != nil {
 		return wire.FieldError(wire.InvalidRequest, "policy", err.Error())
 	}
 	return nil
 }
 
-// checkGroups returns an error if the user list contains an invalid group, or if it uses groups and
-// the log format does not support them.
-func (s *State) checkGroups(users []events.User) *wire.Error {
+// checkGroups returns an error if the user list contains an invalid group.
+func checkGroups(users []events.User) *wire.Error {
 	for _, u := range users {
-		if len(u.Groups) > 0 && s.Format() < formatWithQuorums {
-			return wire.FieldError(wire.Unsupported, "users", "user groups require log format 3; run effectd ledger upgrade")
-		}
 		if err := events.CheckGroups(u.Groups); err != nil {
 			return wire.FieldError(wire.InvalidRequest, "users", string(events.ActorOf(u.Tenant, u.Principal))+": groups: "+err.Error())
 		}

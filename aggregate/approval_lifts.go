@@ -87,17 +87,14 @@ func (s *State) isLiftable(e *Effect, signed policy.Statement) bool {
 			_, err := ulid.ParseStrict(string(id))
 			return err != nil
 		}
-		if isInvalid(lifts.DuplicateOf) || slices.ContainsFunc(lifts.Holders, isInvalid) || !s.allowsDuplicates(e) ||
-			len(lifts.Holders) > 0 && s.Format() < formatWithNamedHolders {
+		if isInvalid(lifts.DuplicateOf) || slices.ContainsFunc(lifts.Holders, isInvalid) || !s.allowsDuplicates(e) {
 			return false
 		}
 	}
-	if slices.ContainsFunc(lifts.Limits, func(l events.LiftedLimit) bool {
-		return !l.IsSoft() || namesApprovers(l.TaskLimit) && s.Format() < formatWithLimitApprovers
-	}) {
+	if slices.ContainsFunc(lifts.Limits, func(l events.LiftedLimit) bool { return !l.IsSoft() }) {
 		return false
 	}
-	return s.Format() >= formatWithLifts && signed.Decision == policy.DecisionApprove
+	return signed.Decision == policy.DecisionApprove
 }
 
 // checkLifts checks an approval of e against controls such as soft limits and business keys. If e

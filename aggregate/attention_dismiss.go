@@ -32,7 +32,7 @@ type DismissDenials struct {
 
 func (c Dismiss) decide(tx *draft) *wire.Error {
 	user, refusal := tx.requireUser(c.Caller, events.RoleOperator)
-	refusal = cmp.Or(refusal, tx.requireFormat(formatWithAttention, ""), checkReason(c.Reason))
+	refusal = cmp.Or(refusal, checkReason(c.Reason))
 	if refusal != nil {
 		return refusal
 	}
@@ -103,7 +103,7 @@ func endsDismissal(old *Effect, data events.Data) bool {
 
 func (c DismissDenials) decide(tx *draft) *wire.Error {
 	user, refusal := tx.requireUser(c.Caller, events.RoleOperator)
-	refusal = cmp.Or(refusal, tx.requireFormat(formatWithAttention, ""), checkReason(c.Reason))
+	refusal = cmp.Or(refusal, checkReason(c.Reason))
 	if refusal != nil {
 		return refusal
 	}

@@ -2,7 +2,6 @@ package aggregate
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -31,9 +30,8 @@ import (
 // backlogs. budget_limit.go checks limits and computes their windows, and budget_counter.go counts
 // their usage. See specification section 10, and "Quotas" in section 12.
 //
-// Replay: Apply reaches the updates of accounts and counters, [Task.setLimits] and the windows. It
-// also reaches [draft.reserve] and [draft.checkLimits], and stores the former's errors in log
-// format 1. [chargedCost], [resolveApprovers], the quota and the reserved capacity only decide new
+// Replay: Apply reaches the updates of accounts and counters, [Task.setLimits] and the windows.
+// [chargedCost], [resolveApprovers], the quota and the reserved capacity only decide new
 // commands. aggregate/audit rechecks accounts in its books.go, limits in its limits.go and costs in
 // its settle.go, which need the same change. It does not recheck the quota or the capacity.
 
@@ -41,8 +39,7 @@ import (
 // exposure cap cannot cover the reservation, it returns an error for the first check that fails.
 //
 // Tasks are checked from the effect's own task up to the root, and each task's units are checked in
-// order of name. For each unit, the budget is checked before the exposure cap. See
-// [draft.buildAdmittedEvent] before rewording the error messages.
+// order of name. For each unit, the budget is checked before the exposure cap.
 func (tx *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *wire.Error) {
 	lines := linesInChainOrder(e, chain)
 	for i, task := range chain {
@@ -50,14 +47,10 @@ func (tx *draft) reserve(e *Effect, chain []*Task) ([]events.ReservationLine, *w
 		for _, l := range lines[i*each:][:each] {
 			u, want, account := l.Unit, l.Amount, task.Accounts[l.Unit]
 			if want > account.available() {
-				return nil, task.budgetExceededError(u, want, tx.s.Format())
+				return nil, task.budgetExceededError(u, want)
 			}
 			if limit, capped := task.Exposure[u]; capped && want+account.Reserved > limit {
-				refusal := shortfallError(wire.ExposureExceeded, "", events.Shortfall{Kind: events.ShortfallExposure, TaskID: task.ID, Unit: u, Max: limit})
-				if tx.s.Format() < formatWithShortfalls {
-					refusal.Message = "task " + string(task.ID) + tx.refusalText(" would be exposed beyond its cap", " would exceed its cap on unsettled effects")
-				}
-				return nil, refusal
+				return nil, shortfallError(wire.ExposureExceeded, "", events.Shortfall{Kind: events.ShortfallExposure, TaskID: task.ID, Unit: u, Max: limit})
 			}
 		}
 	}
@@ -93,24 +86,16 @@ func sortLines(lines []events.ReservationLine) []events.ReservationLine {
 	return lines
 }
 
-// budgetExceededError returns the error for an effect that the task's budget cannot cover. The
-// message is logged, and names the unit from log format 5 on.
-func (t *Task) budgetExceededError(u events.Unit, want int64, format int) *wire.Error {
+// budgetExceededError returns the error for an effect that the task's budget cannot cover.
+func (t *Task) budgetExceededError(u events.Unit, want int64) *wire.Error {
 	account, budgeted := t.Accounts[u]
 	if !budgeted {
 		refusal := shortfallError(wire.BudgetExceeded, "", events.Shortfall{Kind: events.ShortfallNoBudget, TaskID: t.ID, Unit: u})
-		if format < formatWithShortfalls {
-			refusal.Message = fmt.Sprintf("task %s has no budget in this unit", t.ID)
-		}
 		refusal.Message += ", only in " + t.describeUnits()
 		return refusal
 	}
-	refusal := shortfallError(wire.BudgetExceeded, "", events.Shortfall{Kind: events.ShortfallBudget, TaskID: t.ID, Unit: u,
+	return shortfallError(wire.BudgetExceeded, "", events.Shortfall{Kind: events.ShortfallBudget, TaskID: t.ID, Unit: u,
 		Available: account.available(), Requested: want})
-	if format < formatWithShortfalls {
-		refusal.Message = fmt.Sprintf("task %s has %d left and the effect may cost %d", t.ID, account.available(), want)
-	}
-	return refusal
 }
 
 // shortfallError returns the refusal for s. Its field is the unit, after the given prefix.
@@ -390,7 +375,7 @@ func (tx *draft) findOwnShortfall(e *Effect) *events.Shortfall {
 	own := []*Task{task}
 	for _, l := range linesInChainOrder(e, own) {
 		if a := task.Accounts[l.Unit]; l.Amount > a.Max-a.Spent {
-			return task.budgetExceededError(l.Unit, l.Amount, tx.s.Format()).Shortfall
+			return task.budgetExceededError(l.Unit, l.Amount).Shortfall
 		}
 	}
 	hard := slices.DeleteFunc(tx.s.findLimitViolations(e, own, tx.in.At), func(x limitViolation) bool { return x.IsSoft() })
@@ -464,7 +449,7 @@ func (s *State) addBacklogCount(principal events.Actor, change int64) {
 // principals, and so are unavailable to the given principal's new effects. Without this reserve, a
 // single producer that calls a slow service could use up the ledger's entire capacity.
 func (s *State) backlogReserve(principal events.Actor) int64 {
-	if count, _ := s.backlog.Get(string(principal)); count <= maxSmallBacklog || s.Format() < formatWithBacklogReserve {
+	if count, _ := s.backlog.Get(string(principal)); count <= maxSmallBacklog {
 		return 0
 	}
 	return s.head.Limits.LiveBytes / 8

@@ -97,10 +97,7 @@ func (tx *draft) checkLimits(e *Effect, chain []*Task) *wire.Error {
 	switch {
 	case !worst.IsSoft():
 	case tx.s.canRequestApproval(e):
-		refusal.Message += "; the effect already has its only permit, so it cannot wait for approval"
-		if tx.s.Format() >= formatWithStartOverHints {
-			refusal.Message += "; to ask for one, " + tx.s.howToStartOver(e, tx.in.At)
-		}
+		refusal.Message += "; the effect already has its only permit, so it cannot wait for approval; to ask for one, " + tx.s.howToStartOver(e, tx.in.At)
 	default:
 		refusal.Message += "; the policy does not permit request_approval for this effect, so it cannot wait for approval"
 	}
@@ -253,14 +250,6 @@ func resolveApprovers(requested, current, removed []events.TaskLimit) []events.T
 		}
 	}
 	return resolved
-}
-
-// checkLimitsSupported refuses limits that the log's format cannot store.
-func (tx *draft) checkLimitsSupported(limits []events.TaskLimit) *wire.Error {
-	if slices.ContainsFunc(limits, namesApprovers) {
-		return tx.requireFormat(formatWithLimitApprovers, "limits")
-	}
-	return nil
 }
 
 // windowEnd is like [usageExpiryTime] in ledger time. A calendar window follows the wall clock.

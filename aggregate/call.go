@@ -58,7 +58,7 @@ func (c Prepare) checkRunKind(tx *draft) *wire.Error {
 		return wire.FieldError(wire.Unsupported, "operation", `the run "`+string(id)+`" already has submitted effects, so it cannot hold the `+
 			"operation's keys; give the operation another name")
 	case c.isBegin():
-		return tx.requireFormat(formatWithCalls, "")
+		return nil
 	case !isOrdinary && slices.ContainsFunc(tx.s.rules.versions[events.OperationName(name)], (*Operation).isByCaller):
 		return wire.FieldError(wire.Unsupported, "run_id", "this run holds the keys of an operation that its producers perform, and only "+
 			"effect.begin can use it")

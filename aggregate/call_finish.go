@@ -31,9 +31,6 @@ type FinishCall struct {
 }
 
 func (c FinishCall) decide(tx *draft) *wire.Error {
-	if refusal := tx.requireFormat(formatWithCalls, ""); refusal != nil {
-		return refusal
-	}
 	user, refusal := tx.requireUser(c.Caller, events.RoleProducer)
 	if refusal != nil {
 		return refusal
@@ -163,7 +160,7 @@ func (tx *draft) answerStaleFinding(e *Effect) *wire.Error {
 	return refusal
 }
 
-// hasLaterClaim reports whether an attempt after e has been claimed. Since log format 7, one that provably did
+// hasLaterClaim reports whether an attempt after e has been claimed. One that provably did
 // nothing does not count, because it cannot explain an action that was found.
 func (s *State) hasLaterClaim(e *Effect) (found bool) {
 	for _, c := range s.step(e.causalRecord()) {
@@ -171,7 +168,7 @@ func (s *State) hasLaterClaim(e *Effect) (found bool) {
 		switch {
 		case c.EffectID == e.ID:
 			found = false
-		case s.Format() >= formatWithCallEndings && attempt != nil && attempt.hasEnded() && attempt.provablyDidNothing():
+		case attempt != nil && attempt.hasEnded() && attempt.provablyDidNothing():
 		case c.Claimed, attempt != nil && attempt.Claim != nil:
 			found = true
 		}
@@ -238,16 +235,12 @@ func (s *State) CheckSignOfLife(c Caller, id events.EffectID, secret string) *wi
 	return FinishCall{Caller: c, Nonce: secret}.authorize(s, events.User{}, e)
 }
 
-// recordEnd records the report of an unknown outcome. Before log format 7, only a report before the deadline
-// is recorded, and without its ending.
+// recordEnd records the report of an unknown outcome.
 func (c FinishCall) recordEnd(tx *draft, e *Effect, r Result) {
-	if tx.s.Format() < formatWithCallEndings {
-		c.Ending = ""
-	}
 	switch {
 	case e.State == wire.StateDispatched:
 		tx.markUnknown(e, events.Unknown{Reason: r.Reason, Evidence: &r.Evidence, Ending: c.Ending, SendEnded: c.Ending != events.EndingAbandoned})
-	case e.State == wire.StateUnknown && e.AwaitsReport() && tx.s.Format() >= formatWithCallEndings:
+	case e.State == wire.StateUnknown && e.AwaitsReport():
 		tx.emitEffectEvent(e, c.Actor(), events.CallEnded{Ending: c.Ending})
 	default:
 		return
@@ -284,8 +277,6 @@ func (s *State) CallCheck(c Caller, e *Effect, at events.Instant) *wire.CallChec
 func (s *State) notFoundObstacle(c Caller, e *Effect) string {
 	current := s.Operation(e.Operation(), 0)
 	switch {
-	case s.Format() < formatWithCallEndings:
-		return "this needs log format 7 at the time of the call; the ledger's owner can run effectd ledger upgrade"
 	case !s.MaySee(c, e):
 		return "another producer has made the call"
 	case s.precedesGap(e):
@@ -310,9 +301,6 @@ func (s *State) notFoundObstacle(c Caller, e *Effect) string {
 // recordNotFound settles an unknown call whose action its producer has not found at the service. If the call
 // is no longer unknown, the search is out of date, and nothing is recorded.
 func (c FinishCall) recordNotFound(tx *draft, e *Effect) *wire.Error {
-	if refusal := tx.requireFormat(formatWithCallEndings, "not_found_at"); refusal != nil {
-		return refusal
-	}
 	switch {
 	case e.State == wire.StateSettled:
 		return nil

@@ -66,7 +66,7 @@ func (c Collect) decide(tx *draft) *wire.Error {
 		case tx.s.isKeptForDoubt(e):
 		case tx.s.jobRetention(e) < tx.in.At:
 			gone = append(gone, id)
-		case tx.s.Format() >= formatWithRetainedDisputes:
+		default:
 			retained = append(retained, e)
 		}
 	}
@@ -392,30 +392,6 @@ func (s *State) NotDoneCoverage(c Caller, n *NotDone) policy.Coverage {
 	return policy.CoversNone
 }
 
-// revokeCollected ends an interrupted step whose latest attempt has been collected.
-func (c Revoke) revokeCollected(tx *draft) *wire.Error {
-	n := findRecord(tx.s, tx.s.notDone, KindNotDone, string(c.EffectID))
-	if n == nil || n.Unlisted || n.Tenant != c.Tenant {
-		return wire.NoSuchEffect()
-	}
-	if !n.Interrupted {
-		return wire.NewError(wire.TooLate, "it is too late to stop the effect, because it has ended; nothing was undone")
-	}
-	known := tx.s.Causal(n.Tenant, n.RunID, n.CausalID)
-	if known == nil {
-		return wire.NoSuchEffect()
-	}
-	if refusal := checkReason(c.Reason); refusal != nil {
-		return refusal
-	}
-	tx.d.EffectID, tx.d.Collected, tx.d.Repeat = n.EffectID, known, n.Revoked
-	if !n.Revoked {
-		tx.emit(eventEnvelope{actor: c.Actor(), collected: known, operation: n.Operation},
-			events.StepEnded{By: c.Actor(), Detail: c.Reason, Reason: events.ReasonRevoked})
-	}
-	return nil
-}
-
 // endCollectedStep folds a [events.StepEnded] event about a collected effect.
 func (s *State) endCollectedStep(id events.EffectID) {
 	if old := findRecord(s, s.notDone, KindNotDone, string(id)); old != nil {
@@ -439,8 +415,6 @@ func ArchiveUnsupported() *wire.Error {
 func (c RecordArchived) decide(tx *draft) *wire.Error {
 	s, newest := c.Segment, tx.s.head.Archived
 	switch {
-	case tx.s.Format() < formatWithArchives:
-		return ArchiveUnsupported()
 	case !events.ValidDigest(string(s.LastSHA256)) || !events.ValidDigest(string(s.ManifestSHA256)):
 		return wire.NewError(wire.InvalidRequest, "the archive segment has an invalid digest")
 	case s.ManifestSHA256 == newest.ManifestSHA256:

@@ -222,7 +222,7 @@ func (s *State) loggableErrors(errors []events.PolicyError) []events.PolicyError
 func (s *State) policyErrors(e *Effect) []events.PolicyError {
 	user, _ := s.User(e.Actor())
 	contract := s.contract(&e.Prepared.Binding)
-	if s.Format() < formatWithPolicyErrors || contract == nil || s.rules.policy == nil {
+	if contract == nil || s.rules.policy == nil {
 		return nil
 	}
 	_, r := s.authorize(policy.ActionCommit, user, contract.Contract, s.policyContext(e, contract.Contract))
@@ -243,8 +243,6 @@ type ApplyConfig struct {
 
 func (c ApplyConfig) decide(tx *draft) *wire.Error {
 	switch {
-	case tx.s.Format() < formatWithConfigRevisions:
-		return wire.NewError(wire.Unsupported, "applying a revision of the configuration requires log format 4; run effectd ledger upgrade")
 	case c.Revision <= 0 || c.Revision > events.MaxAmount:
 		return wire.FieldError(wire.InvalidRequest, "revision", "must be an integer from 1 to 2^53−1")
 	case c.Revision == tx.s.head.ConfigRevision:
@@ -275,7 +273,7 @@ func (s *State) checkConfigRevision(revision int64) *wire.Error {
 // CanEnforceQuorums reports whether the policy has ignored @approvals or @approvers annotations that
 // would take effect if the same text were recorded again.
 func (s *State) CanEnforceQuorums() bool {
-	return s.IgnoresQuorums() && s.checkQuorums(s.rules.policy) == nil
+	return s.IgnoresQuorums() && checkQuorums(s.rules.policy) == nil
 }
 
 // DescribeIgnoredQuorums explains why the policy's @approvals and @approvers annotations are not
@@ -287,9 +285,6 @@ func (s *State) DescribeIgnoredQuorums() string {
 	next := "run effectd policy apply"
 	if s.rules.policy.CheckQuorums() != nil {
 		next = "correct the annotations that effectd policy check reports, then " + next
-	}
-	if s.Format() < formatWithQuorums {
-		next = "run effectd ledger upgrade, then " + next
 	}
 	return "the @approvals and @approvers annotations have no effect, so any one approver's signature is enough: the policy " +
 		"was recorded in a log format older than 3. To enforce them, " + next
@@ -304,9 +299,6 @@ func (s *State) DescribeUnenforcedRules() (warnings []string) {
 	for _, name := range slices.Sorted(maps.Keys(s.rules.versions)) {
 		if o := s.Operation(name, 0); o != nil && o.Contract.IgnoresStringFormats() {
 			next := "increase the version in the operation file, then run effectd policy apply"
-			if s.Format() < formatWithEnforcedSchemaFormats {
-				next = "run effectd ledger upgrade, " + next
-			}
 			warnings = append(warnings, fmt.Sprintf("the format and content keywords in the schema of operation %s have no effect, "+
 				"because version %d was registered in log format 1. To enforce them, %s", name, o.Contract.Version, next))
 		}
@@ -318,7 +310,7 @@ func (s *State) DescribeUnenforcedRules() (warnings []string) {
 // change to the given policy would end. It does not change s.
 func (s *State) EndedByPolicy(text string, at events.Instant) (ended []*Effect) {
 	trial := s.Branch()
-	trial.rules = s.rules.withPolicy(events.PolicyChanged{Revision: s.rules.revision + 1, Policy: text}, s.Format() >= formatWithQuorums)
+	trial.rules = s.rules.withPolicy(events.PolicyChanged{Revision: s.rules.revision + 1, Policy: text}, true)
 	for _, state := range []wire.State{wire.StatePrepared, wire.StatePermitted, wire.StateAdmitted} {
 		s.Longest(state, func(e *Effect, _ events.Instant) bool {
 			if trial.endReason(e, at) == events.ReasonPolicyDenied && s.endReason(e, at) == "" {
@@ -362,14 +354,6 @@ func (s *State) JudgeBy(e *Effect, other *policy.Policy) (logged, otherwise wire
 		otherwise.Quorums = ballot{quorums: proposed}.progress()
 	}
 	return logged, otherwise, failed
-}
-
-// Judge is like [State.JudgeBy], but does not return the evaluation errors.
-//
-// Deprecated: use [State.JudgeBy].
-func (s *State) Judge(e *Effect, other *policy.Policy) (logged, otherwise wire.Verdict) {
-	logged, otherwise, _ = s.JudgeBy(e, other)
-	return logged, otherwise
 }
 
 // decisionDeny is the decision when the policy allows neither committing the effect nor requesting

@@ -26,17 +26,13 @@ func (c OpenLedger) decide(tx *draft) *wire.Error {
 	case h.Fingerprint != "" && h.Fingerprint != c.Fingerprint:
 		return wire.NewError(wire.LedgerUntrusted, "the store's fingerprint does not match the fingerprint in the log")
 	}
-	format := h.Format
+	opened := events.LedgerOpened{Format: h.Format, LedgerID: c.LedgerID, Writer: c.Writer, Node: c.Node, Program: c.Program,
+		Limits: c.Limits, StoreFingerprint: c.Fingerprint, Store: c.Store}
 	if c.Upgrade || h.LedgerID == "" {
-		format = events.NewestLogFormat
+		opened.Format = events.NewestLogFormat
 	}
-	opened := events.LedgerOpened{Format: format, LedgerID: c.LedgerID, Writer: c.Writer, Node: c.Node, Program: c.Program,
-		Limits: c.Limits, StoreFingerprint: c.Fingerprint}
 	if h.LedgerID != "" && tx.s.Format() >= formatWithLimitChanges {
 		opened.Limits = h.Limits
-	}
-	if format >= formatWithStoreKind {
-		opened.Store = c.Store
 	}
 	opened.Handover = h.Format >= formatWithHandovers && c.HandedOverBy != "" && c.HandedOverBy == h.Writer().Incarnation
 	tx.emit(systemSubject, opened)
@@ -50,22 +46,17 @@ func (c ChangeLimits) decide(tx *draft) *wire.Error {
 	case c.Limits == h.Limits:
 		tx.d.Repeat = true
 		return nil
-	case tx.s.Format() < formatWithLimitChanges:
-		return wire.NewError(wire.Unsupported, "changing the ledger's limits requires log format 2; run effectd ledger upgrade")
 	}
 	if refusal := cmp.Or(tx.s.checkConfigRevision(c.ConfigRevision), checkRevision(h.LimitsRevision, c.Replaces, "limits")); refusal != nil {
 		return refusal
 	}
-	tx.emit(systemSubject, events.LimitsChanged{Attribution: tx.loggable(c.Attribution), Limits: c.Limits, Revision: h.LimitsRevision + 1})
+	tx.emit(systemSubject, events.LimitsChanged{Attribution: loggable(c.Attribution), Limits: c.Limits, Revision: h.LimitsRevision + 1})
 	return nil
 }
 
 // decide records a rotation of one of the ledger's keys, unless it is already recorded.
 func (c ChangeKey) decide(tx *draft) *wire.Error {
 	h := tx.s.head
-	if tx.s.Format() < formatWithKeyRotation {
-		return wire.NewError(wire.Unsupported, "rotating a key requires log format 2; run effectd ledger upgrade")
-	}
 	tx.d.Repeat = slices.Contains(h.Keys, c.KeyChanged)
 	if !tx.d.Repeat {
 		tx.emit(systemSubject, c.KeyChanged)
@@ -78,8 +69,6 @@ func (c ChangeKey) decide(tx *draft) *wire.Error {
 func (c EnterStandby) decide(tx *draft) *wire.Error {
 	h := tx.s.head
 	switch known := h.Nodes[c.Node]; {
-	case tx.s.Format() < formatWithStandbys:
-		return wire.NewError(wire.Unsupported, "running a standby node requires log format 2; run effectd ledger upgrade")
 	case known.Incarnation == c.Incarnation:
 		tx.d.Repeat = true
 		return nil
@@ -108,7 +97,7 @@ func (c RegisterOperation) decide(tx *draft) *wire.Error {
 	}
 	about := systemSubject
 	about.operation = name
-	return tx.emitRuleChange(about, "operation", events.OperationRegistered{Attribution: tx.loggable(c.Attribution), Version: version, Digest: c.Contract.Digest, Contract: c.Contract.Text})
+	return tx.emitRuleChange(about, "operation", events.OperationRegistered{Attribution: loggable(c.Attribution), Version: version, Digest: c.Contract.Digest, Contract: c.Contract.Text})
 }
 
 // decide retires a version of an operation. It emits a single event, regardless of how many effects
@@ -124,7 +113,7 @@ func (c RetireOperation) decide(tx *draft) *wire.Error {
 	}
 	about := systemSubject
 	about.operation = c.Name
-	tx.emit(about, events.OperationRetired{Attribution: tx.loggable(c.Attribution), Version: c.Version})
+	tx.emit(about, events.OperationRetired{Attribution: loggable(c.Attribution), Version: c.Version})
 	return nil
 }
 
@@ -135,29 +124,17 @@ func (c ChangePolicy) decide(tx *draft) *wire.Error {
 		tx.d.Repeat = true
 		return nil
 	}
-	if len(c.Text) > policy.MaxTextBeforeFormat3 && tx.s.Format() < formatWithLargePolicies {
-		return wire.FieldError(wire.Unsupported, "policy", "a policy file larger than 48 KiB requires log format 3; run "+
-			"effectd ledger upgrade")
-	}
 	parsed, err := policy.Parse([]byte(c.Text), nil)
 	if err != nil {
 		return wire.FieldError(wire.InvalidRequest, "policy", err.Error())
 	}
-	if parsed.ReadsGuarantees() && tx.s.Format() < formatWithRequiredGuarantees {
-		return wire.FieldError(wire.Unsupported, "policy", "a policy that uses \"context.supports\" requires log format 2; "+
-			"run effectd ledger upgrade")
-	}
-	if tx.s.Format() < formatWithSentByNode && parsed.TestsGuarantee(events.GuaranteeSentByNode) {
-		return wire.FieldError(wire.Unsupported, "policy", "a policy that uses the guarantee \"sent_by_node\" requires log format 7; "+
-			"run effectd ledger upgrade")
-	}
-	if refusal := tx.s.checkQuorums(parsed); refusal != nil {
+	if refusal := checkQuorums(parsed); refusal != nil {
 		return refusal
 	}
 	if refusal := cmp.Or(tx.s.checkConfigRevision(c.ConfigRevision), checkRevision(tx.s.rules.revision, c.Replaces, "policy")); refusal != nil {
 		return refusal
 	}
-	return tx.emitRuleChange(systemSubject, "policy", events.PolicyChanged{Attribution: tx.loggable(c.Attribution), Revision: tx.s.rules.revision + 1, PolicySHA256: digest, Policy: c.Text})
+	return tx.emitRuleChange(systemSubject, "policy", events.PolicyChanged{Attribution: loggable(c.Attribution), Revision: tx.s.rules.revision + 1, PolicySHA256: digest, Policy: c.Text})
 }
 
 // checkRevision refuses a change that is based on a superseded revision.
@@ -199,7 +176,7 @@ func (c ChangeAccess) decide(tx *draft) *wire.Error {
 	if refusal := checkUsers(users); refusal != nil {
 		return refusal
 	}
-	if refusal := cmp.Or(tx.s.checkGroups(users), tx.s.checkEmails(users)); refusal != nil {
+	if refusal := cmp.Or(checkGroups(users), checkEmails(users)); refusal != nil {
 		return refusal
 	}
 	if refusal := tx.s.checkIdentities(users); refusal != nil {
@@ -208,7 +185,7 @@ func (c ChangeAccess) decide(tx *draft) *wire.Error {
 	if refusal := cmp.Or(tx.s.checkConfigRevision(c.ConfigRevision), checkRevision(tx.s.rules.access.Revision, c.Replaces, "users")); refusal != nil {
 		return refusal
 	}
-	return tx.emitRuleChange(systemSubject, "users", events.AccessChanged{Attribution: tx.loggable(c.Attribution), Revision: tx.s.rules.access.Revision + 1, Users: users})
+	return tx.emitRuleChange(systemSubject, "users", events.AccessChanged{Attribution: loggable(c.Attribution), Revision: tx.s.rules.access.Revision + 1, Users: users})
 }
 
 // checkUsers returns an error if the user list contains an invalid name, an unknown role or a
@@ -229,8 +206,7 @@ func checkUsers(users []events.User) *wire.Error {
 	return nil
 }
 
-// The rest of the file has what the log records only for an investigator. No rule depends on it,
-// and a log before format 7 omits it.
+// The rest of the file has what the log records only for an investigator. No rule depends on it.
 
 // RecordStop records that an incarnation has shut down cleanly.
 type RecordStop struct{ events.Dispatcher }
@@ -243,14 +219,14 @@ type RecordShred struct {
 
 func (c RecordStop) decide(tx *draft) *wire.Error {
 	isCurrent := c.Incarnation != "" && tx.s.head.Nodes[c.Node].Incarnation == c.Incarnation
-	if isCurrent && tx.s.Format() >= formatWithTrail {
+	if isCurrent {
 		tx.emit(systemSubject, events.NodeStopped{Node: c.Node, Writer: c.Incarnation})
 	}
 	return nil
 }
 
 func (c RecordShred) decide(tx *draft) *wire.Error {
-	if _, refusal := tx.requireUser(c.Caller, events.RoleOperator); refusal != nil || tx.s.Format() < formatWithTrail {
+	if _, refusal := tx.requireUser(c.Caller, events.RoleOperator); refusal != nil {
 		return refusal
 	}
 	for _, id := range c.Effects {
@@ -261,9 +237,9 @@ func (c RecordShred) decide(tx *draft) *wire.Error {
 	return nil
 }
 
-// loggable returns a, or nothing if the log cannot store it. An attribution never blocks its change.
-func (tx *draft) loggable(a events.Attribution) events.Attribution {
-	if tx.s.Format() < formatWithTrail || !a.IsValid() {
+// loggable returns a, or nothing if it is not valid. An attribution never blocks its change.
+func loggable(a events.Attribution) events.Attribution {
+	if !a.IsValid() {
 		return events.Attribution{}
 	}
 	return a

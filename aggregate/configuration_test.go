@@ -199,7 +199,6 @@ outcomes: [{when: response.status == 200, outcome: succeeded}]
 		}
 	}
 	register("1")
-	wantWarning("To enforce them, run effectd ledger upgrade")
 	w.Upgrade()
 	wantWarning("To enforce them, increase the version")
 	register("2")

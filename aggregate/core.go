@@ -35,7 +35,7 @@ import (
 //
 // Replay: Apply reaches all of core_apply.go, the lookups of records, and most methods of [Effect]
 // and [Clock]. The state's digest covers the JSON of its records, so a new field can change it. Of
-// the draft, it reaches only the helpers that recompute an admission in log format 1, and
+// the draft, it reaches only the helpers that size an admission in log format 1, and
 // [draft.resolveReferences]. aggregate/audit has its own state machine, clock and format numbers,
 // which need the same change.
 
@@ -328,15 +328,6 @@ func DigestNonce(nonce string) events.Digest {
 	return events.DigestBytes([]byte(nonce))
 }
 
-// requireFormat returns an error for the named request field if the log's format is older than the
-// given one.
-func (tx *draft) requireFormat(format int, field string) *wire.Error {
-	if tx.s.Format() >= format {
-		return nil
-	}
-	return wire.FieldError(wire.Unsupported, field, "this feature requires log format "+strconv.Itoa(format)+"; run effectd ledger upgrade")
-}
-
 // A Command is a request to change the ledger. [State.Decide] evaluates it and either emits events
 // or refuses it. The caller's identity comes from the NATS subject, which the server authorizes,
 // and never from the request body.
@@ -363,10 +354,10 @@ type (
 		Writer   events.Incarnation // this incarnation of the node
 		Node     string
 		Program  string
-		// applied to a new ledger; in log format 1, applied every time the ledger is opened
+		// applied to a new ledger, and at the upgrade from log format 1
 		Limits      events.Limits
 		Fingerprint events.Digest
-		Store       events.Store // not recorded in log format 1
+		Store       events.Store
 		// Upgrade switches the log to the newest format that this program writes. Older programs
 		// can then no longer read the log. A new log always starts in the newest format.
 		Upgrade bool

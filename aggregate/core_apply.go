@@ -261,7 +261,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		e.State, e.Permit, e.PermitSHA256 = wire.StatePermitted, &d.Permit, events.DigestOf(&d.Permit)
 		s.trackCredential(&e)
 		if s.Format() < formatWithAdmissionRefusals {
-			e.AdmitError = s.computeAdmitError(&e)
+			e.AdmitError = s.format1AdmitError(&e)
 		}
 	case events.Approved:
 		e.addApproval(ev.Actor, d)

@@ -120,9 +120,6 @@ func (c ConfirmClock) decide(tx *draft) *wire.Error {
 	if c.Offset < 0 {
 		return wire.FieldError(wire.InvalidRequest, "offset", "ledger time cannot be behind the wall clock")
 	}
-	if refusal := tx.requireFormat(formatWithClockOffsets, "offset"); refusal != nil {
-		return refusal
-	}
 	tx.emit(systemSubject, events.ClockConfirmed{OffsetMS: c.Offset.Milliseconds()})
 	return nil
 }

@@ -21,18 +21,18 @@ var update = flag.Bool("update", false, "rewrite "+applyReachesFile)
 
 const applyReachesFile = "testdata/apply_reaches.txt"
 
-const applyReachesHeader = `# State.Apply can reach these functions and variables, so an edit to one of them, or to a constant that it reads, can change how
+const applyReachesHeader = `# State.Apply can reach these functions, variables and constants, so an edit to one of them can change how
 # existing logs are replayed.
 # The last lines are its calls into the packages below aggregate/. TestApplyReachesTheListedFunctions keeps the list.
 `
 
 const applyReachesAdvice = `the functions that State.Apply reaches have changed.
 
-Apply must compute the same state from every existing log as the release that wrote it, or the state's digests no longer match.
+Apply must compute the same state from every existing log as the release that wrote it, or users no longer see what they saw.
   - A function that is new here must behave in all released formats as the fold did before, and is fixed from now on. If it adds
     a rule, guard it with a name from core_formats.go for an unreleased format. If it belongs to a view, call it elsewhere.
   - For a function that is gone, check that the fold still does its work.
-If TestReleasedFormatsKeepDecisionsAndDigests passes unchanged, run: go test ./aggregate -run TestApplyReaches -update`
+If TestRecordedLogs passes unchanged, run: go test ./aggregate -run TestApplyReaches -update`
 
 func TestApplyReachesTheListedFunctions(t *testing.T) {
 	got := loadCallGraph(t).reachedFrom("State.Apply")
@@ -56,7 +56,7 @@ func linesNotIn(known, lines []string) []string {
 }
 
 func TestRulesCompareFormatsByName(t *testing.T) {
-	bareNumber := regexp.MustCompile(`(?i)(format(\(\))?|CreatedIn) *(>=|<=|<|>|==|!=) *[1-9]|requireFormat\([0-9]`)
+	bareNumber := regexp.MustCompile(`(?i)(format(\(\))?|CreatedIn) *(>=|<=|<|>|==|!=) *[1-9]`)
 	for name, text := range readSources(t) {
 		if found := bareNumber.FindString(text); found != "" {
 			t.Errorf("%s has %q, want a name from core_formats.go", name, found)
@@ -64,7 +64,7 @@ func TestRulesCompareFormatsByName(t *testing.T) {
 	}
 }
 
-// A callGraph has the declarations of the package's functions and variables.
+// A callGraph has the declarations of the package's functions, variables and constants.
 type callGraph struct {
 	files        *token.FileSet
 	pkg          *types.Package
@@ -112,7 +112,7 @@ func (g *callGraph) declare(node ast.Node) {
 		g.declarations[g.info.Defs[d.Name]] = d
 	case *ast.ValueSpec:
 		for _, name := range d.Names {
-			if v, isVariable := g.info.Defs[name].(*types.Var); isVariable && v.Parent() == g.pkg.Scope() {
+			if v := g.info.Defs[name]; v != nil && v.Parent() == g.pkg.Scope() {
 				g.declarations[v] = d
 			}
 		}

@@ -475,8 +475,3 @@ func MostEvents(c Command) int {
 		return 4
 	}
 }
-
-// KindLaw is the name that version 0.1.0 gave to [KindRules].
-//
-// Deprecated: use [KindRules].
-const KindLaw = KindRules

@@ -66,8 +66,11 @@
 //
 // # Replays
 //
-// Every version must fold an existing log into the same state. [State.Apply] reaches much more than
-// core_apply.go, including the policy, and testdata/apply_reaches.txt lists those functions. An
+// [State.Decide] writes only the formats from [events.OldestWrittenLogFormat] on, and refuses all
+// but the upgrade of an older log. The invariants hold for what those formats decide.
+//
+// Every version must fold an existing log to the same facts. [State.Apply] reaches much more than
+// core_apply.go, including the policy, and testdata/apply_reaches.txt lists those names. An
 // edit to one of them can change a replay, so new behavior there needs a new log format, and a name
 // in core_formats.go. Any other code only decides new commands or serves reads. If package audit
 // rechecks a rule, it needs the same change, and must still accept the logs that the old rule
@@ -95,79 +98,74 @@
 //	    the original.
 //	A9  The live records, plus the largest events that unfinished effects may still
 //	    need, never exceed the byte limit. An admitted effect can therefore always be
-//	    settled. (Since log format 2.)
+//	    settled.
 //	A10 A step is retried only if its previous attempt provably had no effect.
 //	    A retry sends the same request with the same key. While a step is in doubt,
-//	    none of its attempts is claimed. (Since log format 3.)
+//	    none of its attempts is claimed.
 //	A11 An effect is admitted only if no other effect holds its business key, or if an
 //	    approver's signed statement names every effect that does. Every effect that may
-//	    have happened holds its key until the contract releases it. (Since log format 3.)
+//	    have happened holds its key until the contract releases it.
 //	A12 An effect is admitted only if its maximum cost, added to the current usage, is
 //	    within every limit of its task and the task's ancestors, except for a soft limit
 //	    that the approval lifts. The usage is the maximum cost of all unsettled effects
 //	    plus the settled cost of the effects sent within the limit's window.
-//	    (Since log format 3.)
 //	A14 While a pause covers an effect, the effect is not claimed or resubmitted, and is prepared only
-//	    as the ledger's retry or in place of an open attempt. (Since log format 3.) The pause of a task or
+//	    as the ledger's retry or in place of an open attempt. The pause of a task or
 //	    an operation also lets a queued `keep_trying` request be decided, and any pause lets a superseded
-//	    attempt be replaced directly. (Since log format 8.)
+//	    attempt be replaced directly.
 //	A15 When an approved effect is permitted, admitted or claimed, it has as many distinct
 //	    approvers from each group as the policy and the lifted controls require at that
-//	    moment. (Since log format 3.)
+//	    moment.
 //	A16 A claim, a resubmission and a retry pass the same checks, except for the
-//	    differences that sendRefusal lists. (Since log format 4.)
+//	    differences that sendRefusal lists.
 //	A17 Evidence that differs from earlier evidence is recorded, and the effect is not
 //	    collected until an operator has closed the contradiction. Only a completion or a
-//	    signed correction lowers a cost. (Since log format 4.)
+//	    signed correction lowers a cost.
 //	A18 An effect is prepared only if it meets its operation's conditions. Once an effect
 //	    that it relies on is contradicted or corrected, it is not prepared, permitted,
-//	    admitted, claimed or resubmitted. (Since log format 4.)
+//	    admitted, claimed or resubmitted.
 //	A19 A step whose key an operator released has the advice new_step only while no other
 //	    effect has had that key since, and no evidence or gap leaves that in doubt.
-//	    (Since log format 5.)
 //	A20 Unless its operation allows duplicates, an effect is refused while its twin waits
-//	    for approval. (Since log format 5.)
+//	    for approval.
 //	A21 Once another effect with its business key may have performed its action, a waiting
 //	    effect is a duplicate, and an ended one has neither the advice retry nor new_step,
 //	    even if that key has lapsed. A later denial under the key also ends that advice.
-//	    (Since log format 5.)
 //	A22 An effect with a key that the owner has recorded as already sent is not permitted,
 //	    admitted, claimed or resubmitted, and has neither the advice retry nor new_step.
 //	    Recording a key never changes a claimed effect. A new effect with a recorded
-//	    idempotency key has its business key recorded too. (Since log format 5.)
+//	    idempotency key has its business key recorded too.
 //	A23 An effect that was sent before a confirmation of the clock is not resubmitted, and
-//	    "not found" does not settle it. (Since log format 5.)
+//	    "not found" does not settle it.
 //	A24 An effect that was admitted before a confirmation of the clock is not claimed while one
-//	    of its limits is exceeded, unless its permit lifts that limit. (Since log format 5.)
+//	    of its limits is exceeded, unless its permit lifts that limit.
 //	A25 An attempt is replaced only if it is its step's latest, and was never claimed, provably
 //	    did not happen, or was undone. An open attempt is withdrawn in the entry that accepts its
 //	    replacement, and never by a refused one. The idempotency key changes only after a failure
-//	    or an undoing. (Since log format 6.)
+//	    or an undoing.
 //	A26 A rival is found under the key of every version, and as of the time of the request, so
-//	    neither a change of key nor waiting makes a duplicate acceptable. (Since log format 6.)
+//	    neither a change of key nor waiting makes a duplicate acceptable.
 //	A27 With keep_trying, the ledger retries only a claimed attempt that provably had no effect, in
 //	    the entry that records that, with the same request, expiry and secrets, and only if the
 //	    producer's retry would be admitted without an approval. A pause only holds that attempt.
-//	    (Since log format 6.)
 //	A28 An operator's retry is decided as the producer's, is not approved by that operator, and
-//	    extends no expiry that the producer set. (Since log format 6.)
+//	    extends no expiry that the producer set.
 //	A29 Work that is not done, underway or decided needs attention, also after it has been
-//	    collected. (Since log format 6.)
+//	    collected.
 //	A30 A call is requested only by effect.begin, in its operation's shared run, and is admitted only for
-//	    its own producer. A secret claims at most one attempt of a step. (Since log format 6.)
+//	    its own producer. A secret claims at most one attempt of a step.
 //	A31 A claimed call frees its key only by the report of the claim's holder, an operator's settlement, or
 //	    the service's failure after the holder has reported its end. The exit of a node does not end the
-//	    claim. (Since log format 6.) Since log format 7, so does its producer's fruitless search, if that
+//	    claim. So does its producer's fruitless search, if that
 //	    began a settling window after the holder had reported a complete end.
 //	A32 Once a correction has been read and not applied, the earlier payload is not claimed, retried, resubmitted
 //	    or reissued, whatever the reason, unless its producer returns to it. The step needs attention until it is
-//	    replaced, revoked or dismissed. (Since log format 7.)
+//	    replaced, revoked or dismissed.
 //	A33 An operator reissues only a submitted step that its producer could replace apart from a gap or a later
 //	    policy, and has not withdrawn, corrected or requested again under another step. The payload, the resource
-//	    and the maximum cost stay the same. (Since log format 7.) The policy's denial closes only a step without a
-//	    business key. (Since log format 8.)
+//	    and the maximum cost stay the same. The policy's denial closes only a step without a
+//	    business key.
 //	A34 A revoked step gets no further attempt and no resubmission, whichever attempt was named.
-//	    (Since log format 7.)
 //	A35 No remedy in a verdict is refused because of its step's state.
 //	A36 Evicting a waiting effect changes no decision and no digest. The cohorts count exactly the admitted
 //	    effects that may be evicted, and a record that cannot be read never passes for absent.

@@ -50,10 +50,9 @@ type testimony struct {
 	corrected   events.Amounts // what a job's completion left charged, in the units that were corrected before it
 }
 
-// statedCost returns the valid amounts that r states. It returns nil before log format 4, which
-// does not record them.
-func (s *State) statedCost(r Result) events.Amounts {
-	if s.Format() < formatWithComparedValues || len(r.Cost) == 0 || r.Outcome == events.OutcomeNoEffect {
+// statedCost returns the valid amounts that r states.
+func statedCost(r Result) events.Amounts {
+	if len(r.Cost) == 0 || r.Outcome == events.OutcomeNoEffect {
 		return nil
 	}
 	stated := maps.Clone(r.Cost)
@@ -158,17 +157,15 @@ func (was testimony) differsInCost(u events.Unit, amount int64) bool {
 
 // testimonyOf returns what r states.
 func (s *State) testimonyOf(r Result) testimony {
-	return testimony{outcome: r.Outcome, accepted: !r.isFinal(), providerRef: r.ProviderRef, stated: s.statedCost(r)}
+	return testimony{outcome: r.Outcome, accepted: !r.isFinal(), providerRef: r.ProviderRef, stated: statedCost(r)}
 }
 
 // differencesFromOutcome returns the values in which r differs from e's settlement or completion.
 func (s *State) differencesFromOutcome(e *Effect, r Result) (all []events.Difference) {
-	if !e.isConsistentWith(r) || s.Format() >= formatWithComparedValues && e.isReversedBy(r) {
+	if !e.isConsistentWith(r) || e.isReversedBy(r) {
 		all = append(all, events.DiffersInOutcome)
 	}
-	if s.Format() >= formatWithComparedValues {
-		all = append(all, s.earlierTestimony(e, r).valueDifferences(s.testimonyOf(r), e.hasEarlierRequest())...)
-	}
+	all = append(all, s.earlierTestimony(e, r).valueDifferences(s.testimonyOf(r), e.hasEarlierRequest())...)
 	return all
 }
 
@@ -183,7 +180,7 @@ func (s *State) differences(e *Effect, r Result) []events.Difference {
 			return nil
 		case len(c.Differs) == 0:
 			if c.Evidence.Source == SourceWebhook && r.Evidence.Source == SourceWebhook &&
-				(s.Format() < formatWithComparedValues || len(namedTestimony(c, e).valueDifferences(now, e.hasEarlierRequest())) == 0) {
+				(len(namedTestimony(c, e).valueDifferences(now, e.hasEarlierRequest())) == 0) {
 				return nil
 			}
 		case c.ProviderRef == "" && c.Evidence.Source != sourceOperator && e.isDeniedBy(r):
@@ -275,13 +272,9 @@ func (tx *draft) contradict(e *Effect, actor events.Actor, r Result, differs []e
 	case slices.Contains(d.Differs, events.DiffersInOutcome):
 		d.Cost, _ = costChange(e.totalSpent(), spentAmounts(r.Outcome, cost))
 	case d.PutsInDoubt():
-		d.Cost, _ = costChange(e.totalSpent(), tx.s.statedCost(r))
+		d.Cost, _ = costChange(e.totalSpent(), statedCost(r))
 	}
-	if tx.s.Format() >= formatWithComparedValues {
-		d.Means, d.ProviderRef, d.StatedCost = r.Means, r.ProviderRef, tx.s.statedCost(r)
-	} else {
-		d.Differs = nil
-	}
+	d.Means, d.ProviderRef, d.StatedCost = r.Means, r.ProviderRef, statedCost(r)
 	tx.emitEffectEvent(e, actor, d)
 	tx.hasAdvanced = true
 	tx.stopStepIfInDoubt(e.causalRecord())
@@ -293,7 +286,7 @@ func (s *State) provenCost(e *Effect, r Result, differs []events.Difference) eve
 	// A failure proves no cost that it does not state. The maximum is then only an assumption, which
 	// gives way to an operator's correction of the same action.
 	if r.Outcome == events.OutcomeFailed && e.finalOutcome() != events.OutcomeNoEffect && !slices.Contains(differs, events.DiffersInProviderRef) {
-		stated := s.statedCost(r)
+		stated := statedCost(r)
 		maps.DeleteFunc(cost, func(u events.Unit, _ int64) bool {
 			_, isStated := stated[u]
 			return !isStated && e.isCorrectedIn(u)
@@ -340,7 +333,7 @@ func (s *State) EachContradicted(f func(*Effect) bool) {
 
 // corroborate records evidence that agrees with a settled effect, if it adds something.
 func (tx *draft) corroborate(e *Effect, actor events.Actor, r Result) {
-	if tx.s.Format() < formatWithComparedValues || !e.isConsistentWith(r) || !tx.s.isNews(e, r) {
+	if !e.isConsistentWith(r) || !tx.s.isNews(e, r) {
 		return
 	}
 	r.Evidence.Result, r.Evidence.ResultSealed = nil, ""

@@ -40,9 +40,6 @@ func (c Correct) decide(tx *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	if refusal := tx.requireFormat(formatWithCorrections, ""); refusal != nil {
-		return refusal
-	}
 	e, refusal := tx.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionCorrect)
 	if refusal != nil {
 		return refusal
@@ -123,7 +120,7 @@ func (c Correct) checkCost(e *Effect) *wire.Error {
 // by its first attempt would otherwise take the step for reopened.
 func (c Correct) checkAttempt(s *State, e *Effect) *wire.Error {
 	neverStood := e.currentKeyState() == keyFree && len(e.Contradicted) == 0 && !e.HasUnapplied && isZeroCost(e.currentCost())
-	if s.Format() < formatWithReopening || !c.ReleaseKey || !neverStood || e.hasLateJob() {
+	if !c.ReleaseKey || !neverStood || e.hasLateJob() {
 		return nil
 	}
 	if latest := s.step(e.causalRecord()).latest().EffectID; latest != e.ID {

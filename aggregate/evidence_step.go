@@ -131,9 +131,6 @@ type ReportUnapplied struct {
 }
 
 func (c ReportUnapplied) decide(tx *draft) *wire.Error {
-	if refusal := tx.requireFormat(formatWithUnappliedEvidence, ""); refusal != nil {
-		return refusal
-	}
 	known := tx.s.Causal(c.Tenant, c.RunID, c.CausalID)
 	if known == nil || len(tx.s.rules.versions[c.Operation]) == 0 || !events.ValidDigest(string(c.Fingerprint)) {
 		return wire.NoSuchEffect()

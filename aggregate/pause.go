@@ -110,9 +110,6 @@ func (tx *draft) validatePauseRequest(c Caller, scope wire.PauseScope, reason st
 	if _, refusal := tx.requireUser(c, events.RoleOperator); refusal != nil {
 		return pauseKey{}, refusal
 	}
-	if tx.s.Format() < formatWithPauses {
-		return pauseKey{}, wire.NewError(wire.Unsupported, "pausing requires log format 3; run effectd ledger upgrade")
-	}
 	scope.Principal = events.Principal(strings.TrimPrefix(string(scope.Principal), string(c.Tenant)+"/"))
 	return pauseKey{c.Tenant, scope}, checkReason(reason)
 }
@@ -179,7 +176,7 @@ func (s *State) PauseOfQueue(c Caller, o events.OperationName, version int64, ta
 	if len(versions) == 0 { // the request is denied
 		return nil
 	}
-	if op := cmp.Or(s.Operation(o, version), versions[len(versions)-1]); op.Contract.KeepTrying && s.Format() >= formatWithQueueDuringPause {
+	if op := cmp.Or(s.Operation(o, version), versions[len(versions)-1]); op.Contract.KeepTrying {
 		return nil
 	}
 	return pause

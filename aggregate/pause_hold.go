@@ -487,8 +487,6 @@ func (s *State) RejectedCredential(name events.OperationName) string {
 		return ""
 	case op.Contract.CredentialIdentity != "": // the permits stay valid
 		return cause + "; after you replace it, effectd resume --operation " + string(name) + " sends the backlog"
-	case s.Format() < formatWithHoldCredential:
-		return cause
 	}
 	return cause + "; after you replace it, effectd retry --operation " + string(name) + " --cause credential_changed sends the backlog with the new one"
 }

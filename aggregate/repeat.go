@@ -106,7 +106,7 @@ func (c Prepare) wasTakenBack(s *State, p step) bool {
 
 // mayRevert reports whether c is a correction even if it has a superseded payload.
 func (c Prepare) mayRevert(s *State, p step) bool {
-	return s.Format() >= formatWithStops && !c.NoRevert && c.asksToRevert(s, p)
+	return !c.NoRevert && c.asksToRevert(s, p)
 }
 
 // asksToRevert reports whether c, which has a superseded payload, cannot be a copy of a request that was applied.
@@ -282,9 +282,6 @@ func (c Prepare) describeLoss(s *State, e *Effect) string {
 		return "this correction was withdrawn for effect " + string(e.ID) + ", so it is not applied"
 	}
 	text := "this payload has been superseded by a correction, and the step's latest attempt is effect " + string(e.ID)
-	if s.Format() < formatWithReturns && e.isStopped() && c.hasPayloadOf(s, e.causalRecord()) {
-		text += "; a return to a stopped payload requires log format 8 (effectd ledger upgrade)"
-	}
 	return text
 }
 
@@ -298,7 +295,7 @@ func howToRequestWithdrawn(e *Effect) string {
 
 // repeatMismatch returns the reason why a repeated submit may not advance e, or "" if it may.
 //
-// From log format 5 on, the session and the process may differ if e was created by a submit. That
+// The session and the process may differ if e was created by a submit. That
 // request has already asked for the admission in the sealed context, and a producer that has
 // restarted could otherwise never finish it. The policy cannot read either field.
 func (c Prepare) repeatMismatch(s *State, e *Effect) string {
@@ -310,7 +307,7 @@ func (c Prepare) repeatMismatch(s *State, e *Effect) string {
 		return "the effect was prepared with another kind of credentials (key or token)"
 	}
 	fields := differingContextFields(&e.Prepared.Context, c.Request.SealedContext)
-	if isSubmitted && s.Format() >= formatWithRepeatsFromNewProcess {
+	if isSubmitted {
 		fields = slices.DeleteFunc(fields, func(name string) bool { return name == "session" || name == "process" })
 	}
 	if len(fields) == 0 {

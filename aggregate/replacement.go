@@ -195,7 +195,7 @@ func (s *State) attemptToReplace(c Prepare, attempts step, at events.Instant) *E
 
 // checkNotWithdrawnSince refuses a queued replacement that its producer's withdrawal has overtaken.
 func (c Prepare) checkNotWithdrawnSince(s *State, attempts step) *wire.Error {
-	if s.Format() < formatWithStops || c.Decided || !c.namesLatestAttempt(s, attempts) {
+	if c.Decided || !c.namesLatestAttempt(s, attempts) {
 		return nil
 	}
 	if latest := attempts.latest().EffectID; c.wasQueuedBeforeWithdrawal(s.Effect(latest)) {
@@ -225,7 +225,7 @@ func (c Prepare) replace(tx *draft, user events.User, previous *Effect) *wire.Er
 		tx.displaced = previous
 		c.replaced = tx.terminateEffectWithDetail(previous, c.Actor(), events.ReasonWithdrawn, "replaced by the next attempt")
 		// If a pause refused the request, the open attempt would be sent when the pause ends.
-		c.ignoresPause = c.Queued != 0 || tx.s.Format() >= formatWithStops
+		c.ignoresPause = true
 	} else if c.Queued == 0 {
 		c.ignoresPause = tx.s.isReplaceableInPause(previous)
 	}
@@ -262,7 +262,7 @@ func (c Prepare) replace(tx *draft, user events.User, previous *Effect) *wire.Er
 // isReplaceableInPause reports whether a pause only holds the direct replacement of the ended attempt e. A
 // correction with a typo must not keep the right one from being applied.
 func (s *State) isReplaceableInPause(e *Effect) bool {
-	return s.Format() >= formatWithReturns && e.loggedReason() == events.ReasonSuperseded
+	return e.loggedReason() == events.ReasonSuperseded
 }
 
 // linkReplacement makes b the binding of the attempt that replaces `previous`.
@@ -387,15 +387,12 @@ func (e *Effect) correctedCost() events.Amounts {
 // namesLatestAttempt reports whether c's `replaces` acts on the latest attempt of its step. A producer
 // may not know the attempts that the ledger or an operator has made.
 func (c Prepare) namesLatestAttempt(s *State, attempts step) bool {
-	if s.Format() < formatWithStops {
-		return c.Replaces == attempts.latest().EffectID
-	}
 	return attempts.currentRequest().has(c.Replaces)
 }
 
 // stoppableAttempt returns the attempt that c would stop if its payload is new, or nil.
 func (s *State) stoppableAttempt(c Prepare, attempts step) *Effect {
-	if s.Format() < formatWithStops || c.Decided || !attempts.has(c.Replaces) {
+	if c.Decided || !attempts.has(c.Replaces) {
 		return nil
 	}
 	switch e := s.Effect(attempts.latest().EffectID); {
@@ -424,12 +421,8 @@ func (c Prepare) corrects(s *State, e *Effect) bool {
 		return false
 	case !c.hasPayloadOf(s, e.causalRecord()):
 		return !c.NoRevert || !c.hasSupersededPayload(s, attempts)
-	case c.NoRevert, !e.isStopped():
-		return false
 	}
-	// Log format 7 has no return, and can only keep a waiting correction from being applied.
-	mayBeApplied := e.Stop.PayloadSHA256 != events.ZeroDigest && !e.Stop.IsWithdrawn && !s.isDone(e)
-	return s.Format() >= formatWithReturns || mayBeApplied
+	return !c.NoRevert && e.isStopped()
 }
 
 // contestsReturn reports whether c repeats a correction after a return that may still be applied. The ledger cannot
@@ -485,7 +478,7 @@ func (c Prepare) hasStopped(e *Effect) bool {
 // hasLostToCorrection reports whether c must not undo a correction of the latest attempt e, which may be nil.
 func (c Prepare) hasLostToCorrection(s *State, e *Effect) bool {
 	if e.isStopped() && c.hasPayloadOf(s, e.causalRecord()) {
-		mayReturn := s.Format() >= formatWithReturns && !c.NoRevert && c.namesLatestAttempt(s, s.step(e.causalRecord()))
+		mayReturn := !c.NoRevert && c.namesLatestAttempt(s, s.step(e.causalRecord()))
 		if !mayReturn {
 			return true
 		}
@@ -585,7 +578,7 @@ func (tx *draft) stopRequest(c Prepare, e *Effect) {
 // stopDigest returns the digest that identifies c in the stop of e. No request matches [events.ZeroDigest].
 func (c Prepare) stopDigest(s *State, e *Effect) events.Digest {
 	switch isReturn := c.hasPayloadOf(s, e.causalRecord()); {
-	case isReturn && s.Format() < formatWithReturns, c.contestsReturn(s, e):
+	case c.contestsReturn(s, e):
 		return events.ZeroDigest
 	case isReturn:
 		return e.Prepared.Binding.PayloadSHA256

@@ -49,15 +49,6 @@ func (c Prepare) decide(tx *draft) *wire.Error {
 	if c.Queued != 0 && !tx.s.IsRequester(c.Actor(), c.Queued) {
 		return wire.NewError(wire.Forbidden, "the request was queued by a different user who previously had this name")
 	}
-	if c.Retry && tx.s.Format() < formatWithRetries {
-		return wire.FieldError(wire.Unsupported, "retry", "retries require log format 3; run effectd ledger upgrade")
-	}
-	if c.RetryOf != "" && tx.s.Format() < formatWithRetries {
-		return wire.FieldError(wire.Unsupported, "retry_of", "retries require log format 3; run effectd ledger upgrade")
-	}
-	if c.Replaces != "" && tx.s.Format() < formatWithReplacements {
-		return tx.requireFormat(formatWithReplacements, "replaces")
-	}
 	if refusal := c.checkRunKind(tx); refusal != nil {
 		return refusal
 	}
@@ -266,9 +257,6 @@ func (c Prepare) buildPrepared(tx *draft, user events.User, chain []*Task) (*eve
 		return nil, tx.recordTooLarge("payload", "the payload")
 	}
 	wanted := requiredGuarantees(c.Request.Require, chain)
-	if refusal := tx.checkGuaranteesSupported(wanted); refusal != nil {
-		return nil, refusal
-	}
 	if lacks := contract.Withholds(wanted); len(lacks) > 0 {
 		return nil, wire.FieldError(wire.Unsupported, "operation", describeMissingGuarantees(contract, lacks, chain))
 	}
@@ -296,15 +284,9 @@ func (c Prepare) buildPrepared(tx *draft, user events.User, chain []*Task) (*eve
 	if c.Admit && !c.isBegin() { // an approval alone does not start a call
 		prepared.OnPermit = events.OnPermitAdmit
 	}
-	if tx.s.Format() >= formatWithTraceparent {
-		prepared.Traceparent = c.Traceparent
-	}
-	if tx.s.Format() >= formatWithTracestate {
-		prepared.Tracestate = c.Tracestate
-	}
-	if tx.s.Format() >= formatWithRequestedExpiry {
-		prepared.RequestedExpiry = requested
-	}
+	prepared.Traceparent = c.Traceparent
+	prepared.Tracestate = c.Tracestate
+	prepared.RequestedExpiry = requested
 	return prepared, nil
 }
 
@@ -322,9 +304,6 @@ func (c Prepare) chooseContract(tx *draft) (*operation.Contract, *wire.Error) {
 	}
 	if refusal := c.checkPerformer(op); refusal != nil {
 		return nil, refusal
-	}
-	if r.Subject != nil && tx.s.Format() < formatWithSubjects {
-		return nil, wire.FieldError(wire.Unsupported, "subject", "specifying a subject requires log format 2; run effectd ledger upgrade")
 	}
 	if refusal := tx.checkRecognized(op.Contract); refusal != nil {
 		return nil, refusal
@@ -374,7 +353,7 @@ func (c Prepare) buildBinding(tx *draft, b events.Binding, p *events.Prepared) e
 	b.V, b.EffectID = events.Format, events.EffectID(tx.nextID())
 	b.PayloadSHA256, b.ContextSHA256 = p.Binding.PayloadSHA256, events.DigestOf(&p.Context)
 	b.TaskID, b.PolicyRevision = c.Request.TaskID, tx.s.rules.revision
-	b.IdempotencyKey = tx.s.idempotencyKey(b.EffectID, b.PayloadSHA256, &p.Context)
+	b.IdempotencyKey = tx.s.stepKey(p.Context.Tenant, p.Context.RunID, p.Context.CausalID, 0)
 	if c.previous != nil {
 		b.Retry, b.IdempotencyKey = c.previous.nextRetry(), c.previous.Prepared.Binding.IdempotencyKey
 	}

@@ -19,9 +19,9 @@ import (
 // send, and explains a denial by the policy.
 
 // authentication describes how a caller was authenticated: by the bearer token with the given ID
-// or, if the ID is empty, by the NATS server. Log formats before 4 cannot record a token.
+// or, if the ID is empty, by the NATS server.
 func (s *State) authentication(tokenID string) events.Auth {
-	if tokenID != "" && s.Format() >= formatWithTokens {
+	if tokenID != "" {
 		return events.Auth{Source: events.AuthToken, Strength: "bearer", TokenID: tokenID}
 	}
 	return events.Auth{Source: events.AuthNKey, Strength: "signature"}
@@ -50,9 +50,7 @@ func (tx *draft) checkToken(c Caller, id string) *wire.Error {
 func (s *State) sealContext(u events.User, tokenID string, c wire.SealedContext) events.Context {
 	ctx := events.Context{V: events.Format, Tenant: u.Tenant, Principal: u.Principal,
 		Auth: s.authentication(tokenID), RunID: *c.RunID, CausalID: *c.CausalID}
-	if s.Format() >= formatWithUserIDs {
-		ctx.Auth.UserID = u.Identity()
-	}
+	ctx.Auth.UserID = u.Identity()
 	for _, f := range []struct {
 		to   *string
 		from *string
@@ -172,35 +170,9 @@ func describeMissingGuarantees(c *operation.Contract, lacks []events.Guarantee, 
 	return fmt.Sprintf("%s v%d does not guarantee %s", c.Name, c.Version, strings.Join(parts, ", "))
 }
 
-// checkGuaranteesSupported returns an error if the request specifies required guarantees but the
-// log format cannot record them.
-func (tx *draft) checkGuaranteesSupported(wanted []events.Guarantee) *wire.Error {
-	if len(wanted) > 0 && tx.s.Format() < formatWithRequiredGuarantees {
-		return wire.FieldError(wire.Unsupported, "require", "requesting guarantees requires log format 2; run effectd ledger upgrade")
-	}
-	if slices.Contains(wanted, events.GuaranteeSentByNode) {
-		return tx.requireFormat(formatWithSentByNode, "require")
-	}
-	return nil
-}
-
-// idempotencyKey derives the idempotency key from the ledger ID, tenant, run ID and causal ID. A
-// ledger that was restored, moved or copied therefore reuses the original key, even for a request
-// that is missing from its log. In log format 1, the key is derived from the effect ID and the
-// payload instead.
-func (s *State) idempotencyKey(id events.EffectID, payload events.Digest, c *events.Context) events.IdempotencyKey {
-	if s.Format() < formatWithKeysFromSteps {
-		return hashIdempotencyKey(struct {
-			V             int             `json:"v"`
-			LedgerID      events.LedgerID `json:"ledger_id"`
-			EffectID      events.EffectID `json:"effect_id"`
-			PayloadSHA256 events.Digest   `json:"payload_sha256"`
-		}{1, s.head.LedgerID, id, payload})
-	}
-	return s.stepKey(c.Tenant, c.RunID, c.CausalID, 0)
-}
-
-// stepKey returns the idempotency key that a step has after the given number of changes.
+// stepKey returns the idempotency key that a step has after the given number of changes. It derives
+// from the ledger, the run and the step, so a ledger that was restored, moved or copied reuses the original
+// key, even for a request that is missing from its log.
 func (s *State) stepKey(tenant events.Tenant, run events.RunID, first events.CausalID, changes int) events.IdempotencyKey {
 	return hashIdempotencyKey(struct {
 		V          int             `json:"v"`
@@ -290,7 +262,7 @@ func (tx *draft) settleReadOnly(e *Effect, why events.Reason, evidence events.Ev
 }
 
 // policyRefusal returns the policies that forbid e, together with their reasons. It returns nil if
-// no policy forbids the effect, or if the log format is too old to record this information.
+// no policy forbids the effect.
 func (tx *draft) policyRefusal(e *Effect) *events.Refusal {
 	if tx.isEvaluating(e) {
 		return tx.verdict.refusal
@@ -305,7 +277,7 @@ func (tx *draft) isEvaluating(e *Effect) bool { return tx.verdict != nil && tx.d
 func (s *State) forbiddingPolicies(e *Effect) *events.Refusal {
 	user, known := s.User(e.Actor())
 	op := s.contract(&e.Prepared.Binding)
-	if s.Format() < formatWithDenyingPolicies || !known || op == nil {
+	if !known || op == nil {
 		return nil
 	}
 	_, request := s.authorize(policy.ActionCommit, user, op.Contract, s.policyContext(e, op.Contract))

@@ -170,13 +170,11 @@ func (s *State) policyVerdict(user events.User, contract *operation.Contract, se
 	if asked, request := s.authorize(policy.ActionRequestApproval, user, contract, seen); asked.Allow {
 		return &verdict{approvalRequest: &request}
 	}
-	if s.Format() < formatWithPolicyErrors || s.rules.policy == nil {
+	if s.rules.policy == nil {
 		return &verdict{}
 	}
 	denial := &verdict{errors: s.rules.policy.Failures(request)}
-	if s.Format() >= formatWithDenyingPolicies {
-		denial.refusal = s.rules.policy.Refusal(request, true)
-	}
+	denial.refusal = s.rules.policy.Refusal(request, true)
 	return denial
 }
 

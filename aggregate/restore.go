@@ -75,13 +75,6 @@ func (s *State) HasGapDuring(since, until events.Instant) bool {
 // decide records the location from which the ledger resumes writing.
 func (c ConfirmPlace) decide(tx *draft) *wire.Error {
 	h := tx.s.head
-	if tx.s.Format() < formatWithGaps {
-		if c.HistoryMissing || len(c.Place.Allowed) > 0 {
-			return wire.NewError(wire.Unsupported, "recording a gap in the ledger's history requires log format 2; run "+
-				"effectd ledger upgrade")
-		}
-		return nil // the location is only informational
-	}
 	recovered := events.LedgerRecovered{Confirmed: &c.Place, From: "place", LastGood: h.Last, OldFingerprint: h.Fingerprint, NewFingerprint: h.Fingerprint}
 	if c.HistoryMissing {
 		recovered.HistoryMissing, recovered.Since = true, c.Since
@@ -139,11 +132,8 @@ func (s *State) mayHaveBeenSentByCopy(e *Effect) bool {
 
 // needsAmendment reports whether an effect would exceed a budget or exposure cap even if every
 // reservation were released. Another copy of the ledger could have admitted such an effect only
-// after amending the task. It always returns false before log format 3.
+// after amending the task.
 func (s *State) needsAmendment(e *Effect) bool {
-	if s.Format() < formatWithAmendmentsAfterGap {
-		return false
-	}
 	amounts := requiredAmounts(e)
 	for _, task := range s.taskWithAncestors(e.Tenant, e.TaskID()) {
 		for unit, want := range amounts {
@@ -345,17 +335,14 @@ func (h Head) Generation() events.Instant {
 	return h.Time
 }
 
-// ForgetMark records that a node no longer requires its backup or the archive. It records nothing
-// before log format 4, in which neither is required.
+// ForgetMark records that a node no longer requires its backup or the archive.
 type ForgetMark struct{ Mark events.MarkForgotten }
 
 func (c ForgetMark) decide(tx *draft) *wire.Error {
 	if c.Mark.Mark != "backup" && c.Mark.Mark != "archive" {
 		return wire.NewError(wire.InvalidRequest, "only the backup and the archive can be forgotten")
 	}
-	if tx.s.Format() >= formatWithForgottenMarks {
-		tx.emit(systemSubject, c.Mark)
-	}
+	tx.emit(systemSubject, c.Mark)
 	return nil
 }
 

@@ -128,7 +128,7 @@ func (c RecordAlreadySent) check(tx *draft) *wire.Error {
 	case slices.ContainsFunc(c.BusinessKeys, func(key string) bool { return !operation.IsBusinessKey(key) }):
 		return wire.FieldError(wire.InvalidRequest, "keys", "one of the business keys is malformed or not normalized")
 	}
-	return tx.requireFormat(formatWithAlreadySent, "keys")
+	return nil
 }
 
 // isRedundant reports whether c would leave a key as it is.

@@ -47,11 +47,8 @@ func (c Report) decide(tx *draft) *wire.Error {
 	}
 	tx.d.EffectID, tx.mayRepeat = e.ID, true
 	over := c.Result.isQuiescent()
-	if tx.s.Format() < formatWithCleanup {
-		c.Result.Evidence.Cleanup = nil
-	}
 	c.Result = tx.enforceRequiredEvidence(e, tx.s.sanitizeResult(e, c.Result))
-	passing := tx.s.trimInconclusive(c.Result).Evidence
+	passing := trimInconclusive(c.Result).Evidence
 	known := e.hasEvidence(c.Result.Evidence) || e.hasEvidence(passing)
 	switch {
 	case c.Result.Outcome != events.OutcomeUnknown && e.State == wire.StateSettled:
@@ -100,7 +97,7 @@ func (tx *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as 
 	}
 	settled := events.Settled{Outcome: r.Outcome, Means: r.Means, Reason: r.Reason, Evidence: r.Evidence, Cost: cost,
 		CostInvalid: invalid, Overrun: overrun, ProviderRef: r.ProviderRef, Late: as.late, AuditIncomplete: as.auditIncomplete, AttemptID: as.attempt}
-	settled.StatedCost = tx.s.statedCost(r)
+	settled.StatedCost = statedCost(r)
 	if tx.s.allowsRetry(e, r) {
 		settled.Retry, settled.RetryAfterMS = true, min(max(r.RetryAfterMS, 0), wire.MaxMS)
 	}
@@ -142,13 +139,13 @@ const maxConfirmDelay = 5 * time.Second
 // does not follow if the dispatcher has restarted, because it may simply have failed to delete the
 // spooled copy.
 func (tx *draft) wasStoredLate(e *Effect, r Result) bool {
-	return tx.s.Format() >= formatWithLateStorage && !tx.s.hasIncarnationEnded(e.Claim.Dispatcher) && tx.s.wallNow(tx.in.At).Sub(r.Evidence.At) >= maxConfirmDelay
+	return !tx.s.hasIncarnationEnded(e.Claim.Dispatcher) && tx.s.wallNow(tx.in.At).Sub(r.Evidence.At) >= maxConfirmDelay
 }
 
 // markSpooled records that an effect's result had to be stored in the local spool before it reached
 // the log. It does nothing if this has already been recorded for the effect.
 func (tx *draft) markSpooled(e *Effect, o events.Outcome, evidence events.Evidence) {
-	if tx.s.Format() < formatWithSpooled || e.AuditIncomplete() {
+	if e.AuditIncomplete() {
 		return
 	}
 	tx.emitEffectEvent(e, events.SystemActor, events.Spooled{Outcome: o, Evidence: evidence})
@@ -221,19 +218,8 @@ type Result struct {
 	RetryAfterMS int64 `json:"retry_after_ms,omitzero"`
 }
 
-// In returns a copy of the result without the fields that the given log format cannot store. The
-// exception is evidence that processes are still running. That evidence is always kept, so that an
-// older version of effectd rejects the result instead of overlooking those processes.
-func (r Result) In(format int) Result {
-	if format < formatWithCleanup && r.isQuiescent() {
-		r.Evidence.Cleanup = nil
-	}
-	if format < formatWithRetries {
-		r.Retry, r.RetryAfterMS = false, 0
-	}
-	if format < formatWithResultsInLog {
-		r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
-	}
+// Embeddable returns a copy of r without the service's result if no message or event can hold that.
+func (r Result) Embeddable() Result {
 	if !isEmbeddable(r.Evidence.Result) {
 		r.Evidence.Result = nil
 	}

@@ -285,7 +285,7 @@ var deepResult = events.Raw(strings.Repeat("[", events.MaxDepth-1) + strings.Rep
 // the report, the leader would reject the whole message.
 func TestDeepResultIsDroppedBeforeItIsReported(t *testing.T) {
 	r := aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter", Result: deepResult}}
-	request := wire.ResultRequest{Nonce: "n", Result: wire.SendResult(r.In(events.NewestLogFormat)),
+	request := wire.ResultRequest{Nonce: "n", Result: wire.SendResult(r.Embeddable()),
 		NodeEffect: wire.NodeEffect{V: events.Format, LedgerID: "L", EffectID: "E", IntentSHA256: events.ZeroDigest}}
 	if _, refusal := wire.Decode[wire.ResultRequest](events.CanonicalOf(&request)); refusal != nil {
 		t.Error(refusal)

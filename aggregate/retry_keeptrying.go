@@ -11,7 +11,7 @@ import (
 
 // This file contains the ledger's own retries (invariant A27).
 
-// The delay before a retry starts at firstRetryDelay, and doubles up to maxRetryDelay. Since log format 7, it
+// The delay before a retry starts at firstRetryDelay, and doubles up to maxRetryDelay. It
 // doubles further if the attempts would otherwise run out before the effect expires.
 const (
 	firstRetryDelay   = time.Second
@@ -19,7 +19,7 @@ const (
 	delaysPerLifetime = 64
 )
 
-// lastLedgerAttempt is the highest number of an attempt by the ledger, since log format 7. The remaining
+// lastLedgerAttempt is the highest number of an attempt by the ledger. The remaining
 // attempts are for people.
 const lastLedgerAttempt = events.MaxAttemptNumber - 10
 
@@ -51,7 +51,7 @@ func (tx *draft) keepTrying(e *Effect) {
 		return
 	}
 	link := e.nextRetry()
-	isOutOfAttempts := tx.s.Format() >= formatWithLedgerRetryLimit && link.Number > lastLedgerAttempt
+	isOutOfAttempts := link.Number > lastLedgerAttempt
 	if isOutOfAttempts || e.TokenRemoved {
 		return
 	}
@@ -113,9 +113,6 @@ func (s *State) lastSendWithKey(e *Effect) events.Instant {
 // retryDelay returns how long the ledger's attempt after e waits.
 func (s *State) retryDelay(e *Effect, attempts step) time.Duration {
 	requested, earlier := time.Duration(e.Settled.RetryAfterMS)*time.Millisecond, len(attempts.ledgerRetries())
-	if s.Format() < formatWithGrowingRetryDelays {
-		return cmp.Or(requested, doubledDelay(earlier, maxRetryDelay))
-	}
 	var lifetime time.Duration
 	if first := s.Effect(attempts[len(attempts)-earlier-1].EffectID); first != nil { // it is kept until it expires
 		lifetime = first.Prepared.Binding.ExpiresAt.Sub(first.CreatedAt)

@@ -34,12 +34,9 @@ type RetryByOperator struct {
 
 func (c RetryByOperator) decide(tx *draft) *wire.Error {
 	user, refusal := tx.requireUser(c.Caller, events.RoleOperator)
-	refusal = cmp.Or(refusal, tx.requireFormat(formatWithOperatorRetries, ""))
+	refusal = cmp.Or(refusal)
 	if refusal != nil {
 		return refusal
-	}
-	if c.Replace && tx.s.Format() < formatWithReissues {
-		return tx.requireFormat(formatWithReissues, "replace")
 	}
 	e, refusal := tx.findOverseenEffect(user, c.EffectID, policy.ActionRetry)
 	if refusal != nil {

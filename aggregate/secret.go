@@ -61,10 +61,10 @@ type Credential struct {
 }
 
 // requestCredential reports whether the permit needs a credential that the command did not supply,
-// and if so sets [Decision.Credential]. Permits in log format 1 never need one.
+// and if so sets [Decision.Credential].
 func (tx *draft) requestCredential(given Credential, contract *operation.Contract) bool {
-	bindsSend := tx.s.Format() >= formatWithBoundSecrets && contract.ShowsSecrets()
-	bindsQuery := tx.s.Format() >= formatWithBoundQuerySecrets && contract.HasQuerySecrets()
+	bindsSend := contract.ShowsSecrets()
+	bindsQuery := contract.HasQuerySecrets()
 	isNeeded := bindsSend || bindsQuery
 	if !isNeeded || given.By == contract.Digest {
 		return false
@@ -73,17 +73,17 @@ func (tx *draft) requestCredential(given Credential, contract *operation.Contrac
 	return true
 }
 
-// boundCredential returns the fingerprints to record in a permit. Those that the contract or the
-// log format does not have are empty.
+// boundCredential returns the fingerprints to record in a permit. Those that the contract
+// does not have are empty.
 func (tx *draft) boundCredential(given Credential, contract *operation.Contract) (bound Credential) {
 	if given.By != contract.Digest {
 		return bound
 	}
 	given = tx.s.expectedCredential(given, contract)
-	if tx.s.Format() >= formatWithBoundSecrets && contract.ShowsSecrets() {
+	if contract.ShowsSecrets() {
 		bound.SHA256 = given.SHA256
 	}
-	if tx.s.Format() >= formatWithBoundQuerySecrets && contract.HasQuerySecrets() {
+	if contract.HasQuerySecrets() {
 		bound.QuerySHA256 = given.QuerySHA256
 	}
 	return bound
@@ -125,7 +125,7 @@ func (s *State) trackCredential(e *Effect) {
 // no value that comes back. So an effect that can wait is bound to the secrets of the operation's latest
 // permit or, if there never was an account to keep to, to those of its step's first send.
 func (s *State) expectedCredential(given Credential, c *operation.Contract) Credential {
-	if given.Missing == "" || s.Format() < formatWithLastCredentials || !s.PacingOf(c).WaitsForService {
+	if given.Missing == "" || !s.PacingOf(c).WaitsForService {
 		return given
 	}
 	last := s.head.Credentials[string(c.Name)]

@@ -71,7 +71,7 @@ func (c ClaimEffect) decide(tx *draft) *wire.Error {
 			return wire.NewError(wire.WaitTimeout, "the result of the previous send is not recorded yet")
 		}
 	}
-	isResourceTest := c.ResourceTest && tx.s.Format() >= formatWithResourceTests && tx.s.holdAfter(e) > 0
+	isResourceTest := c.ResourceTest && tx.s.holdAfter(e) > 0
 	if refusal := cmp.Or(tx.s.delayRefusal(e, tx.in.At), tx.s.holdRefusal(e, isResourceTest, tx.in.At)); refusal != nil {
 		return refusal
 	}
@@ -81,7 +81,7 @@ func (c ClaimEffect) decide(tx *draft) *wire.Error {
 	}
 	claim := events.Dispatched{Dispatcher: c.Dispatcher, NonceSHA256: c.NonceSHA256, Receipt: e.Admission.Receipt,
 		DeadlineMS: c.DeadlineMS, CredentialSHA256: c.CredentialSHA256, ResourceTest: isResourceTest}
-	if e.IsCall() && tx.s.Format() >= formatWithCallProcess {
+	if e.IsCall() {
 		claim.Process = c.Process
 	}
 	if i := tx.s.contract(&e.Prepared.Binding).Contract.Idempotency; i != nil && i.Retention > 0 {

@@ -12,8 +12,7 @@ import (
 // events, and trims results to fit. It also weighs the records in memory.
 
 // These constants define how many bytes the live state reserves for each of an effect's future
-// events, assuming that every event has its maximum size (invariant A9). No space is reserved in
-// log format 1.
+// events, assuming that every event has its maximum size (invariant A9).
 const (
 	// a refusal before admission, with its reason
 	refusedEventBytes = 4 << 10
@@ -75,9 +74,6 @@ func (e *Effect) resultSpace() int64 {
 // Held returns the number of bytes that count against the live-bytes limit: the size of the records
 // plus the space reserved for unfinished effects.
 func (s *State) Held() int64 {
-	if s.Format() < formatWithReservedSpace {
-		return s.head.LiveBytes
-	}
 	return s.head.LiveBytes + s.reservedSpace
 }
 
@@ -86,7 +82,7 @@ func (s *State) Held() int64 {
 // acknowledgements and contradictions, because the number of those events is unpredictable.
 func (s *State) maxHeldBytes(c Command) int64 {
 	limit := s.head.Limits.LiveBytes
-	if limit <= 0 || s.Format() < formatWithReservedSpace {
+	if limit <= 0 {
 		return math.MaxInt64
 	}
 	switch c.(type) {
@@ -131,9 +127,6 @@ func liveBytesError() *wire.Error {
 
 // admissionSpace returns the number of bytes that admitting an effect will reserve.
 func (s *State) admissionSpace(e *Effect) int64 {
-	if s.Format() < formatWithReservedSpace {
-		return 0
-	}
 	expectsResult := s.contract(&e.Prepared.Binding).Contract.HasResult()
 	return (&Effect{State: wire.StateAdmitted, Prepared: e.Prepared, ExpectsResult: expectsResult}).reservedSpace()
 }
@@ -153,13 +146,11 @@ func (s *State) sanitizeResult(e *Effect, r Result) Result {
 	result, sealed := r.Evidence.Result, r.Evidence.ResultSealed
 	// these two fields are checked against their own size limits below
 	r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
-	if s.Format() >= formatWithCustomRuleName && e.hasUnnamedRule(r) {
+	if e.hasUnnamedRule(r) {
 		r.Evidence.Rule = customRule
 	}
 	r = r.truncateEvidence()
-	if s.Format() >= formatWithReservedSpace {
-		r = r.trimToSize(maxConclusiveEvidenceBytes)
-	}
+	r = r.trimToSize(maxConclusiveEvidenceBytes)
 	switch {
 	case !e.ExpectsResult:
 	case e.Prepared.PayloadRef == "" && len(result) <= events.MaxResult && isEmbeddable(result):
@@ -171,10 +162,7 @@ func (s *State) sanitizeResult(e *Effect, r Result) Result {
 }
 
 // trimInconclusive trims an inconclusive result so that it fits in the event that records it.
-func (s *State) trimInconclusive(r Result) Result {
-	if s.Format() < formatWithReservedSpace {
-		return r
-	}
+func trimInconclusive(r Result) Result {
 	r.ProviderRef = ""
 	return r.trimToSize(maxInconclusiveEvidenceBytes)
 }

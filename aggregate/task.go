@@ -168,12 +168,7 @@ func (c OpenTask) decide(tx *draft) *wire.Error {
 	}
 	opened := events.TaskOpened{Parent: r.Parent, Budgets: maps.Clone(r.Budgets), Exposure: r.Exposure,
 		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, Require: r.Require, Limits: resolveApprovers(r.Limits, nil, nil)}
-	if tx.s.Format() >= formatWithRelativeTaskExpiry {
-		opened.ExpiresInMS = r.ExpiresInMS
-	}
-	if refusal := tx.checkGuaranteesSupported(r.Require); refusal != nil {
-		return refusal
-	}
+	opened.ExpiresInMS = r.ExpiresInMS
 	if len(opened.Holders) == 0 {
 		opened.Holders = []events.Actor{c.Actor()}
 	}
@@ -192,12 +187,6 @@ func (c OpenTask) decide(tx *draft) *wire.Error {
 		opened.Zone = buildZone(c.Location, tx.s.wallNow(tx.in.At), opened.ExpiresAt)
 	}
 	if len(opened.Limits) > 0 || opened.Zone != nil {
-		if refusal := tx.requireFormat(formatWithTaskLimits, "limits"); refusal != nil {
-			return refusal
-		}
-	}
-	if refusal := tx.checkLimitsSupported(opened.Limits); refusal != nil {
-		return refusal
 	}
 	if known != nil && known.matchesOriginalTerms(&opened) && (user.Role == events.RoleOperator || tx.s.isOpener(known, c.Actor()) || tx.s.Holds(known, c.Actor())) {
 		if slices.ContainsFunc(known.Holders, func(h events.Actor) bool { return !tx.s.isOwnerSince(h, known.grantPosition(h)) }) {
@@ -374,9 +363,6 @@ func (c AmendTask) decide(tx *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	if refusal := tx.requireFormat(formatWithAmendments, ""); refusal != nil {
-		return refusal
-	}
 	chain := tx.s.taskWithAncestors(c.Tenant, c.Request.TaskID)
 	if len(chain) == 0 || !tx.s.MaySeeTask(c.Caller, chain[0]) && !tx.s.hasOpened(chain[0], c.Actor()) {
 		return wire.NoSuchTask("task_id")
@@ -475,9 +461,6 @@ func (c AmendTask) check(tx *draft, user events.User, chain []*Task, d *events.T
 		return refusal
 	}
 	if d.Limits != nil {
-		if refusal := tx.checkLimitsSupported(*d.Limits); refusal != nil {
-			return refusal
-		}
 	}
 	if d.ExpiresAt != 0 && d.ExpiresAt <= tx.in.At {
 		return wire.FieldError(wire.InvalidRequest, "expires_at", "must be later than the current ledger time; to end the "+

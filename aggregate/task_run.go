@@ -39,7 +39,7 @@ func (s *State) hasUnclaimedEffects(tenant events.Tenant, run events.RunID, at e
 	return slices.ContainsFunc(s.countEffectsByOutcome(tenant, run, 1, at), func(e Ending) bool { return e.State == wire.StateAdmitted && e.Effects > 0 })
 }
 
-// decide records the run's final outcome, which cannot be changed later. Since log format 3, the
+// decide records the run's final outcome, which cannot be changed later. The
 // outcome "cancelled" also cancels the run, so that none of the run's effects is claimed
 // afterwards.
 func (c FinishRun) decide(tx *draft) *wire.Error {
@@ -62,7 +62,7 @@ func (c FinishRun) decide(tx *draft) *wire.Error {
 		return refusal
 	}
 	about := eventEnvelope{tenant: c.Tenant, actor: c.Actor(), run: c.RunID}
-	if c.Outcome == events.RunOutcomeCancelled && !run.Cancelled && tx.s.Format() >= formatWithCancellingOutcome {
+	if c.Outcome == events.RunOutcomeCancelled && !run.Cancelled {
 		tx.emit(about, events.RunCancelled{Outcome: events.RunOutcomeCancelled, Principal: c.Principal})
 	}
 	tx.emit(about, events.RunFinished{Principal: c.Principal, Outcome: c.Outcome})
@@ -95,8 +95,6 @@ func (tx *draft) checkRunOutcome(c FinishRun) *wire.Error {
 	switch {
 	case c.Outcome == events.RunSucceeded && run.open > 0:
 		return against(wire.RunUnresolved, "one of the run's effects has not been settled yet")
-	case tx.s.Format() < formatWithCheckedRunOutcomes:
-		return nil
 	case c.Outcome == events.RunSucceeded && run.incomplete > 0:
 		return against(wire.OutcomeMismatch, "the run cannot finish as \"succeeded\", because one of its effects has a "+
 			"result that was spooled to local storage before it reached the log")
@@ -104,7 +102,7 @@ func (tx *draft) checkRunOutcome(c FinishRun) *wire.Error {
 		return against(wire.OutcomeMismatch, "one of the run's effects has failed, and none has succeeded")
 	case c.Outcome == events.RunRejected && run.held > 0:
 		return against(wire.RunUnresolved, "one of the run's effects may have been executed, or may still be executed")
-	case c.Outcome == events.RunRejected && run.disputed > 0 && tx.s.Format() >= formatWithComparedValues:
+	case c.Outcome == events.RunRejected && run.disputed > 0:
 		return against(wire.OutcomeMismatch, "later evidence shows that one of the run's effects may have been executed")
 	case c.Outcome == events.RunRejected && run.ends[events.OutcomeSucceeded]+run.ends[events.OutcomePartial] > 0:
 		return against(wire.OutcomeMismatch, "one of the run's effects has already been executed")

@@ -90,7 +90,7 @@ func (c StartAttempt) decide(tx *draft) *wire.Error {
 		return wire.NewError(wire.ReconciliationUnsupported, "the effect's contract is not registered")
 	}
 	end := tx.in.At.Add(deadline)
-	if user.ExpiresAt != 0 && tx.s.Format() >= formatWithAttemptEndsWithUser {
+	if user.ExpiresAt != 0 {
 		end = min(end, user.ExpiresAt)
 	}
 	switch method {
@@ -120,7 +120,7 @@ func (c StartAttempt) decide(tx *draft) *wire.Error {
 // resubmitted.
 func (tx *draft) isCompletionQuery(e *Effect, m events.Method) bool {
 	op := tx.s.contract(&e.Prepared.Binding)
-	return tx.s.isCompletable(e) && m != events.MethodResubmitSameKey && op != nil && op.Contract.Supports()["query"]
+	return e.Accepted() && m != events.MethodResubmitSameKey && op != nil && op.Contract.Supports()["query"]
 }
 
 // emitAttemptStart emits the event that starts a reconciliation attempt. The attempt must already
@@ -170,13 +170,13 @@ func (c EndAttempt) decide(tx *draft) *wire.Error {
 		c = tx.judgeAbsence(e, c)
 	}
 	actor, result, settled := running.AuthorizedBy, c.Result, e.State == wire.StateSettled
-	evidence := tx.s.trimInconclusive(result).Evidence
+	evidence := trimInconclusive(result).Evidence
 	// The service's result is stored with the settlement or completion, not with the attempt.
 	evidence.Result, evidence.ResultSealed = nil, ""
 	lacksFinalOutcome := settled && !result.isFinal()
 	if result.Outcome == events.OutcomeUnknown || lacksFinalOutcome {
 		e = tx.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
-			Unanswered: c.Unanswered && tx.s.Format() >= formatWithUnansweredQueries})
+			Unanswered: c.Unanswered})
 		tx.hasAdvanced = true
 		if tx.s.ReportsOtherJob(e, result) {
 			tx.recordContradiction(e, actor, result)
@@ -207,7 +207,7 @@ func (tx *draft) recordLateResult(e *Effect, c EndAttempt) {
 	switch {
 	case c.Result.Outcome == events.OutcomeUnknown:
 	case isQuery && tx.s.isLateAbsence(e, c.queryResult(), isAboutJob):
-	case completing && tx.s.isCompletable(e) && c.Result.isFinal():
+	case completing && e.Accepted() && c.Result.isFinal():
 		tx.complete(e, actor, c.Result, settleOptions{})
 	case e.State == wire.StateSettled:
 		tx.recordOvertakenResult(e, actor, c.Result)

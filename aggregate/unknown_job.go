@@ -25,12 +25,6 @@ func (e *Effect) Accepted() bool {
 	return e != nil && e.State == wire.StateSettled && e.Settled.Means == events.MeansAccepted && e.Completion == nil
 }
 
-// isCompletable reports whether the final result of an accepted job can still be recorded for the
-// effect. Log format 1 has no completion event.
-func (s *State) isCompletable(e *Effect) bool {
-	return e.Accepted() && s.Format() >= formatWithCompletions
-}
-
 // isFinal reports whether r contains the final outcome of an accepted job, rather than only
 // confirming that the job was accepted.
 func (r Result) isFinal() bool {
@@ -58,8 +52,8 @@ func (tx *draft) complete(e *Effect, actor events.Actor, r Result, as settleOpti
 	}
 	completed := events.Completed{AttemptID: as.attempt, Cost: additionalCost(e, r), CostInvalid: r.CostInvalid, Evidence: r.Evidence, Outcome: r.Outcome,
 		ProviderRef: r.ProviderRef, Reason: r.Reason, ZeroCost: e.failedAtZeroCost(r)}
-	completed.StatedCost = tx.s.statedCost(r)
-	if tx.s.Format() >= formatWithReleasedJobCosts && !e.keepsCostAfter(r) {
+	completed.StatedCost = statedCost(r)
+	if !e.keepsCostAfter(r) {
 		completed.Released = releasedCost(e, r.Outcome, completed.StatedCost)
 	}
 	if as.signed != nil {
@@ -115,7 +109,7 @@ func (tx *draft) recordOvertakenResult(e *Effect, actor events.Actor, r Result) 
 // isSuccessOfJob reports whether r is a final success that agrees with e's accepted job. If the step
 // may have started several jobs, r must have a reference that only this job can have.
 func (s *State) isSuccessOfJob(e *Effect, r Result) bool {
-	if !e.Accepted() || !r.isFinal() || r.Outcome != events.OutcomeSucceeded || s.Format() < formatWithComparedValues {
+	if !e.Accepted() || !r.isFinal() || r.Outcome != events.OutcomeSucceeded {
 		return false
 	}
 	if e.hasEarlierRequest() && !isSameReference(r.ProviderRef, e.ProviderRef()) {
@@ -334,7 +328,7 @@ func (c ReportWebhook) decide(tx *draft) *wire.Error {
 		return wire.NewError(wire.LedgerUnavailable, "the effect is still being sent; deliver the webhook again")
 	case e.State != wire.StateSettled:
 		tx.settleWithEvidence(e, events.SystemActor, r, settleOptions{})
-	case tx.s.isCompletable(e) && r.isFinal() && !tx.s.concernsOtherJob(e, r) && !isAmbiguous:
+	case e.Accepted() && r.isFinal() && !tx.s.concernsOtherJob(e, r) && !isAmbiguous:
 		tx.complete(e, events.SystemActor, r, settleOptions{})
 	default:
 		tx.recordContradiction(e, events.SystemActor, r)
@@ -346,7 +340,7 @@ func (c ReportWebhook) decide(tx *draft) *wire.Error {
 // started, before a retry or a resubmission. Such a result must not complete e's job, because a
 // failure would release the business key while that job is still running.
 func (s *State) concernsOtherJob(e *Effect, r Result) bool {
-	return s.Format() >= formatWithJobReferences && e.hasEarlierRequest() && r.ProviderRef != "" && e.ProviderRef() != "" && r.ProviderRef != e.ProviderRef()
+	return e.hasEarlierRequest() && r.ProviderRef != "" && e.ProviderRef() != "" && r.ProviderRef != e.ProviderRef()
 }
 
 // MayHaveBeenSent reports whether the effect has been claimed for sending, or might have been

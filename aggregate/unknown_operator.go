@@ -27,7 +27,7 @@ func (c SettleByOperator) decide(tx *draft) *wire.Error {
 	if refusal := c.checkValues(tx, e); refusal != nil {
 		return refusal
 	}
-	completable := tx.s.isCompletable(e)
+	completable := e.Accepted()
 	if e.State == wire.StateSettled && !completable && e.isConsistentWith(result) {
 		return c.replyToRepeat(tx, e, result)
 	}
@@ -97,10 +97,6 @@ func (s *State) CheckUnchanged(id events.EffectID, since events.Position) *wire.
 // checkValues checks the cost and the provider reference that the operator states.
 func (c SettleByOperator) checkValues(tx *draft, e *Effect) *wire.Error {
 	switch {
-	case len(c.Cost) > 0 && tx.s.Format() < formatWithOperatorValues:
-		return tx.requireFormat(formatWithOperatorValues, "cost")
-	case c.ProviderRef != "" && tx.s.Format() < formatWithOperatorValues:
-		return tx.requireFormat(formatWithOperatorValues, "provider_ref")
 	case c.Outcome == events.OutcomeNoEffect && !isZeroCost(c.Cost):
 		return wire.FieldError(wire.InvalidRequest, "cost", "the outcome \"no_effect\" cannot have a cost; omit the cost, or state another outcome")
 	}
@@ -137,7 +133,7 @@ func (e *Effect) checkCostUnits(cost events.Amounts) *wire.Error {
 // that were not recorded, because the operator would otherwise assume that they had been.
 func (c SettleByOperator) replyToRepeat(tx *draft, e *Effect, r Result) *wire.Error {
 	was := tx.s.earlierTestimony(e, r)
-	for u, amount := range tx.s.statedCost(r) {
+	for u, amount := range statedCost(r) {
 		if recorded, stated := was.stated[u]; stated && amount != recorded || !stated && amount != was.defaulted[u] {
 			return wire.FieldError(wire.IllegalTransition, "cost", "the effect is already settled at another cost; to change the cost, use effectd correct")
 		}
@@ -219,9 +215,6 @@ func (c Acknowledge) decide(tx *draft) *wire.Error {
 	}
 	switch {
 	case e.OpenContradictions() > 0 || tx.s.openWarning(e.ID) != nil:
-		if refusal := tx.requireFormat(formatWithComparedValues, ""); refusal != nil {
-			return refusal
-		}
 	case e.Acknowledged != nil || len(e.Contradicted) > 0:
 		tx.d.Repeat = true
 		return nil

@@ -47,17 +47,18 @@ func (c Withdraw) decide(tx *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	return tx.cancelUnclaimed(e, c.Actor(), events.ReasonWithdrawn, c.Reason)
+	return tx.withdraw(e, c.Actor(), c.Reason)
 }
 
-// cancelUnclaimed cancels an effect that has not been claimed yet. Once an effect has been claimed,
+// withdraw cancels an effect that has not been claimed yet. Once an effect has been claimed,
 // it is too late to cancel it, but a step that could be retried can still be ended.
-func (tx *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Reason, why string) *wire.Error {
+func (tx *draft) withdraw(e *Effect, actor events.Actor, why string) *wire.Error {
+	const reason = events.ReasonWithdrawn
 	if refusal := checkReason(why); refusal != nil {
 		return refusal
 	}
 	attempts := tx.s.step(e.causalRecord())
-	if latest := tx.s.Effect(attempts.latest().EffectID); latest != nil && tx.standsForItsStep(latest, attempts, actor, reason) {
+	if latest := tx.s.Effect(attempts.latest().EffectID); latest != nil && tx.standsForItsStep(latest, attempts, actor) {
 		e, tx.d.EffectID = latest, latest.ID
 	}
 	e = tx.recordLapse(e)
@@ -85,20 +86,12 @@ func (tx *draft) cancelUnclaimed(e *Effect, actor events.Actor, reason events.Re
 	switch latest := attempts.latest().EffectID; {
 	case latest != e.ID:
 		message += ", and the step's latest attempt is effect " + string(latest)
-	case tx.s.Format() >= formatWithReissues && !e.hasEnded() && !e.IsCall() && !tx.s.isGuarded(e) && e.StepEnded == nil:
+	case !e.hasEnded() && !e.IsCall() && !tx.s.isGuarded(e) && e.StepEnded == nil:
 		message += "; if the attempt comes to nothing, an operator can request it again unless you withdraw it then"
-	case tx.s.isRevokedAfterExpiry(e, reason):
-		tx.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
-		return nil
 	case tx.s.isOnlyReissuable(e, attempts, tx.in.At):
 		tx.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
 		message += ", but no operator can request it again"
 	case !tx.s.canHaveNextAttempt(attempts, e, tx.in.At):
-		if tx.s.Format() < formatWithExpiredRevocation && reason == events.ReasonRevoked && e.hasExpired() {
-			message += ", and revoking a step that has expired requires log format 5, so run effectd ledger upgrade"
-		}
-	case tx.s.Format() < formatWithStepEnding:
-		message += ", and the step can still be retried; ending the step requires log format 4, so run effectd ledger upgrade"
 	default:
 		tx.emitEffectEvent(e, actor, events.StepEnded{By: actor, Detail: why, Reason: reason})
 		return nil
@@ -117,21 +110,14 @@ func (s *State) isOnlyReissuable(e *Effect, attempts step, at events.Instant) bo
 	return s.reissueObstacle(e, at) == ""
 }
 
-// standsForItsStep reports whether cancelling any attempt of a step acts on the latest. A step is usually
+// standsForItsStep reports whether withdrawing any attempt of a step acts on the latest. A step is usually
 // named by its first attempt, and its producer may not know of the others.
-func (tx *draft) standsForItsStep(latest *Effect, attempts step, by events.Actor, reason events.Reason) bool {
-	isForeign := reason == events.ReasonWithdrawn && latest.Actor() != by // producers share the steps of calls
-	if tx.s.Format() < formatWithStepEnding || isForeign {
+func (tx *draft) standsForItsStep(latest *Effect, attempts step, by events.Actor) bool {
+	if latest.Actor() != by { // producers share the steps of calls
 		return false
 	}
 	return latest.StepEnded != nil || latest.retriedBy() != "" || tx.s.keepsTrying(latest) ||
-		tx.s.canHaveNextAttempt(attempts, latest, tx.in.At) || tx.s.isRevokedAfterExpiry(latest, reason)
-}
-
-// isRevokedAfterExpiry reports whether a cancellation for the given reason ends the step of the expired
-// effect e, whether or not it could be retried. That is how an operator gives up a dropped step.
-func (s *State) isRevokedAfterExpiry(e *Effect, reason events.Reason) bool {
-	return s.Format() >= formatWithExpiredRevocation && reason == events.ReasonRevoked && e.hasExpired() && e.StepEnded == nil
+		tx.s.canHaveNextAttempt(attempts, latest, tx.in.At)
 }
 
 // hasExpired reports whether the log records that e expired before it was claimed.
@@ -194,9 +180,6 @@ func nonSystemActor(a events.Actor) events.Actor {
 func (c Revoke) decide(tx *draft) *wire.Error {
 	if _, refusal := tx.requireUser(c.Caller, events.RoleOperator); refusal != nil {
 		return refusal
-	}
-	if tx.s.Format() < formatWithStepRevocation {
-		return c.revokeAttempt(tx)
 	}
 	named := c.findAttempt(tx.s)
 	if named == nil || named.Tenant != c.Tenant {
@@ -265,15 +248,6 @@ func (c Revoke) closeCollected(tx *draft, attempts step) *wire.Error {
 		return tooLateToRevoke()
 	}
 	return nil
-}
-
-// revokeAttempt is [Revoke.decide] before log format 7.
-func (c Revoke) revokeAttempt(tx *draft) *wire.Error {
-	e, refusal := tx.findTenantEffect(c.Caller, c.EffectID)
-	if refusal != nil {
-		return c.revokeCollected(tx)
-	}
-	return tx.cancelUnclaimed(e, c.Actor(), events.ReasonRevoked, c.Reason)
 }
 
 // isRevoked reports whether an operator has revoked e, before or after it ended.
@@ -361,11 +335,9 @@ func (s *State) denialObstacle(e *Effect, st *standing) string {
 // producer, approvers and groups, and the policies that a refusal of the same request would name.
 
 // explainEnd returns the cause of ending an accepted effect for the given reason, or "" if the reason
-// needs no explanation. Log formats before 5 record none.
+// needs no explanation.
 func (s *State) explainEnd(e *Effect, reason events.Reason, at events.Instant) string {
 	switch {
-	case s.Format() < formatWithEndCauses:
-		return ""
 	case reason == events.ReasonPolicyDenied:
 		return s.explainDenial(e, at)
 	case reason == events.ReasonLimitExceeded:

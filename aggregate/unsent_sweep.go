@@ -129,7 +129,7 @@ func (tx *draft) expire(e *Effect) {
 func (tx *draft) interruptAttempt(e *Effect, why string) {
 	a := e.Running()
 	tx.emitEffectEvent(e, events.SystemActor, events.ReconcileEnded{AttemptID: a.AttemptID, Result: events.AttemptInconclusive,
-		Unanswered: tx.s.Format() >= formatWithUnansweredQueries && a.Method == events.MethodQuery, Evidence: &events.Evidence{Source: "ledger", At: tx.in.At, Detail: why}})
+		Unanswered: a.Method == events.MethodQuery, Evidence: &events.Evidence{Source: "ledger", At: tx.in.At, Detail: why}})
 }
 
 // Orphaned is a command that terminates a claim or reconciliation attempt whose process is known to

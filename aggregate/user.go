@@ -196,17 +196,8 @@ func (r *rules) withTenures(d events.AccessChanged, until events.Position, at ev
 
 // checkIdentities validates a new user list. It rejects the list if two names share one identity.
 // It also rejects the list if a key has moved to another user, because that user could then approve
-// requests that were made with the same key. In log format 1, fields that the format cannot store
-// are rejected too.
+// requests that were made with the same key.
 func (s *State) checkIdentities(users []events.User) *wire.Error {
-	if s.Format() < formatWithUserIDs {
-		if slices.ContainsFunc(users, func(u events.User) bool { return u.Log != nil || u.ID != "" || u.ExpiresAt != 0 || u.FormerKey != "" }) {
-			return wire.FieldError(wire.Unsupported, "users", "the fields \"log\", \"user_id\", \"expires_at\" and "+
-				"\"former_key\" require log format 2; remove them or, once every node is running this version, run "+
-				"effectd ledger upgrade")
-		}
-		return nil
-	}
 	names, whose := map[string]events.Actor{}, s.rules.keyOwners()
 	for _, u := range users {
 		name := events.ActorOf(u.Tenant, u.Principal)
@@ -265,12 +256,8 @@ func (c PinAccount) decide(tx *draft) *wire.Error {
 	return nil
 }
 
-// checkEmails returns an error if the user list has an invalid email address, or has one that the
-// log format cannot store.
-func (s *State) checkEmails(users []events.User) *wire.Error {
-	if s.Format() < formatWithEmails && slices.ContainsFunc(users, func(u events.User) bool { return u.Email != "" }) {
-		return wire.FieldError(wire.Unsupported, "users", "email addresses require log format 4; run effectd ledger upgrade")
-	}
+// checkEmails returns an error if the user list has an invalid email address.
+func checkEmails(users []events.User) *wire.Error {
 	if err := events.CheckEmails(users); err != nil {
 		return wire.FieldError(wire.InvalidRequest, "users", err.Error())
 	}
@@ -353,10 +340,6 @@ func (s *State) HolderOf(passkey string) (events.User, bool) {
 
 // decide adds a passkey to a user.
 func (c AddPasskey) decide(tx *draft) *wire.Error {
-	if tx.s.Format() < formatWithPasskeys {
-		return wire.NewError(wire.Unsupported, "passkeys require log format 2; once every node is running this version, run "+
-			"effectd ledger upgrade")
-	}
 	u, known := tx.s.User(c.User)
 	c.Passkey.SignInOnly = c.Passkey.SignInOnly || !Signs(u.Role)
 	switch {
@@ -364,8 +347,6 @@ func (c AddPasskey) decide(tx *draft) *wire.Error {
 		return wire.FieldError(wire.InvalidRequest, "user", string(c.User)+" is not the user who was invited; create a new invitation")
 	case !CanHavePasskeys(u.Role):
 		return wire.FieldError(wire.InvalidRequest, "user", "only approvers, operators and auditors can have passkeys")
-	case c.Passkey.SignInOnly && tx.s.Format() < formatWithAuditorPasskeys:
-		return wire.NewError(wire.Unsupported, "an auditor's passkey requires log format 4; run effectd ledger upgrade")
 	}
 	if err := policy.CheckPasskey(c.Passkey); err != nil {
 		return wire.FieldError(wire.InvalidRequest, "passkey", err.Error())
@@ -411,7 +392,7 @@ func (c RemovePasskey) decide(tx *draft) *wire.Error {
 		tx.d.Repeat = true
 		return nil
 	}
-	tx.emit(systemSubject, events.PasskeysChanged{Attribution: tx.loggable(c.Attribution), User: c.User, Passkeys: left})
+	tx.emit(systemSubject, events.PasskeysChanged{Attribution: loggable(c.Attribution), User: c.User, Passkeys: left})
 	return nil
 }
 
@@ -513,9 +494,6 @@ func TokensUnsupported() *wire.Error {
 }
 
 func (c AddToken) decide(tx *draft) *wire.Error {
-	if tx.s.Format() < formatWithTokenUsers {
-		return TokensUnsupported()
-	}
 	u, known := tx.s.User(c.Token.User)
 	existing, taken := tx.s.Token(c.Token.ID)
 	switch {
@@ -542,7 +520,7 @@ func (c AddToken) decide(tx *draft) *wire.Error {
 	if count >= MaxTokens {
 		return wire.FieldError(wire.InvalidRequest, "user", fmt.Sprintf("the user already has %d tokens; revoke one with effectd user remove-token", MaxTokens))
 	}
-	tx.emit(systemSubject, events.TokenAdded{Attribution: tx.loggable(c.Attribution), Token: c.Token})
+	tx.emit(systemSubject, events.TokenAdded{Attribution: loggable(c.Attribution), Token: c.Token})
 	return nil
 }
 
@@ -551,7 +529,7 @@ func (c RemoveToken) decide(tx *draft) *wire.Error {
 		tx.d.Repeat = true
 		return nil
 	}
-	tx.emit(systemSubject, events.TokenRemoved{Attribution: tx.loggable(c.Attribution), ID: c.ID, User: c.User})
+	tx.emit(systemSubject, events.TokenRemoved{Attribution: loggable(c.Attribution), ID: c.ID, User: c.User})
 	return nil
 }
 

@@ -243,7 +243,7 @@ func addCount(in map[events.Outcome]int64, o events.Outcome, n int64) map[events
 
 // OperationView returns the API representation of a contract version.
 func (s *State) OperationView(o *Operation) wire.Operation {
-	v := o.View()
+	v := o.view()
 	if s.Format() < formatWithSentByNode {
 		delete(v.Supports, string(events.GuaranteeSentByNode))
 	}
@@ -263,10 +263,8 @@ func (s *State) OperationView(o *Operation) wire.Operation {
 	return v
 }
 
-// View is like [State.OperationView], but does not set Until.
-//
-// Deprecated: use [State.OperationView].
-func (o *Operation) View() wire.Operation {
+// view is the part of [State.OperationView] that depends only on the contract.
+func (o *Operation) view() wire.Operation {
 	k := o.Contract
 	return wire.Operation{Name: k.Name, Version: k.Version, Digest: k.Digest, Description: k.Description,
 		Adapter: k.Kind, Retired: o.Retired, Input: k.Input, Units: k.Units, Cost: k.BoundText(), Outcomes: k.Classifies(), Supports: k.Supports(),

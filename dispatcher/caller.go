@@ -128,7 +128,7 @@ func (d *Dispatcher) Finish(ctx context.Context, c aggregate.FinishCall, errorTe
 		c.Result = aggregate.Result{Outcome: c.Result.Outcome, Cost: c.Result.Cost}
 		return d.ledger.Do(ctx, c.Actor(), c)
 	}
-	c.Result = c.Result.In(s.Format())
+	c.Result = c.Result.Embeddable()
 	if len(c.Result.Evidence.Result) > events.MaxResult {
 		c.Result.Evidence.Result = nil
 	}

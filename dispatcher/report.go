@@ -19,7 +19,7 @@ import (
 // writes it to the spool instead, using the slot that was reserved before the effect was claimed
 // (invariant D5). Reporting cannot be canceled.
 func (d *Dispatcher) report(e *aggregate.Effect, nonce string, r aggregate.Result, slot recordWriter) {
-	r = r.In(d.ledger.State().Format())
+	r = r.Embeddable()
 	report := aggregate.Report{EffectID: e.ID, IntentSHA256: e.IntentSHA256(), Nonce: nonce, Result: r}
 	var record spool.Record
 	// stale is true if the spool may contain a full or partial copy of the result

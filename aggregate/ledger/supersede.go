@@ -10,9 +10,6 @@ import (
 
 // This file handles the corrections that cannot be applied at once (specification section 5).
 
-// CanSupersede reports whether the log's format can record that a correction has stopped a request.
-func (e *Endpoints) CanSupersede() bool { return e.ledger.State().Format() >= 7 }
-
 // Supersede stops the request that a queued correction names, and returns when that is durable. It does not
 // decide the correction, which needs only its step, its payload and `replaces` to be valid.
 func (e *Endpoints) Supersede(ctx context.Context, c aggregate.Caller, r QueuedRequest) *wire.Error {
@@ -29,7 +26,7 @@ func newCorrection(c aggregate.Caller, r wire.SubmitRequest) aggregate.Prepare {
 // stopAfterRefusal lets a direct request that was refused before its decision stop the old request, if it is a
 // correction. It returns the refusal with that news.
 func (e *Endpoints) stopAfterRefusal(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, refusal *wire.Error) *wire.Error {
-	if r.Replaces == "" || !e.CanSupersede() {
+	if r.Replaces == "" {
 		return refusal
 	}
 	cmd := newCorrection(c, r)

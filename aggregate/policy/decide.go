@@ -48,15 +48,10 @@ type Decision struct {
 	// empty if no policy applies.
 	Determining []string
 	Failed      []events.PolicyError // policies that could not be evaluated, sorted by ID
-	// Errors lists the policy IDs in Failed.
-	//
-	// Deprecated: use Failed, which includes the cause.
-	Errors []string
 }
 
 func (d *Decision) recordFailure(policy cedar.PolicyID, message string) {
 	d.Failed = append(d.Failed, events.PolicyError{Policy: string(policy), Says: message})
-	d.Errors = append(d.Errors, string(policy)) //nolint:staticcheck // it is kept for programs that read it
 }
 
 // Decide evaluates the policy for a request and returns the decision (invariants P1, P2 and P3).

@@ -60,7 +60,6 @@ const (
 type Policy struct {
 	policies        []namedPolicy // sorted by ID
 	hasUnnormalized bool          // the policy contains strings that are not normalized (invariant P8)
-	readsGuarantees bool          // the policy reads context.supports
 
 	quorums      map[string]Quorum // by policy ID
 	quorumFaults Faults
@@ -138,7 +137,7 @@ func Parse(text []byte, operations []Operation) (*Policy, error) {
 		}
 		tree := (*ast.Policy)(p.AST())
 		out.policies[i] = namedPolicy{id: id, policy: p, condition: eval.PolicyToNode(tree).AsIsNode(), singleOperation: isSingleOperation(tree.Resource)}
-		out.hasUnnormalized, out.readsGuarantees = out.hasUnnormalized || hasUnnormalizedString(tree), out.readsGuarantees || readsContextSupports(tree)
+		out.hasUnnormalized = out.hasUnnormalized || hasUnnormalizedString(tree)
 		v.check(p, policyEndOffset(list, i, len(text)))
 		out.addQuorum(string(id), p)
 		if ids[id] {
@@ -165,11 +164,6 @@ func (p *Policy) Line(id string) int {
 	}
 	return 0
 }
-
-// ReadsGuarantees reports whether any policy reads `context.supports`. This matters because the
-// attribute does not exist in log format 1, so Cedar would skip such a policy, even if it is a
-// `forbid`.
-func (p *Policy) ReadsGuarantees() bool { return p.readsGuarantees }
 
 // Len returns the number of policies.
 func (p *Policy) Len() int { return len(p.policies) }

@@ -16,17 +16,6 @@ func isContextSupports(n ast.IsNode) bool {
 	return ok && strings.Join(path, ".") == "context.supports"
 }
 
-func readsContextSupports(tree *ast.Policy) (reads bool) {
-	for _, c := range tree.Conditions {
-		ast.Inspect(ast.NewNode(c.Body), func(n ast.IsNode) bool {
-			has, isHas := n.(ast.NodeTypeHas)
-			reads = reads || isContextSupports(n) || isHas && has.Value == "supports"
-			return true
-		})
-	}
-	return reads
-}
-
 // testedGuarantees returns the names that the expression n looks for in `context.supports`.
 func testedGuarantees(n ast.IsNode) []string {
 	sides, operator := splitBinaryOperator(n)
@@ -34,19 +23,6 @@ func testedGuarantees(n ast.IsNode) []string {
 		return nil
 	}
 	return collectStringLiterals(sides.Right)
-}
-
-// TestsGuarantee reports whether any policy looks for g in `context.supports`.
-func (p *Policy) TestsGuarantee(g events.Guarantee) (tests bool) {
-	for _, n := range p.policies {
-		for _, c := range n.policy.AST().Conditions {
-			ast.Inspect(ast.NewNode(c.Body), func(n ast.IsNode) bool {
-				tests = tests || slices.Contains(testedGuarantees(n), string(g))
-				return true
-			})
-		}
-	}
-	return tests
 }
 
 // checkGuarantee rejects a condition that tests for an unknown guarantee, because no contract could

@@ -43,9 +43,6 @@ func Bill(version int64) *operation.Contract {
 // Billing returns a random command for exercising business keys. The command is a request, an
 // approval, a claim, a result, a job completion, or evidence that contradicts a result.
 func (w *Walker) Billing() aggregate.Command {
-	if w.State.Format() < 3 {
-		return w.randomPrepare()
-	}
 	newest := int64(0)
 	for w.State.Operation("bill", newest+1) != nil {
 		newest++
@@ -53,7 +50,7 @@ func (w *Walker) Billing() aggregate.Command {
 	// The versions that allow duplicates stay the newest for longest, because they have the most cases.
 	if newest < 2 || w.Pick(map[bool]int{true: 64, false: 12}[newest%BillKinds == 2]) == 0 {
 		next := Bill(newest + 1)
-		if w.State.Format() >= 6 && w.Pick(2) == 0 {
+		if w.Pick(2) == 0 {
 			next = Contract(next.Text + "keep_trying: true\n")
 		}
 		return aggregate.RegisterOperation{Contract: next}
@@ -64,10 +61,10 @@ func (w *Walker) Billing() aggregate.Command {
 	if gap := w.State.Head().Gap; gap != nil && !slices.Contains(gap.Allowed, "bill") && w.Pick(8) == 0 {
 		return aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: Node, Place: "restored", Allowed: []events.OperationName{"bill"}}}
 	}
-	if w.State.Format() >= 5 && w.Pick(40) == 0 {
+	if w.Pick(40) == 0 {
 		return w.randomAlreadySent()
 	}
-	if w.State.Format() >= 6 && w.Pick(16) == 0 {
+	if w.Pick(16) == 0 {
 		return w.replacing()
 	}
 	switch w.Pick(17) {

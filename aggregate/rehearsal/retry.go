@@ -69,16 +69,16 @@ func (w *World) Restore(n int) {
 // Retrying returns a random command that exercises retries or job polling: a retry, a claim, a
 // result that allows a retry, a replacement, an operator's retry or dismissal, or late evidence.
 func (w *Walker) Retrying() aggregate.Command {
-	if w.State.Operation("charge", 3) == nil && w.State.Format() >= 3 && w.Pick(2) == 0 {
+	if w.State.Operation("charge", 3) == nil && w.Pick(2) == 0 {
 		return aggregate.RegisterOperation{Contract: RetryingCharge()}
 	}
-	if w.State.Format() >= 7 && w.Pick(8) == 0 {
+	if w.Pick(8) == 0 {
 		return w.steering()
 	}
-	if w.State.Format() >= 6 && w.Pick(5) == 0 {
+	if w.Pick(5) == 0 {
 		return w.replacing()
 	}
-	if w.State.Format() >= 6 && w.Pick(7) == 0 {
+	if w.Pick(7) == 0 {
 		return w.attending()
 	}
 	switch w.Pick(12) {

@@ -34,9 +34,7 @@ func (w *Walker) Random() aggregate.Command {
 		w.Retrying, w.Retrying, w.Retrying, w.Retrying,
 		w.Billing, w.Billing, w.Billing,
 		w.Amending, w.randomCorrection,
-	}
-	if w.State.Format() >= 7 {
-		makers = append(makers, w.steering, w.steering, w.steering)
+		w.steering, w.steering, w.steering,
 	}
 	if w.Controls {
 		return w.mixInControlCommands(makers[w.Pick(len(makers))]())
@@ -186,9 +184,7 @@ func (w *Walker) randomAdmit() aggregate.Command {
 	id := w.pickEffect(wire.StatePermitted, wire.StatePrepared)
 	cmd := w.Admit(w.pickOwner(id), id)
 	kinds := 10
-	if w.State.Format() >= 2 { // log format 1 does not support passkeys
-		kinds = 12
-	}
+	kinds = 12
 	switch w.Pick(kinds) {
 	case 0:
 		cmd.Request.BindingDigest = events.ZeroDigest
@@ -207,7 +203,7 @@ func (w *Walker) randomApproveOrDeny() aggregate.Command {
 	if w.Pick(10) == 0 {
 		who = w.pickOperator()
 	}
-	deny, byPhone := w.Pick(4) == 0, w.State.Format() >= 2 && w.Pick(3) == 0
+	deny, byPhone := w.Pick(4) == 0, w.Pick(3) == 0
 	switch {
 	case deny && byPhone:
 		return aggregate.Deny{Caller: who, EffectID: id, Signed: w.SignedBy(approverPhone, who, id, "deny")}

@@ -30,7 +30,6 @@ func (l *pausingLedger) record(subject, event string) {
 }
 
 func (*pausingLedger) Protects(events.OperationName) bool { return false }
-func (*pausingLedger) CanSupersede() bool                 { return true }
 
 func (l *pausingLedger) Supersede(_ context.Context, c aggregate.Caller, _ ledger.QueuedRequest) *wire.Error {
 	l.record(wire.RequestsSubject(c.Tenant, c.Principal), "stop")

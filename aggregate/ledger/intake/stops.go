@@ -18,7 +18,6 @@ import (
 
 // A superseder is an acceptor that can log such stops, like [ledger.Endpoints].
 type superseder interface {
-	CanSupersede() bool
 	Supersede(ctx context.Context, c aggregate.Caller, r ledger.QueuedRequest) *wire.Error
 }
 
@@ -33,7 +32,7 @@ type stopCursor struct {
 // batchesPerReadAhead limits how long a waiting request is not tried again.
 const batchesPerReadAhead = 16
 
-func (i *Intake) canLogStops() bool { return i.stops != nil && i.stops.CanSupersede() }
+func (i *Intake) canLogStops() bool { return i.stops != nil }
 
 // LogStops returns when the corrections that are now in a tenant's queues have stopped their old requests. If
 // ctx ends first, the next call continues where this one ended.

@@ -79,15 +79,6 @@ func TestContradictionIsAlarmUntilClosed(t *testing.T) {
 	check("after a correction", "0")
 }
 
-func TestAlarmInOlderFormatNamesUpgrade(t *testing.T) {
-	w := newMonitoredLedger(t)
-	w.World = rehearsal.NewInFormat(3)
-	w.contradict("old")
-	if got, want := findingsOf(*w.view(), rehearsal.Operator), "to close the alarm, run effectd ledger upgrade, then "; !strings.Contains(got, want) {
-		t.Errorf("the operator sees %q, want %q", got, want)
-	}
-}
-
 // A user whom the policy does not let observe an effect learns of its alarm, but not of its ID.
 func TestAlarmDoesNotNameHiddenEffect(t *testing.T) {
 	for name, raise := range map[string]func(*monitoredLedger) events.EffectID{

@@ -193,5 +193,5 @@ func (h *Handler) classify(ctx context.Context, d *delivery, e *aggregate.Effect
 	r = aggregate.Result{Outcome: v.Outcome, Means: v.Means, Reason: events.ReasonReconciled, Cost: v.Cost, CostInvalid: v.CostInvalid, ProviderRef: v.ProviderRef,
 		Evidence: events.Evidence{Source: aggregate.SourceWebhook, At: events.InstantOf(h.cfg.Now()), SHA256: d.digest, Rule: v.Rule, Named: v.Named,
 			Result: v.Result, Detail: v.ResultError}}
-	return r.Kept(c, payload, secrets.Values()).Sealed(c, seal).In(events.NewestLogFormat), v, nil
+	return r.Kept(c, payload, secrets.Values()).Sealed(c, seal).Embeddable(), v, nil
 }

@@ -16,7 +16,6 @@ func (w *world) reportSend() {
 	s := pickRecent(w, w.steps, func(s *step) bool { return s.isAccepted() && !s.invoice.isRefund() && !s.latest().isInFlight })
 	hasLastingKeys := w.rules.newest().unique.isDeclared && w.traits.contract.within == 0
 	switch {
-	case w.format() < 5:
 	case hasLastingKeys && w.chance(0.5):
 		inv := w.newInvoice()
 		w.tell("the owner reports %s as sent", inv.id)

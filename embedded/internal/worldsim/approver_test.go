@@ -104,9 +104,9 @@ func (w *world) waitingTwins(e *effect) []*effect {
 }
 
 // checkTwins checks that a new effect does not wait for approval beside an equal one (invariant
-// X14). Before log format 5, it could ("Differences in formats 1 to 4" in the specification).
+// X14).
 func (w *world) checkTwins(e *effect) {
-	if u := w.termsOf(e).unique; w.format() < 5 || !u.isDeclared || u.isApprovable {
+	if u := w.termsOf(e).unique; !u.isDeclared || u.isApprovable {
 		return
 	}
 	if twins := w.waitingTwins(e); len(twins) > 0 && w.isPending(e) {

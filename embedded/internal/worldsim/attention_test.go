@@ -15,15 +15,11 @@ import (
 const patience = 90 * time.Second
 
 var (
-	denialReported  = expect("the denial of a queued request needed attention")
-	oldStepReported = expect("a step from before the upgrade needed attention")
+	denialReported = expect("the denial of a queued request needed attention")
 )
 
 // checkAttention compares the reports with the world, and returns them.
 func (w *world) checkAttention() []report {
-	if w.format() < 6 { // see "Differences in formats 1 to 5" in the specification
-		return nil
-	}
 	reports, isReported := w.readAttention(), map[*invoice]bool{}
 	w.tell("attention: %v", reports)
 	var denials int64
@@ -37,7 +33,6 @@ func (w *world) checkAttention() []report {
 			if r.Absent != nil && *r.Absent {
 				w.checkListedAsAbsent(e)
 			}
-			w.countIf(e.format < 6, oldStepReported)
 			w.countIf(e.isCorrected && e.taken() > 0, paidBeforeCorrected)
 			if w.isPlainlyPaid(e) && !e.wasCorrected {
 				w.violate("X19", "%v needs attention as %s, want no item for the paid %s", e, r.Cause, e.step.invoice.id)
@@ -74,22 +69,15 @@ func (w *world) isOwed(s *step) bool {
 	case e.reason == events.ReasonPolicyDenied, e.reason == events.ReasonDuplicate: // the original is owed instead
 		return false
 	case e.hasLostTask(), s.task.hasBeenClosed(), s.producer.isGone:
-		return e.ended != 0 && e.reason != events.ReasonTaskClosed && !e.hasEndedBeforeUpgrade()
-	case e.hasEndedBeforeUpgrade():
-		// The upgrade keeps the reports of its time, and adds none ("Differences in formats 1 to 5"
-		// in the specification).
-		return e.reason == events.ReasonExpired && !e.isForgotten && !e.isRevised && len(w.rivalsOf(e)) == 0 && e.prepared > w.rules.gapDeclared
+		return e.ended != 0 && e.reason != events.ReasonTaskClosed
 	}
 	return true
 }
 
-// isDeniedLater reports whether a new policy has ended a permitted attempt, since log format 7
-// ("Differences in formats 1 to 6" in the specification).
+// isDeniedLater reports whether a new policy has ended a permitted attempt.
 func (e *effect) isDeniedLater() bool {
-	return e.reason == events.ReasonPolicyDenied && e.endedIn >= 7 && e.wasPermitted && !e.step.producer.isGone
+	return e.reason == events.ReasonPolicyDenied && e.wasPermitted && !e.step.producer.isGone
 }
-
-func (e *effect) hasEndedBeforeUpgrade() bool { return e.ended != 0 && e.endedIn < 6 }
 
 // covers reports whether a step is a reason for nobody to be told about its invoice.
 func (w *world) covers(s *step) bool {

@@ -14,8 +14,8 @@ import (
 func (w *world) noteEvidence(f fact) {
 	if c := f.charge; c != nil && f.status == c.status && c.told != c.status {
 		s := c.effect.step
-		c.told, s.hasNewEvidence, s.isOld = c.status, true, s.isOld || w.isInFormat3()
-		if c.isLive() && c.provenAt == 0 && !s.isOld && !slices.ContainsFunc(s.attempts, w.isCollected) {
+		c.told, s.hasNewEvidence = c.status, true
+		if c.isLive() && c.provenAt == 0 && !slices.ContainsFunc(s.attempts, w.isCollected) {
 			c.provenAt = w.nextMoment()
 		}
 		w.countIf(c.isReturned() && c.effect.isUndone(), returnReportedLate)
@@ -60,7 +60,7 @@ func (s *step) hasSeveralAmounts() bool {
 // 14).
 func (w *world) checkCollection(e *effect) {
 	w.tell("  log: %v collected", e)
-	if e.isUnfinishedJob && w.now().Before(e.step.task.expires) && !w.isInFormat3() {
+	if e.isUnfinishedJob && w.now().Before(e.step.task.expires) {
 		w.violate("X4", "the unfinished job %v was collected, want it kept until %s expires", e, e.step.task.id)
 	}
 }
@@ -84,8 +84,6 @@ func (w *world) checkBooks() {
 		s.hasNewEvidence = false
 		switch {
 		case !s.differs(), slices.ContainsFunc(s.charges, func(c *charge) bool { return c.told != c.status }):
-		case s.isOld:
-			// Only outcomes were compared ("Differences in formats 1 to 3" in the specification).
 		case !s.withoutInventions().differs():
 			// The ledger has to believe an operator ("Operator settlement" in specification section
 			// 9).

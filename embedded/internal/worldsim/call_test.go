@@ -66,7 +66,7 @@ var callActions = []action{
 func (w *world) runCalls() {
 	w.traits = w.randomTraits()
 	t := &w.traits
-	t.contract.isByCaller, t.contract.holdAfter, t.upgradeAfter, t.taskLife, t.jobTime = true, 0, 0, 365*24*time.Hour, 20*time.Second
+	t.contract.isByCaller, t.contract.holdAfter, t.isUpgraded, t.taskLife, t.jobTime = true, 0, false, 365*24*time.Hour, 20*time.Second
 	t.faults[chargeDespiteError], t.faults[surcharge], t.faults[rateLimit] = 0, 0, max(t.faults[rateLimit], 0.25)
 	t.faults[webhookLost], t.faults[serverError] = pick(w, 0.1, 0.9, 0.9), max(t.faults[serverError], 0.2)
 	t.faults[responseDelayed] = max(t.faults[responseDelayed], 0.1)

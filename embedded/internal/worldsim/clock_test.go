@@ -19,9 +19,6 @@ func (w *world) toWall(at time.Time) events.Instant {
 
 // correctClock sets back a clock that has been hours ahead, and confirms the new time.
 func (w *world) correctClock() {
-	if w.format() < 5 {
-		return
-	}
 	w.tell("an operator corrects the clock")
 	w.setBack.Add(int64(8 * time.Hour))
 	for _, e := range w.effects {

@@ -64,7 +64,7 @@ var lossActions = []action{
 func (w *world) runLosses() {
 	w.chooseTraits(w.random.Uint64())
 	t, c, day := &w.traits, &w.traits.contract, 24*time.Hour
-	t.hasLosses, t.actions, t.upgradeAfter = true, min(t.actions, 40), t.upgradeAfter/2
+	t.hasLosses, t.actions = true, min(t.actions, 40)
 	t.faults[requestLost], t.faults[responseLost] = pick(w, 0.1, 0.3), pick(w, 0.1, 0.3)
 	t.faults[webhookLost] = pick(w, 0.1, 0.9, 1) // a webhook would settle most payments before any query
 	t.faults[connectionRefused], t.faults[slowJob] = min(t.faults[connectionRefused], 0.1), max(t.faults[slowJob], 0.1)

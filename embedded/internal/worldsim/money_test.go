@@ -33,8 +33,6 @@ func (w *world) checkDuplicates(c *charge) {
 		// A key protects only what was sent under it, and only for `within` ("Business keys" in
 		// specification section 7).
 		case !first.terms.unique.isDeclared || !second.terms.unique.isDeclared || w.hasOutlivedKey(first, second.at):
-		// Each version had its own `unique` ("Differences in formats 1 to 3" in the specification).
-		case first.effect.predatesUpgrade && second.effect.predatesUpgrade && !second.isResubmission:
 		// The approver of a duplicate accepts that the original is still on its way, but not that
 		// it is sent again ("Rivals" in specification section 7).
 		case second.isApprovedBeside(first.effect), !second.isResubmission && first.isApprovedBeside(second.effect):
@@ -203,10 +201,9 @@ func (w *world) checkAuthority(d *departure) {
 	e.wasSent = true
 }
 
-// checkManager checks the authority of a user who has amended or closed a task (invariant X6). Log
-// format 3 did not require the parent ("Differences in formats 1 to 3" in the specification).
+// checkManager checks the authority of a user who has amended or closed a task (invariant X6).
 func (w *world) checkManager(t *task, by *person) {
-	if by.role == events.RoleProducer && !t.parent.isHeldBy(by) && !w.isInFormat3() {
+	if by.role == events.RoleProducer && !t.parent.isHeldBy(by) {
 		w.violate("X6", "%s changed %s, although it no longer held the parent", by.name, t.id)
 	}
 }
@@ -224,9 +221,6 @@ func (w *world) checkOutcome(e *effect) {
 func (w *world) checkAdvice(s *step, advice wire.Advice) {
 	w.checkAdviceAfterRelease(s.latest(), advice)
 	w.checkAdviceAfterLapse(s.latest(), advice)
-	if e := s.latest(); advice == wire.AdviceRetry && !e.wasPermitted && e.format < 5 {
-		w.violate("X12", "%v expired without an approval in log format %d and is retryable, want its advice kept", e, e.format)
-	}
 	if advice == wire.AdviceNewStep || advice == wire.AdviceRetry {
 		w.checkUnpaid(s, "the advice "+string(advice))
 	}

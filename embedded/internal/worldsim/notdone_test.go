@@ -44,17 +44,13 @@ func (w *world) checkNotDone() map[*invoice]bool {
 // specification section 6).
 func (w *world) isNotDone(e *effect) answer {
 	switch {
-	case e.isProvablyUndone() && e.wasClaimed && e.prepared < w.rules.gapDeclared && w.format() >= 6:
+	case e.isProvablyUndone() && e.wasClaimed && e.prepared < w.rules.gapDeclared:
 		return open // it is listed with a warning if it was settled after the gap
-	case e.outcome == events.OutcomeNoEffect && e.format < 4 && e.booked > 0 && e.step.booked() == e.booked && !e.isRevised:
-		// A job that had no effect stayed charged ("Differences in formats 1 to 3" in the
-		// specification).
-		return open
-	case !e.isProvablyUndone(), e.step.booked() > 0, w.mayHaveBeenRepeated(e), e.isForgotten:
+	case !e.isProvablyUndone(), e.step.booked() > 0, w.mayHaveBeenRepeated(e):
 		return no
 	case e.wasCollectedInDoubt, e.waitsForRelease(): // it may have left no record, and the earlier attempt then needs attention instead
 		return open
-	case e.wasCorrected && w.format() >= 8:
+	case e.wasCorrected:
 		return w.isStoppedAndNotDone(e)
 	case e.isCorrected: // it needs attention instead
 		return no
@@ -75,7 +71,7 @@ func (w *world) isStoppedAndNotDone(e *effect) answer {
 	switch {
 	case e.step.wasSentElsewhere(), w.advice(e) == wire.AdviceAskOperator:
 		return no
-	case !e.isCorrected, w.isCollected(e): // a revocation removes it, and so does its collection in log format 7
+	case !e.isCorrected, w.isCollected(e): // a revocation removes it
 		return open
 	}
 	return w.isResponsible(e)
@@ -186,9 +182,7 @@ func (w *world) listUnaccounted() {
 }
 
 // isAccountedFor reports whether a step is paid, was refused by a person or a rule, or waits for a
-// person. The list omits all of those ("Steps that are not done" in specification section 6), and
-// the steps that were collected before log format 5 ("Differences in formats 1 to 4" in the
-// specification).
+// person. The list omits all of those ("Steps that are not done" in specification section 6).
 func (w *world) isAccountedFor(s *step) bool {
 	e := s.latest()
 	isBelievedPaid := e.outcome == events.OutcomeSucceeded && e.released == 0 // the ledger has not heard otherwise
@@ -200,7 +194,7 @@ func (w *world) isAccountedFor(s *step) bool {
 	isDecided := e.isRefused() || e.isCorrected || w.isCalledOff(e) || isStoppedDuplicate
 	isUnknown := w.advice(e) == wire.AdviceAskOperator || w.mayHaveBeenRepeated(e)
 	needsAttention := e.wasCollectedInDoubt || e.needsRelease || e.waitsForRelease() // see X19
-	return s.taken() > 0 || isBelievedPaid || isCharged || isOpen || isDecided || isUnknown || e.isForgotten || needsAttention
+	return s.taken() > 0 || isBelievedPaid || isCharged || isOpen || isDecided || isUnknown || needsAttention
 }
 
 func (w *world) compare(expected map[events.EffectID]expectation, got []*wire.Effect) map[*invoice]bool {

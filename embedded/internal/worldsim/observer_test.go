@@ -24,7 +24,7 @@ func (w *world) observe(ev *events.Event) {
 		for _, id := range d.Effects {
 			e := w.byID[id]
 			isOtherCharged := slices.ContainsFunc(e.step.attempts, func(a *effect) bool { return a != e && a.booked > 0 })
-			e.isForgotten, e.wasCollectedInDoubt = w.format() < 5, isOtherCharged || e.needsRelease || e.waitsForRelease()
+			e.wasCollectedInDoubt = isOtherCharged || e.needsRelease || e.waitsForRelease()
 			w.checkCollection(e)
 		}
 	}
@@ -63,7 +63,7 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 			e.expireBy(at.Add(c.keyRetention))
 		}
 	case events.Admitted:
-		e.admitted, e.admittedAt, e.terms, e.predatesUpgrade = w.nextMoment(), at, w.termsOf(e), w.isInFormat3()
+		e.admitted, e.admittedAt, e.terms = w.nextMoment(), at, w.termsOf(e)
 		w.noteKeyTaken(e)
 	case events.Dispatched:
 		e.isResourceTest, e.authorizedAt = d.ResourceTest, w.now()
@@ -75,9 +75,7 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		if e.isCorrected {
 			w.violate("X23", "%v is claimed, want it stopped by its correction", e)
 		}
-		// Older attempts were made in spite of that ("Differences in formats 1 to 6" in the
-		// specification).
-		if w.hasLostToken(e) && w.format() >= 7 && e.step.attempts[0].format >= 7 {
+		if w.hasLostToken(e) {
 			w.violate("X6", "the ledger's own attempt %v is claimed although its token was removed", e)
 		}
 		if w.traits.contract.isByCaller { // the controls apply at the claim, however slow the function is
@@ -144,7 +142,6 @@ var interruptions = []events.Reason{events.ReasonExpired, events.ReasonNotSent, 
 
 func (w *world) noteEnd(e *effect, reason events.Reason, at time.Time) {
 	e.reason, e.ended, e.endedAt, e.isInterrupted = reason, w.nextMoment(), at, slices.Contains(interruptions, reason)
-	e.endedIn = w.format()
 	if reason == events.ReasonLimitExceeded && e.admitted != 0 { // a corrected clock has stopped it
 		e.isInterrupted = true
 	}
@@ -168,9 +165,8 @@ func (w *world) observeRevision(e *effect, data events.Data) {
 		e.isJobDeclaredOver = e.isJobDeclaredOver || d.JobFinished
 		hasChangedCost := d.Charged[cents] > 0 || d.Released[cents] > 0
 		e.needsRelease = (e.needsRelease || hasChangedCost) && !d.ReleaseKey
-		e.wasClearedBeforeReopening = e.wasClearedBeforeReopening || w.format() < 7 && d.Cost[cents] == 0
-		if canBeUndone := e.hasKey || w.format() >= 7 && !e.wasClearedBeforeReopening; d.ReleaseKey && canBeUndone {
-			e.released, e.releasedIn = w.nextMoment(), w.format()
+		if d.ReleaseKey {
+			e.released = w.nextMoment()
 		} else if d.Cost[cents] > 0 {
 			e.released = 0
 		}
@@ -192,7 +188,7 @@ func (w *world) observeRevision(e *effect, data events.Data) {
 		e.hasUnapplied, e.released = true, 0
 	}
 	isQuestioned := e.isRevised || e.hasUnapplied
-	if isQuestioned && !e.hasKey && w.format() >= 6 && w.rules.newest().unique.isDeclared {
+	if isQuestioned && !e.hasKey && w.rules.newest().unique.isDeclared {
 		e.mayHaveAdoptedKey = true
 	}
 }
@@ -204,7 +200,7 @@ func (w *world) addEffect(ev *events.Event, d *events.Prepared) {
 	}
 	e := &effect{id: ev.EffectID, name: ev.CausalID, version: b.OperationVersion, hasKey: b.BusinessKey != "",
 		key: b.IdempotencyKey, amount: b.MaxCost[cents], token: d.Context.Auth.TokenID,
-		prepared: w.nextMoment(), format: w.format(), expires: ev.Time.Time().Add(w.traits.contract.lifetime())}
+		prepared: w.nextMoment(), expires: ev.Time.Time().Add(w.traits.contract.lifetime())}
 	if w.traits.contract.isByCaller {
 		e.step = w.addCall(e, ev)
 	} else {

@@ -20,17 +20,18 @@ import (
 func (w *world) found() {
 	w.site = newSite()
 	state := aggregate.New()
-	if w.traits.upgradeAfter > 0 {
-		first := rehearsal.NewInFormat(w.traits.formerFormat).Entries[0]
+	if w.traits.isUpgraded {
+		first := rehearsal.Recorded(fmt.Sprintf("format%d/start", w.traits.formerFormat)).Entries[0]
 		if err := w.site.log.Append(w.t.Context(), first); err != nil {
 			w.t.Fatalf("appending the first entry: %v", err)
 		}
 		state.Apply(&first)
+		w.count(logUpgraded)
 		w.rules.permitTTL = 5 * time.Minute // an older ledger keeps the default of its time
 	} else {
 		w.rules.permitTTL = w.traits.permitTTL
 	}
-	w.startNode(state, func() { w.openLedger(rehearsal.Fingerprint, false) })
+	w.startNode(state, func() { w.openLedger(rehearsal.Fingerprint, w.traits.isUpgraded) })
 	w.hire("pat", events.RoleProducer)
 	w.hire("pia", events.RoleProducer)
 	w.hire("olga", events.RoleOperator)
@@ -61,49 +62,12 @@ func (w *world) limits() events.Limits {
 	return home.Config{PermitTTL: home.Duration(w.rules.permitTTL)}.LedgerLimits()
 }
 
-func (w *world) format() int { return w.node.ledger.State().Format() }
-
-// isInFormat3 reports whether the log is still in format 3. The invariants X1 to X3 are promised
-// only for the admissions, resubmissions and evidence that follow the upgrade from that format.
-func (w *world) isInFormat3() bool { return w.format() == 3 }
-
-func (w *world) upgrade() {
-	if w.traits.formerFormat == 4 && w.chance(0.5) { // the owner waits for a quiet moment, and steps expire
-		w.pass(time.Minute)
-	}
-	w.tell("the owner upgrades the log")
-	w.count(logUpgraded)
-	w.pacing.endHold() // the earlier formats did not record whose sends failed
-	w.restartWith(func() {
-		before := w.node.ledger.State()
-		w.openLedger(before.Head().Fingerprint, true)
-		w.checkUpgrade(before)
-	})
-	w.addRefundOperation()
-	if w.traits.contract.keepsTrying {
-		w.addVersion()
-	}
-	for _, e := range w.effects { // an earlier release keeps its advice, so the upgrade notes have it repeated
-		e.isKeyReleased = false
-	}
-	if w.traits.formerFormat > 3 {
-		return
-	}
-	for _, t := range w.tasks {
-		for i := range t.limits {
-			t.limits[i].since = w.nextMoment()
-		}
-	}
-}
-
 func (w *world) applyUsers() {
 	var users []events.User
 	for _, p := range w.people {
 		if !p.isGone {
 			users = append(users, events.User{Tenant: tenant, Principal: p.name, Role: p.role, Groups: p.groups, PublicKey: p.key.public})
-			if !w.isInFormat3() {
-				users[len(users)-1].Email = string(p.name) + "@example.org"
-			}
+			users[len(users)-1].Email = string(p.name) + "@example.org"
 		}
 	}
 	w.rules.authorityChanged = w.nextMoment()
@@ -159,14 +123,6 @@ func (w *world) randomQuorum() quorum {
 	return pick(w, quorum{}, quorum{}, quorum{"finance", 1}, quorum{"finance", 2})
 }
 
-// randomLifters returns the approvers of a soft limit or of duplicates.
-func (w *world) randomLifters() quorum {
-	if w.isInFormat3() {
-		return quorum{}
-	}
-	return w.randomQuorum()
-}
-
 // maxVersions bounds the number of distinct contracts that have to be compiled.
 const maxVersions = 3
 
@@ -178,7 +134,7 @@ func (w *world) addVersion() {
 	u := uniqueness{isDeclared: w.chance(0.85) && (number > 1 || w.chance(0.7))}
 	u.isApprovable = u.isDeclared && w.chance(0.65)
 	if u.isApprovable {
-		u.lifters = w.randomLifters()
+		u.lifters = w.randomQuorum()
 	}
 	v := version{unique: u, query: w.chooseQueryRules()}
 	if w.traits.contract.isPaced {
@@ -188,10 +144,8 @@ func (w *world) addVersion() {
 }
 
 func (w *world) register(v version) {
-	if w.format() >= 5 {
-		v.holdAfter = w.traits.contract.holdAfter
-	}
-	v.keepsTrying = w.traits.contract.keepsTrying && w.format() >= 6
+	v.holdAfter = w.traits.contract.holdAfter
+	v.keepsTrying = w.traits.contract.keepsTrying
 	number := len(w.rules.versions) + 1
 	w.tell("the owner adds version %d with %+v", number, v)
 	w.mustCommand(aggregate.RegisterOperation{Contract: w.traits.contract.compile(number, v)})
@@ -306,11 +260,9 @@ func (w *world) recoverStore() {
 // maintain does one of the chores that should never affect a payment.
 func (w *world) maintain() {
 	head := w.node.ledger.State().Head()
-	if head.Format >= 4 {
-		w.mustCommand(aggregate.ApplyConfig{Revision: head.ConfigRevision + 1})
-		if u := w.node.ledger.State().Users()[0]; u.Email != "" {
-			w.mustCommand(aggregate.PinAccount{Email: u.Email, Account: events.Account{Issuer: "https://id.example.org", Subject: u.Identity()}})
-		}
+	w.mustCommand(aggregate.ApplyConfig{Revision: head.ConfigRevision + 1})
+	if u := w.node.ledger.State().Users()[0]; u.Email != "" {
+		w.mustCommand(aggregate.PinAccount{Email: u.Email, Account: events.Account{Issuer: "https://id.example.org", Subject: u.Identity()}})
 	}
 	former := "key 0"
 	if len(head.Keys) > 0 {

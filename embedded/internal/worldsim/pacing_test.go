@@ -13,7 +13,7 @@ import (
 // A pacing is the recent history of the payment operation's sends.
 type pacing struct {
 	last  *departure    // of the current incarnation, if any
-	holds map[int]*hold // by version; before log format 7, all versions share the one at 0
+	holds map[int]*hold // by version
 }
 
 type hold struct {
@@ -21,7 +21,7 @@ type hold struct {
 	probes   int // the number of claims since those failures reached hold_after
 	probedAt time.Time
 	vendors  []string // of those failures
-	// throttled is the number of probes that got a 429 in log format 8 or later, and lastThrottled the latest of them.
+	// throttled is the number of probes that got a 429, and lastThrottled the latest of them.
 	throttled, lastThrottled int
 }
 
@@ -34,15 +34,12 @@ func (h *hold) leastDelay() time.Duration {
 }
 
 func (w *world) noteThrottled(e *effect) {
-	if h := w.holdOf(int(e.version)); w.format() >= 8 && !e.step.invoice.isRefund() && h.lastThrottled < h.probes {
+	if h := w.holdOf(int(e.version)); !e.step.invoice.isRefund() && h.lastThrottled < h.probes {
 		h.throttled, h.lastThrottled = h.throttled+1, h.probes
 	}
 }
 
 func (w *world) holdOf(version int) *hold {
-	if w.format() < 7 {
-		version = 0
-	}
 	if w.pacing.holds == nil {
 		w.pacing.holds = map[int]*hold{}
 	}

@@ -52,7 +52,7 @@ func (w *world) hasCauseToFix(s *step) bool {
 		return true
 	}
 	e := s.latest()
-	return w.view(e).Reason != events.ReasonExpired || e.format < 5 || s.invoice.isRefund() || len(w.view(e).Corrections) > 0 ||
+	return w.view(e).Reason != events.ReasonExpired || s.invoice.isRefund() || len(w.view(e).Corrections) > 0 ||
 		!w.isOpen(s.task) || e.hasLostTask() || w.hasRunEnded(s) || w.rules.versions[e.version-1].isRetired
 }
 
@@ -199,7 +199,7 @@ func (w *world) stopStep(p *person, verb wire.Verb, s *step) {
 	case refusal.Code != wire.TooLate:
 	case e.ended == 0 && w.keepsTrying(e):
 		s.isStopped, e.isStoppedInFlight = true, true
-	case verb == wire.PermitRevoke && w.format() >= 7 && !w.isCollected(e):
+	case verb == wire.PermitRevoke && !w.isCollected(e):
 		s.isStopped, e.isStoppedInFlight = true, e.ended == 0
 	}
 }

@@ -63,7 +63,7 @@ func (w *world) recordDenial(r *published, refusal *wire.Error) {
 	s := r.step
 	// These denials are decisions ("What needs attention" in specification section 6).
 	isRefused := w.endedRuns[*s.request.RunID] == events.RunOutcomeCancelled || s.wasSentElsewhere() || s.producer.isGone
-	w.denials = append(w.denials, &denial{step: s, isOwed: !isRefused && w.format() >= 6, Denial: wire.Denial{
+	w.denials = append(w.denials, &denial{step: s, isOwed: !isRefused, Denial: wire.Denial{
 		Time: events.InstantOf(w.now()), QueuedAt: r.Since, Tenant: tenant, Principal: s.producer.name, Operation: s.request.Operation,
 		RunID: *s.request.RunID, CausalID: *s.request.CausalID, Code: refusal.Code, Field: refusal.Field}})
 }
@@ -179,7 +179,7 @@ func (w *world) serve(q *queue) {
 // request for s ("Pauses" in specification section 8).
 func (w *world) isDecidedUnderPauses(s *step) bool {
 	isWide := slices.Contains(w.rules.pauses, wire.PauseScope{}) || slices.Contains(w.rules.pauses, wire.PauseScope{Principal: s.producer.name})
-	return w.format() >= 8 && !isWide
+	return !isWide
 }
 
 // alwaysKeepsTrying reports whether every version that s can have has `keep_trying`.

@@ -46,7 +46,6 @@ type step struct {
 	isShredded      bool
 	isCutOff        bool // its requests are lost until the faults stop
 	isReported      bool // the owner has recorded its idempotency key as already sent
-	isOld           bool // the step had evidence while the log was in the former format
 }
 
 func (s *step) String() string { return string(*s.request.CausalID) }
@@ -113,7 +112,6 @@ type effect struct {
 
 	hasKey  bool
 	terms   terms         // at the admission
-	format  int           // of the log when the attempt was requested
 	expires time.Time     // the end of the shortest lifetime that the owner or an operator chose
 	reason  events.Reason // why the attempt ended; empty until then
 
@@ -121,47 +119,42 @@ type effect struct {
 	prepared, admitted, keyTaken, ended int
 	admittedAt, endedAt                 time.Time
 	released                            int // the moment at which a correction released the key, unless the effect took it back
-	releasedIn                          int // the log format at that moment
 
 	authorizedAt time.Time    // of its claim or its latest resubmission
 	changedAt    time.Time    // of its latest event
-	endedIn      int          // the log format at its end
 	retriedBy    events.Actor // empty if the producer requested it
 	token        string       // the ID of its request's bearer token, if any
 
-	wasTaskOpenAtClaim        bool
-	wasTaskHeldAtClaim        bool
-	wasPausedAtClaim          bool
-	policyAtClaim             policyTerms
-	isDismissed               bool
-	isStandInDismissed        bool // an earlier attempt was listed in its place
-	isAcknowledged            bool // an operator has accepted its alarm, and has not corrected it since
-	isStoppedInFlight         bool
-	isSuperseded              bool // the next attempt has replaced it
-	isCorrected               bool // a correction has stopped its request
-	wasCorrected              bool // even if that correction has been withdrawn
-	isReissue                 bool
-	wasReissued               bool
-	mayHaveAdoptedKey         bool // it has no business key, and was revised after one had been declared
-	wasPermitted              bool
-	hadWrongClock             bool // it was claimed before the clock was corrected
-	wasClaimed                bool
-	hasOutwaitedService       bool // it was admitted and unsent when a long outage ended
-	isInFlight                bool // claimed, and without a result
-	isInterrupted             bool // it expired or can be retried, so the request itself is still good
-	wasResubmitted            bool // even if the resubmission never left
-	isSettledInDoubt          bool // by a late result of the original send, which says nothing about a resubmission
-	isUnfinishedJob           bool
-	isJobDeclaredOver         bool // a correction has stated that its late job is over
-	isRevised                 bool // contradicted or corrected
-	isKeyReleased             bool // by a correction, with no new evidence since
-	needsRelease              bool // it was contradicted or its cost was changed, and no correction has released its key since
-	hasUnapplied              bool // evidence has arrived that the ledger could not read
-	isProvenUnsent            bool // the ledger itself has concluded that the attempt had no effect
-	predatesUpgrade           bool // admitted in log format 3
-	isForgotten               bool // collected before log format 5
-	wasCollectedInDoubt       bool // while an earlier attempt was charged, or any needed a release
-	wasClearedBeforeReopening bool // corrected to no cost before log format 7
+	wasTaskOpenAtClaim  bool
+	wasTaskHeldAtClaim  bool
+	wasPausedAtClaim    bool
+	policyAtClaim       policyTerms
+	isDismissed         bool
+	isStandInDismissed  bool // an earlier attempt was listed in its place
+	isAcknowledged      bool // an operator has accepted its alarm, and has not corrected it since
+	isStoppedInFlight   bool
+	isSuperseded        bool // the next attempt has replaced it
+	isCorrected         bool // a correction has stopped its request
+	wasCorrected        bool // even if that correction has been withdrawn
+	isReissue           bool
+	wasReissued         bool
+	mayHaveAdoptedKey   bool // it has no business key, and was revised after one had been declared
+	wasPermitted        bool
+	hadWrongClock       bool // it was claimed before the clock was corrected
+	wasClaimed          bool
+	hasOutwaitedService bool // it was admitted and unsent when a long outage ended
+	isInFlight          bool // claimed, and without a result
+	isInterrupted       bool // it expired or can be retried, so the request itself is still good
+	wasResubmitted      bool // even if the resubmission never left
+	isSettledInDoubt    bool // by a late result of the original send, which says nothing about a resubmission
+	isUnfinishedJob     bool
+	isJobDeclaredOver   bool // a correction has stated that its late job is over
+	isRevised           bool // contradicted or corrected
+	isKeyReleased       bool // by a correction, with no new evidence since
+	needsRelease        bool // it was contradicted or its cost was changed, and no correction has released its key since
+	hasUnapplied        bool // evidence has arrived that the ledger could not read
+	isProvenUnsent      bool // the ledger itself has concluded that the attempt had no effect
+	wasCollectedInDoubt bool // while an earlier attempt was charged, or any needed a release
 
 	// The ledger cannot protect money that an operator has declared unspent.
 	lowestStated *int64 // the lowest cost that an operator has stated, if any
@@ -173,16 +166,15 @@ type effect struct {
 
 func (e *effect) String() string { return string(e.name) }
 
-// isUndone reports whether a correction in log format 5 has released the key of a recorded payment.
+// isUndone reports whether a correction has released the key of a recorded payment.
 func (e *effect) isUndone() bool {
-	return e.released != 0 && e.releasedIn >= 5 && e.outcome == events.OutcomeSucceeded
+	return e.released != 0 && e.outcome == events.OutcomeSucceeded
 }
 
 // staysInDoubt reports whether nothing can end the doubt about a resubmission, because the attempt
-// holds no business key that an operator could release ("Retries" in specification section 5). In
-// log format 3, the late result had freed it ("Differences in formats 1 to 3" in the specification).
+// holds no business key that an operator could release ("Retries" in specification section 5).
 func (e *effect) staysInDoubt() bool {
-	return e.isSettledInDoubt && e.outcome != events.OutcomeSucceeded && (!e.hasKey || e.endedIn < 4)
+	return e.isSettledInDoubt && e.outcome != events.OutcomeSucceeded && !e.hasKey
 }
 
 // taken returns the amount that the service has really taken for this attempt.
@@ -217,9 +209,6 @@ type terms struct {
 }
 
 func (w *world) termsOf(e *effect) terms {
-	if w.isInFormat3() { // that format makes none of the promises that depend on the terms
-		return terms{}
-	}
 	t := terms{unique: w.rules.uniquenessOf(e.version)}
 	if e.step.invoice.isRefund() {
 		t.unique = refundUniqueness

@@ -28,9 +28,9 @@ const refundConditions = `conditions:
   - when: payload.amount <= references.payment.cost.usd_cents
     message: ` + refundTooLarge + "\n"
 
-// addRefundOperation registers the refund operation, if the run has refunds and the log allows it.
+// addRefundOperation registers the refund operation, if the run has refunds.
 func (w *world) addRefundOperation() {
-	if !w.traits.hasRefunds || w.rules.allowsRefunds || w.isInFormat3() {
+	if !w.traits.hasRefunds || w.rules.allowsRefunds {
 		return
 	}
 	v := version{unique: refundUniqueness, query: w.rules.versions[0].query}
@@ -129,9 +129,8 @@ func (w *world) checkLeavingRefund(d *departure) {
 	if p.isRevised {
 		w.violate("X8", "%v left although its payment %v had been contradicted or corrected", d, p)
 	}
-	// The ledger has to believe an operator ("Operator settlement" in specification section 9), and
-	// a job kept its estimated cost ("Differences in formats 1 to 3" in the specification).
-	if p.lowestStated != nil || p.predatesUpgrade {
+	// The ledger has to believe an operator ("Operator settlement" in specification section 9).
+	if p.lowestStated != nil {
 		return
 	}
 	// A replacement shares its key with an attempt that the service denied having performed.

@@ -39,7 +39,7 @@ func (w *world) reissueSome() {
 		return isBlind || w.remedy(s.latest(), wire.EffectRetry, true) != nil
 	})
 	switch {
-	case s == nil || w.format() < 7:
+	case s == nil:
 	case w.chance(0.3):
 		w.reissueFromOldList(s.latest())
 	default:
@@ -94,7 +94,7 @@ func (w *world) payByHand() {
 	s := pickRecent(w, filter(w.steps, (*step).isAccepted), func(s *step) bool {
 		return s.latest().ended != 0 && w.remedy(s.latest(), wire.PermitRevoke, false) != nil
 	})
-	if s == nil || w.format() < 7 {
+	if s == nil {
 		return
 	}
 	e := pick(w, s.attempts...)

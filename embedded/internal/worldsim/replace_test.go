@@ -76,10 +76,7 @@ func (w *world) isReplaceable(e *effect) bool {
 func (w *world) replaceAttempt(e *effect, amount int64) bool {
 	s := e.step
 	latest, wasReplaceable, wasOpen := s.latest(), w.isReplaceable(s.latest()), s.latest().ended == 0
-	isCurrent := e == latest
-	if w.format() >= 7 {
-		isCurrent = slices.Contains(s.currentRequest(), e)
-	}
+	isCurrent := slices.Contains(s.currentRequest(), e)
 	findsFlight := latest.isInFlight && w.corrects(e, amount)
 	r := s.correction(e, amount)
 	r.Wait, s.lastCorrected = wire.WaitNone, w.nextMoment()

@@ -97,8 +97,8 @@ type contractTraits struct {
 	omitsResubmission  bool
 	isPaced            bool // every version has a rate
 	waitsIfUnreachable bool
-	holdAfter          int  // of the versions that are added in log format 5
-	keepsTrying        bool // in the versions that are added in log format 6
+	holdAfter          int
+	keepsTrying        bool
 
 	listsCharges bool // the response to a query is a list, which may be empty
 	declines     declineKind

@@ -45,7 +45,7 @@ func (s *step) currentRequest() []*effect {
 
 // namedAttempt returns the attempt that a producer names in a correction. Most keep only the ID of their own.
 func (w *world) namedAttempt(s *step) *effect {
-	if w.format() >= 7 && w.chance(0.7) {
+	if w.chance(0.7) {
 		return s.currentRequest()[0]
 	}
 	return s.latest()
@@ -55,7 +55,7 @@ func (w *world) namedAttempt(s *step) *effect {
 func (w *world) corrects(named *effect, amount int64) bool {
 	s := named.step
 	isNew := !slices.ContainsFunc(s.attempts, func(e *effect) bool { return e.amount == amount })
-	return w.format() >= 7 && isNew
+	return isNew
 }
 
 func (s *step) correction(named *effect, amount int64) wire.SubmitRequest {
@@ -88,7 +88,7 @@ func (w *world) awaitResult(named *effect, amount int64) {
 
 // queueCorrection queues the correction of a recent step, or of a payment that a pause holds.
 func (w *world) queueCorrection() {
-	if !w.traits.hasQueue || w.format() < 7 {
+	if !w.traits.hasQueue {
 		return
 	}
 	s := pickRecent(w, filter(w.steps, (*step).isAccepted), func(s *step) bool { return s.isWanted() && s.taken() == 0 })
@@ -142,7 +142,7 @@ func (w *world) checkNextAttempt(e, previous *effect, link *events.Retry) {
 	if !previous.isCorrected {
 		return
 	}
-	if w.count(replacedAfterStop); !link.Replaces || e.amount == previous.amount && w.format() < 8 {
+	if w.count(replacedAfterStop); !link.Replaces {
 		w.violate("X23", "%v requests %d again, want no attempt with the amount that was corrected", e, e.amount)
 	}
 }

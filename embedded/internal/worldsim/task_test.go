@@ -92,7 +92,7 @@ func (w *world) toggleSoftness(l events.TaskLimit) events.TaskLimit {
 	if l.IsSoft() {
 		return events.TaskLimit{Unit: l.Unit, Max: l.Max, Window: l.Window, Per: l.Per}
 	}
-	lifters := w.randomLifters()
+	lifters := w.randomQuorum()
 	l.Over, l.Approvers, l.Approvals = events.OverApproval, lifters.group, lifters.approvals
 	return l
 }
@@ -175,7 +175,7 @@ func (w *world) amendLimits(t *task) {
 		intended = append(intended, l)
 		if keepsLifters {
 			l.Approvers, l.Approvals = "", 0
-		} else if l.IsSoft() && !w.isInFormat3() {
+		} else if l.IsSoft() {
 			l.Approvers, l.Approvals = cmp.Or(l.Approvers, wire.AnyApprover), max(l.Approvals, 1)
 		}
 		sent = append(sent, l)

@@ -29,8 +29,8 @@ type traits struct {
 	hasFixedNames bool
 	permitTTL     time.Duration // as the owner chose it; zero leaves the product's default
 
-	// upgradeAfter is the number of actions in formerFormat. It is zero in most runs.
-	upgradeAfter int
+	// isUpgraded is set if the ledger was created in formerFormat, and is upgraded at its first start.
+	isUpgraded   bool
 	formerFormat int
 }
 
@@ -67,7 +67,7 @@ func (w *world) randomTraits() traits {
 		jobTime:       pick(w, 20*time.Second, 5*time.Minute),
 		taskLife:      time.Hour,
 		reuse:         pick(w, 0.1, 0.4, 0.7),
-		upgradeAfter:  pick(w, 0, 0, 0, 0, 10, 40),
+		isUpgraded:    pick(w, false, false, false, false, true, true),
 		formerFormat:  pick(w, 3, 4),
 	}
 	for f := range t.faults {
@@ -94,7 +94,7 @@ func (w *world) randomTraits() traits {
 // so the run has fewer actions.
 func (w *world) addLongWaits() {
 	t, day := &w.traits, 24*time.Hour
-	t.hasLongWaits, t.actions, t.upgradeAfter = true, 40, t.upgradeAfter/2
+	t.hasLongWaits, t.actions = true, 40
 	t.taskLife, t.jobTime = pick(w, day, day, 8*time.Minute), 20*time.Second
 	t.permitTTL = pick(w, 0, 0, 0, 2*time.Minute)
 	t.contract.expires, t.contract.keyRetention = pick(w, day, day, 0), day

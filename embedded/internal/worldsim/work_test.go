@@ -5,12 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file checks that the work gets done: invariants X9, X11 and X12.
+// This file checks that the work gets done: invariants X9 and X11.
 
 // checkUnsent checks that the world knows a cause for the end of an admitted effect that was never
 // claimed (invariant X9).
@@ -38,10 +37,7 @@ func (w *world) confirmsReason(e *effect, at time.Time) bool {
 	case events.ReasonReissued:
 		return e.wasReissued
 	case events.ReasonTokenRemoved:
-		// For an older effect, any missing token counts ("Differences in formats 1 to 6" in the
-		// specification).
-		hasLeftWithUser := e.format < 7 && e.token != "" && s.producer.isGone
-		return w.hasLostToken(e) || hasLeftWithUser
+		return w.hasLostToken(e)
 	case events.ReasonTaskClosed:
 		return e.hasLostTask() || s.producer.isGone || s.task.hasBeenClosed()
 	case events.ReasonRunCancelled:
@@ -53,7 +49,7 @@ func (w *world) confirmsReason(e *effect, at time.Time) bool {
 		hasNewLimits := slices.ContainsFunc(s.task.chain(), func(t *task) bool { return t.limitsChanged > e.prepared })
 		return hasNewLimits || max(w.rules.authorityChanged, w.rules.versionsChanged) > e.prepared
 	case events.ReasonKeyOutdated:
-		return w.rules.versionsChanged > e.prepared || e.format == 3
+		return w.rules.versionsChanged > e.prepared
 	case events.ReasonCredentialChanged, events.ReasonUnsendable:
 		_, hasSecret := w.site.secret(apiSecret)
 		bound := slices.Index(s.attempts, e)
@@ -178,10 +174,6 @@ func (w *world) isPayable(s *step) bool {
 		// Somebody has decided against the retry, so the earlier attempt's release does not reopen
 		// the step ("Corrections" in specification section 9).
 		return false
-	case slices.ContainsFunc(s.attempts, w.isRevisedWithoutKey):
-		// Only a business key let the ledger advise a repayment ("Differences in formats 1 to 6" in
-		// the specification).
-		return false
 	default:
 		return !slices.ContainsFunc(w.rivalsOf(e), func(other *effect) bool { return other.supersedes(e) })
 	}
@@ -196,12 +188,6 @@ func (w *world) isDeniedSince(e *effect) bool {
 
 // wasWronglyRefused reports whether e had no effect according to the service, which has said otherwise since.
 func (e *effect) wasWronglyRefused() bool { return e.outcome == events.OutcomeNoEffect && e.isRevised }
-
-func (w *world) isRevisedWithoutKey(e *effect) bool {
-	isGuarded := e.hasKey && w.rules.newest().unique.isDeclared
-	canBeReopened := w.format() >= 7 && !e.wasClearedBeforeReopening
-	return e.isRevised && !isGuarded && !canBeReopened
-}
 
 func (w *world) isInvoicePaid(inv *invoice) bool {
 	return slices.ContainsFunc(w.steps, func(s *step) bool { return s.invoice == inv && s.taken() > 0 })
@@ -219,25 +205,6 @@ func (w *world) describe(s *step) string {
 	}
 	v := w.view(s.latest())
 	return fmt.Sprintf("%v is %s (%s) with %d corrections, and the advice is %s", s.latest(), v.State, v.Reason, len(v.Corrections), v.Advice)
-}
-
-// checkUpgrade compares the advice with that of the state before the upgrade (invariant X12).
-func (w *world) checkUpgrade(before *aggregate.State) {
-	if before.Format() < 4 {
-		return
-	}
-	for _, e := range w.effects {
-		record := before.Effect(e.id)
-		if record == nil {
-			continue
-		}
-		if was := before.View(record, events.InstantOf(w.now())); was.State.Terminal() {
-			w.countIf(e.reason == events.ReasonExpired && !e.wasPermitted, expiredApprovalUpgraded)
-			if got := w.view(e).Advice; got != was.Advice {
-				w.violate("X12", "the advice for %v is %s after the upgrade, want %s as before", e, got, was.Advice)
-			}
-		}
-	}
 }
 
 // checkAdviceAfterRelease checks that a returned payment is advised to be made again only until

@@ -79,10 +79,7 @@ func simulate(t *testing.T, seed uint64, plot func(*world)) result {
 func (w *world) runSends() {
 	w.found()
 	next := w.newActionPicker()
-	for i := range w.traits.actions {
-		if i > 0 && i == w.traits.upgradeAfter {
-			w.upgrade()
-		}
+	for range w.traits.actions {
 		next()(w)
 		w.pass(w.upTo(w.traits.pace))
 	}
