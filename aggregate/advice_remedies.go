@@ -368,7 +368,7 @@ func (r *review) forProducer(remedy wire.Remedy) wire.Remedy {
 		remedy.After = append(remedy.After, wire.AfterRoom)
 	}
 	r.addGap(&remedy)
-	if !s.isReplaceableInPause(e) {
+	if !e.isReplaceableInPause() {
 		r.addPause(&remedy)
 	}
 	return remedy

@@ -204,7 +204,7 @@ func (s *State) isPossible(who events.User, action string, k *operation.Contract
 	r := policy.Request{Action: action, Tenant: who.Tenant, Principal: who.Principal, Role: who.Role, Operation: k.Name,
 		Context: policy.Context{Version: k.Version, MaxCost: costs, Lacks: s.versions(k.Name).Lack, Free: s.versions(k.Name).Free, Supports: k.GuaranteesIn(s.Format())}}
 	return slices.ContainsFunc([]string{"", "any token"}, func(tokenID string) bool {
-		r.Context.Auth = s.authentication(tokenID)
+		r.Context.Auth = authentication(tokenID)
 		return s.rules.policy.Possible(r)
 	})
 }

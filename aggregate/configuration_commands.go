@@ -42,8 +42,7 @@ func (c OpenLedger) decide(tx *draft) *wire.Error {
 // decide replaces the ledger's limits. Lowering a limit never removes existing records.
 func (c ChangeLimits) decide(tx *draft) *wire.Error {
 	h := tx.s.head
-	switch {
-	case c.Limits == h.Limits:
+	if c.Limits == h.Limits {
 		tx.d.Repeat = true
 		return nil
 	}

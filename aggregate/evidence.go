@@ -165,8 +165,7 @@ func (s *State) differencesFromOutcome(e *Effect, r Result) (all []events.Differ
 	if !e.isConsistentWith(r) || e.isReversedBy(r) {
 		all = append(all, events.DiffersInOutcome)
 	}
-	all = append(all, s.earlierTestimony(e, r).valueDifferences(s.testimonyOf(r), e.hasEarlierRequest())...)
-	return all
+	return append(all, s.earlierTestimony(e, r).valueDifferences(s.testimonyOf(r), e.hasEarlierRequest())...)
 }
 
 // differences returns the values in which r differs from the evidence for the settled effect e. It
@@ -180,7 +179,7 @@ func (s *State) differences(e *Effect, r Result) []events.Difference {
 			return nil
 		case len(c.Differs) == 0:
 			if c.Evidence.Source == SourceWebhook && r.Evidence.Source == SourceWebhook &&
-				(len(namedTestimony(c, e).valueDifferences(now, e.hasEarlierRequest())) == 0) {
+				len(namedTestimony(c, e).valueDifferences(now, e.hasEarlierRequest())) == 0 {
 				return nil
 			}
 		case c.ProviderRef == "" && c.Evidence.Source != sourceOperator && e.isDeniedBy(r):

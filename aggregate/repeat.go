@@ -281,8 +281,7 @@ func (c Prepare) describeLoss(s *State, e *Effect) string {
 	if c.hasLostToWithdrawal(s, e) {
 		return "this correction was withdrawn for effect " + string(e.ID) + ", so it is not applied"
 	}
-	text := "this payload has been superseded by a correction, and the step's latest attempt is effect " + string(e.ID)
-	return text
+	return "this payload has been superseded by a correction, and the step's latest attempt is effect " + string(e.ID)
 }
 
 // howToRequestWithdrawn tells how the withdrawn correction of the replaceable attempt e can still be applied.

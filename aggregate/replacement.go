@@ -227,7 +227,7 @@ func (c Prepare) replace(tx *draft, user events.User, previous *Effect) *wire.Er
 		// If a pause refused the request, the open attempt would be sent when the pause ends.
 		c.ignoresPause = true
 	} else if c.Queued == 0 {
-		c.ignoresPause = tx.s.isReplaceableInPause(previous)
+		c.ignoresPause = previous.isReplaceableInPause()
 	}
 	refusal := c.create(tx, user)
 	switch next := tx.s.Effect(tx.d.EffectID); {
@@ -261,7 +261,7 @@ func (c Prepare) replace(tx *draft, user events.User, previous *Effect) *wire.Er
 
 // isReplaceableInPause reports whether a pause only holds the direct replacement of the ended attempt e. A
 // correction with a typo must not keep the right one from being applied.
-func (s *State) isReplaceableInPause(e *Effect) bool {
+func (e *Effect) isReplaceableInPause() bool {
 	return e.loggedReason() == events.ReasonSuperseded
 }
 

@@ -162,8 +162,8 @@ func TestOnlyAnAttemptThatDoesNotStandIsReplaced(t *testing.T) {
 	}
 }
 
-// A correction that is refused stops its step, and is never sent in place of the open attempt.
-func TestRefusedReplacementCreatesNoAttempt(t *testing.T) {
+// A correction that is refused only stops its step, which then needs attention. A withdrawal would hide the step.
+func TestRefusedReplacementWithdrawsNothing(t *testing.T) {
 	payload := func(text string) func(*wire.PrepareRequest) {
 		return func(r *wire.PrepareRequest) { r.Payload = events.Raw(text) }
 	}
@@ -184,8 +184,8 @@ func TestRefusedReplacementCreatesNoAttempt(t *testing.T) {
 			if got := w.State.LatestAttempt("main", "run", w.State.Effect(open).FirstCausalID()); got != open {
 				t.Errorf("latest attempt = %s, want %s", got, open)
 			}
-			if w.Do(w.Claim(open)).Claimed {
-				t.Error("the old request was claimed, want it stopped")
+			if got := w.view(open).Reason; got != events.ReasonSuperseded {
+				t.Errorf("the open attempt ended as %q, want superseded", got)
 			}
 		})
 	}

@@ -284,9 +284,7 @@ func (c Prepare) buildPrepared(tx *draft, user events.User, chain []*Task) (*eve
 	if c.Admit && !c.isBegin() { // an approval alone does not start a call
 		prepared.OnPermit = events.OnPermitAdmit
 	}
-	prepared.Traceparent = c.Traceparent
-	prepared.Tracestate = c.Tracestate
-	prepared.RequestedExpiry = requested
+	prepared.Traceparent, prepared.Tracestate, prepared.RequestedExpiry = c.Traceparent, c.Tracestate, requested
 	return prepared, nil
 }
 

@@ -20,7 +20,7 @@ import (
 
 // authentication describes how a caller was authenticated: by the bearer token with the given ID
 // or, if the ID is empty, by the NATS server.
-func (s *State) authentication(tokenID string) events.Auth {
+func authentication(tokenID string) events.Auth {
 	if tokenID != "" {
 		return events.Auth{Source: events.AuthToken, Strength: "bearer", TokenID: tokenID}
 	}
@@ -30,7 +30,7 @@ func (s *State) authentication(tokenID string) events.Auth {
 // hasOtherAuthSource reports whether a caller was authenticated in another way than when e was
 // prepared. The source of an effect that was prepared before log format 4 is not known.
 func (s *State) hasOtherAuthSource(e *Effect, tokenID string) bool {
-	return !e.PreparedIn.Less(s.head.Format4From) && s.authentication(tokenID).Source != e.Prepared.Context.Auth.Source
+	return !e.PreparedIn.Less(s.head.Format4From) && authentication(tokenID).Source != e.Prepared.Context.Auth.Source
 }
 
 // checkToken refuses a request whose bearer token has been revoked or has expired since the node
@@ -49,7 +49,7 @@ func (tx *draft) checkToken(c Caller, id string) *wire.Error {
 // and the provenance fields, such as the run ID, come from the request.
 func (s *State) sealContext(u events.User, tokenID string, c wire.SealedContext) events.Context {
 	ctx := events.Context{V: events.Format, Tenant: u.Tenant, Principal: u.Principal,
-		Auth: s.authentication(tokenID), RunID: *c.RunID, CausalID: *c.CausalID}
+		Auth: authentication(tokenID), RunID: *c.RunID, CausalID: *c.CausalID}
 	ctx.Auth.UserID = u.Identity()
 	for _, f := range []struct {
 		to   *string

@@ -173,9 +173,7 @@ func (s *State) policyVerdict(user events.User, contract *operation.Contract, se
 	if s.rules.policy == nil {
 		return &verdict{}
 	}
-	denial := &verdict{errors: s.rules.policy.Failures(request)}
-	denial.refusal = s.rules.policy.Refusal(request, true)
-	return denial
+	return &verdict{errors: s.rules.policy.Failures(request), refusal: s.rules.policy.Refusal(request, true)}
 }
 
 // denialErrors returns the policy evaluation errors to record when e is denied by the policy. It

@@ -34,7 +34,6 @@ type RetryByOperator struct {
 
 func (c RetryByOperator) decide(tx *draft) *wire.Error {
 	user, refusal := tx.requireUser(c.Caller, events.RoleOperator)
-	refusal = cmp.Or(refusal)
 	if refusal != nil {
 		return refusal
 	}

@@ -63,9 +63,7 @@ type Credential struct {
 // requestCredential reports whether the permit needs a credential that the command did not supply,
 // and if so sets [Decision.Credential].
 func (tx *draft) requestCredential(given Credential, contract *operation.Contract) bool {
-	bindsSend := contract.ShowsSecrets()
-	bindsQuery := contract.HasQuerySecrets()
-	isNeeded := bindsSend || bindsQuery
+	isNeeded := contract.ShowsSecrets() || contract.HasQuerySecrets()
 	if !isNeeded || given.By == contract.Digest {
 		return false
 	}

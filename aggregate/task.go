@@ -167,8 +167,8 @@ func (c OpenTask) decide(tx *draft) *wire.Error {
 		c.ExpiresAt = tx.in.At.Add(time.Duration(r.ExpiresInMS) * time.Millisecond)
 	}
 	opened := events.TaskOpened{Parent: r.Parent, Budgets: maps.Clone(r.Budgets), Exposure: r.Exposure,
-		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, Require: r.Require, Limits: resolveApprovers(r.Limits, nil, nil)}
-	opened.ExpiresInMS = r.ExpiresInMS
+		Holders: slices.Compact(slices.Sorted(slices.Values(r.Holders))), ExpiresAt: c.ExpiresAt, ExpiresInMS: r.ExpiresInMS,
+		Require: r.Require, Limits: resolveApprovers(r.Limits, nil, nil)}
 	if len(opened.Holders) == 0 {
 		opened.Holders = []events.Actor{c.Actor()}
 	}
@@ -185,8 +185,6 @@ func (c OpenTask) decide(tx *draft) *wire.Error {
 	opened.ExpiresAt = min(opened.ExpiresAt, caps.ExpiresAt)
 	if c.Location != nil && c.Location != time.UTC {
 		opened.Zone = buildZone(c.Location, tx.s.wallNow(tx.in.At), opened.ExpiresAt)
-	}
-	if len(opened.Limits) > 0 || opened.Zone != nil {
 	}
 	if known != nil && known.matchesOriginalTerms(&opened) && (user.Role == events.RoleOperator || tx.s.isOpener(known, c.Actor()) || tx.s.Holds(known, c.Actor())) {
 		if slices.ContainsFunc(known.Holders, func(h events.Actor) bool { return !tx.s.isOwnerSince(h, known.grantPosition(h)) }) {
@@ -459,8 +457,6 @@ func isSameZone(a, b *events.Zone, at events.Instant) bool {
 func (c AmendTask) check(tx *draft, user events.User, chain []*Task, d *events.TaskAmended) *wire.Error {
 	if refusal := checkHolderTenants(c.Tenant, d.Holders); refusal != nil {
 		return refusal
-	}
-	if d.Limits != nil {
 	}
 	if d.ExpiresAt != 0 && d.ExpiresAt <= tx.in.At {
 		return wire.FieldError(wire.InvalidRequest, "expires_at", "must be later than the current ledger time; to end the "+

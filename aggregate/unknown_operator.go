@@ -96,8 +96,7 @@ func (s *State) CheckUnchanged(id events.EffectID, since events.Position) *wire.
 
 // checkValues checks the cost and the provider reference that the operator states.
 func (c SettleByOperator) checkValues(tx *draft, e *Effect) *wire.Error {
-	switch {
-	case c.Outcome == events.OutcomeNoEffect && !isZeroCost(c.Cost):
+	if c.Outcome == events.OutcomeNoEffect && !isZeroCost(c.Cost) {
 		return wire.FieldError(wire.InvalidRequest, "cost", "the outcome \"no_effect\" cannot have a cost; omit the cost, or state another outcome")
 	}
 	return e.checkCostUnits(c.Cost)
