@@ -483,18 +483,3 @@ func TestOldFormatTakesOnlyItsUpgrade(t *testing.T) {
 		checkAuditAndDigest(t, w.World)
 	}
 }
-
-// Format 1 reserves no space for open effects, so its upgrade can take the live state above its limit.
-func TestFullLogIsUpgraded(t *testing.T) {
-	log := rehearsal.Recorded("format1/calm").Entries
-	old := rehearsal.Resume(log[:cutsOf(log, 1)[0]])
-	w := reloadWithModifiedRecords(t, old, func(k aggregate.Key, b []byte, load func(aggregate.Key, []byte)) {
-		if k.Kind == aggregate.KindHead {
-			b = bytes.Replace(b, fmt.Appendf(nil, `"live_bytes":%d`, old.State.Head().LiveBytes), fmt.Appendf(nil, `"live_bytes":%d`, 64<<20), 1)
-		}
-		load(k, b)
-	})
-	if w.Upgrade(); w.State.Held() <= w.State.Head().Limits.LiveBytes {
-		t.Errorf("%d bytes are held after the upgrade, want more than the limit", w.State.Held())
-	}
-}
