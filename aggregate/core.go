@@ -35,7 +35,7 @@ import (
 //
 // Replay: Apply reaches all of core_apply.go, the lookups of records, and most methods of [Effect]
 // and [Clock]. The state's digest covers the JSON of its records, so a new field can change it. Of
-// the draft, it reaches only the helpers that recompute an admission in log format 1, and
+// the draft, it reaches only the helpers that size an admission in log format 1, and
 // [draft.resolveReferences]. aggregate/audit has its own state machine, clock and format numbers,
 // which need the same change.
 
@@ -116,10 +116,31 @@ type Decision struct {
 // command sees them. The result depends only on the state, the command and the input. If there are
 // no events, the state is unchanged.
 func (s *State) Decide(c Command, in Input) Decision {
+	if !s.IsWritable() {
+		return s.decideInOldFormat(c, in)
+	}
 	if s.isNearCapacity() {
 		return s.decideWithinCapacity(c, in)
 	}
 	return s.decide(c, in)
+}
+
+// IsWritable reports whether this version writes the log's format. An empty log begins in the newest.
+func (s *State) IsWritable() bool {
+	return s.head.LedgerID == "" || s.Format() >= events.OldestWrittenLogFormat
+}
+
+// decideInOldFormat refuses everything but the upgrade, and the move to a new store that must precede it in
+// a recovery. No other rule therefore decides in such a format. The refusal is not final, so a queued
+// request stays in its queue.
+func (s *State) decideInOldFormat(c Command, in Input) Decision {
+	open, _ := c.(OpenLedger)
+	if _, isRecovery := c.(RecoverLedger); isRecovery || open.Upgrade {
+		return s.decide(c, in)
+	}
+	return Decision{ID: in.ID, Refusal: wire.NewError(wire.LedgerUnavailable, "the log is in format "+strconv.Itoa(s.Format())+
+		", which this version reads but does not write; stop all nodes and start this version, or run effectd ledger "+
+		"upgrade with effectd 0.8.0 to 0.10.0")}
 }
 
 func (s *State) decide(c Command, in Input) Decision {
@@ -307,15 +328,6 @@ func DigestNonce(nonce string) events.Digest {
 	return events.DigestBytes([]byte(nonce))
 }
 
-// requireFormat returns an error for the named request field if the log's format is older than the
-// given one.
-func (tx *draft) requireFormat(format int, field string) *wire.Error {
-	if tx.s.Format() >= format {
-		return nil
-	}
-	return wire.FieldError(wire.Unsupported, field, "this feature requires log format "+strconv.Itoa(format)+"; run effectd ledger upgrade")
-}
-
 // A Command is a request to change the ledger. [State.Decide] evaluates it and either emits events
 // or refuses it. The caller's identity comes from the NATS subject, which the server authorizes,
 // and never from the request body.
@@ -342,10 +354,10 @@ type (
 		Writer   events.Incarnation // this incarnation of the node
 		Node     string
 		Program  string
-		// applied to a new ledger; in log format 1, applied every time the ledger is opened
+		// applied to a new ledger, and at the upgrade from log format 1
 		Limits      events.Limits
 		Fingerprint events.Digest
-		Store       events.Store // not recorded in log format 1
+		Store       events.Store
 		// Upgrade switches the log to the newest format that this program writes. Older programs
 		// can then no longer read the log. A new log always starts in the newest format.
 		Upgrade bool

@@ -170,14 +170,10 @@ func (s *State) policyVerdict(user events.User, contract *operation.Contract, se
 	if asked, request := s.authorize(policy.ActionRequestApproval, user, contract, seen); asked.Allow {
 		return &verdict{approvalRequest: &request}
 	}
-	if s.Format() < formatWithPolicyErrors || s.rules.policy == nil {
+	if s.rules.policy == nil {
 		return &verdict{}
 	}
-	denial := &verdict{errors: s.rules.policy.Failures(request)}
-	if s.Format() >= formatWithDenyingPolicies {
-		denial.refusal = s.rules.policy.Refusal(request, true)
-	}
-	return denial
+	return &verdict{errors: s.rules.policy.Failures(request), refusal: s.rules.policy.Refusal(request, true)}
 }
 
 // denialErrors returns the policy evaluation errors to record when e is denied by the policy. It

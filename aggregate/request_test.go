@@ -305,26 +305,6 @@ func TestSecretsAreScrubbed(t *testing.T) {
 	}
 }
 
-// A log keeps its format until it is upgraded, and is never downgraded.
-func TestFormatChangesOnlyOnUpgrade(t *testing.T) {
-	s := aggregate.New()
-	open := aggregate.OpenLedger{LedgerID: "01LEDGER", Writer: "W", Node: "n", Program: "p", Fingerprint: events.ZeroDigest}
-	if s.Decide(open, aggregate.Input{At: 1}); s.Format() != events.NewestLogFormat {
-		t.Fatalf("a new ledger begins with format %d", s.Format())
-	}
-	old := aggregate.New()
-	old.Apply(&events.Stored{Entry: events.Entry{V: 1, Seq: 1, Events: []events.Event{{Data: events.LedgerOpened{LedgerID: "01LEDGER", Node: "n", Writer: "W", StoreFingerprint: events.ZeroDigest}}}}, Sizes: []int{1}})
-	for i, c := range []struct {
-		upgrade bool
-		want    int
-	}{{false, 1}, {true, events.NewestLogFormat}, {false, events.NewestLogFormat}} {
-		open.Upgrade = c.upgrade
-		if old.Decide(open, aggregate.Input{At: events.Instant(i + 2)}); old.Format() != c.want {
-			t.Errorf("opening %d: the log is in format %d, want %d", i, old.Format(), c.want)
-		}
-	}
-}
-
 // prepareNote returns a command that prepares a "note" effect whose payload has an unexposed text
 // field of the given size in bytes.
 func prepareNote(causal string, size int) aggregate.Prepare {
@@ -389,31 +369,8 @@ func TestRecordCountLimitIsExact(t *testing.T) {
 	}
 }
 
-// In log format 1, a new effect is accepted if it brings the total size of the live records to
-// exactly 64 MiB, and is refused if the total would be any larger.
-func TestLiveBytesLimitIsExactInFormat1(t *testing.T) {
-	w := rehearsal.NewInFormat1()
-	before := w.State.Head().LiveBytes
-	mustSucceed(t, w.Do(prepareNote("1", 0)))
-	size := w.State.Head().LiveBytes - before
-	with := func(live int64) *rehearsal.World {
-		return reloadWithModifiedRecords(t, w, func(k aggregate.Key, b []byte, load func(aggregate.Key, []byte)) {
-			if k.Kind == aggregate.KindHead {
-				b = bytes.Replace(b, fmt.Appendf(nil, `"live_bytes":%d`, w.State.Head().LiveBytes), fmt.Appendf(nil, `"live_bytes":%d`, live), 1)
-			}
-			load(k, b)
-		})
-	}
-	fits := with(64<<20 - size)
-	mustSucceed(t, fits.Do(prepareNote("2", 0)))
-	if live := fits.State.Head().LiveBytes; live != 64<<20 {
-		t.Fatalf("%d live bytes", live)
-	}
-	wantRefusal(t, with(64<<20-size+1).Do(prepareNote("2", 0)), wire.CapacityExhausted)
-}
-
 // A change to the ledger's limits must be based on the current revision. Opening the ledger with
-// different limits changes them only in log format 1.
+// different limits does not change them.
 func TestLimitsChangeRequiresCurrentRevision(t *testing.T) {
 	w := rehearsal.New()
 	more := rehearsal.Limits
@@ -431,11 +388,5 @@ func TestLimitsChangeRequiresCurrentRevision(t *testing.T) {
 	wantRefusal(t, w.Do(aggregate.ChangeLimits{Limits: rehearsal.Limits, Replaces: 1}), wire.IllegalTransition)
 	if h := w.State.Head(); h.Limits != more || h.LimitsRevision != 2 {
 		t.Errorf("revision %d: %+v", h.LimitsRevision, h.Limits)
-	}
-	w = rehearsal.NewInFormat1()
-	wantRefusal(t, w.Do(aggregate.ChangeLimits{Limits: more, Replaces: 1}), wire.Unsupported)
-	mustSucceed(t, w.Do(opens(more)))
-	if h := w.State.Head(); h.Limits != more {
-		t.Errorf("%+v", h.Limits)
 	}
 }

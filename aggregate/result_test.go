@@ -285,7 +285,7 @@ var deepResult = events.Raw(strings.Repeat("[", events.MaxDepth-1) + strings.Rep
 // the report, the leader would reject the whole message.
 func TestDeepResultIsDroppedBeforeItIsReported(t *testing.T) {
 	r := aggregate.Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonClassified, Evidence: events.Evidence{Source: "adapter", Result: deepResult}}
-	request := wire.ResultRequest{Nonce: "n", Result: wire.SendResult(r.In(events.NewestLogFormat)),
+	request := wire.ResultRequest{Nonce: "n", Result: wire.SendResult(r.Embeddable()),
 		NodeEffect: wire.NodeEffect{V: events.Format, LedgerID: "L", EffectID: "E", IntentSHA256: events.ZeroDigest}}
 	if _, refusal := wire.Decode[wire.ResultRequest](events.CanonicalOf(&request)); refusal != nil {
 		t.Error(refusal)
@@ -406,18 +406,17 @@ reconcile:
 `
 
 // A send by the exec adapter does not count as ended while any of the program's child processes are
-// still running. This applies in every log format.
+// still running.
 func TestSendDoesNotEndWhileChildProcessesRun(t *testing.T) {
-	for name, w := range map[string]*rehearsal.World{"format 1": rehearsal.NewInFormat1(), "format 2": rehearsal.New()} {
-		for _, over := range []bool{true, false} {
-			id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":1}`, "run", events.CausalID(strconv.FormatBool(over))))).EffectID
-			mustSucceed(t, w.Do(w.Claim(id)))
-			report := w.Report(id, events.OutcomeUnknown, nil)
-			report.Result.Evidence.Cleanup = &events.Cleanup{By: "cgroup", Over: over}
-			mustSucceed(t, w.Do(report))
-			if u := w.State.Effect(id).Unknown; u.SendEnded != over || (u.Evidence.Cleanup != nil) != (w.State.Format() >= 2) {
-				t.Errorf("%s, over %v: %+v", name, over, u)
-			}
+	w := rehearsal.New()
+	for _, over := range []bool{true, false} {
+		id := mustSucceed(t, w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":1}`, "run", events.CausalID(strconv.FormatBool(over))))).EffectID
+		mustSucceed(t, w.Do(w.Claim(id)))
+		report := w.Report(id, events.OutcomeUnknown, nil)
+		report.Result.Evidence.Cleanup = &events.Cleanup{By: "cgroup", Over: over}
+		mustSucceed(t, w.Do(report))
+		if u := w.State.Effect(id).Unknown; u.SendEnded != over || u.Evidence.Cleanup == nil {
+			t.Errorf("over %v: %+v", over, u)
 		}
 	}
 }

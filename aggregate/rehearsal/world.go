@@ -31,6 +31,10 @@ type World struct {
 	IsFull       bool               // see [aggregate.Input]
 	decided      uint64             // number of decisions so far, used to generate IDs
 	incarnations int
+
+	// isReenacting is set until the upgrade of a recorded log, and past has the entries that are still to come.
+	isReenacting bool
+	past         []events.Stored
 }
 
 // Limits holds the default ledger limits of a [World].
@@ -49,34 +53,6 @@ func New() *World { return NewLimited(Limits) }
 func NewLimited(l events.Limits) *World {
 	w := Empty()
 	w.mustDo(w.startIncarnation(l))
-	return w.populate()
-}
-
-// NewInFormat1 is like [New], but uses log format 1.
-func NewInFormat1() *World { return NewInFormat(1) }
-
-// NewInFormat is like [New], but uses the given log format.
-func NewInFormat(format int) *World {
-	w := Empty()
-	w.At += events.Instant(time.Millisecond)
-	opened := w.State.Branch().Decide(w.startIncarnation(Limits), w.nextInput(0)).Events[0]
-	data := opened.Data.(events.LedgerOpened)
-	data.Format = format
-	if format == 1 {
-		data.Format = 0 // log format 1 does not record a format number
-	}
-	opened.Data = data
-	first := events.Seal(events.Entry{V: format, LedgerID: LedgerID, Seq: 1, Prev: events.ZeroDigest, Time: w.At, Writer: w.Life, Events: []events.Event{opened}})
-	first.Sizes = []int{len(events.CanonicalOf(&opened))}
-	w.State.Apply(&first)
-	w.State.ClearTouched()
-	w.Entries = append(w.Entries, first)
-	return w.populate()
-}
-
-// populate adds the default users, operations, policy and root task to a ledger that has just been
-// opened.
-func (w *World) populate() *World {
 	w.mustDo(aggregate.ChangeAccess{Users: Users()})
 	for _, c := range Contracts() {
 		w.mustDo(aggregate.RegisterOperation{Contract: c})
@@ -116,6 +92,12 @@ func (w *World) Do(c aggregate.Command) aggregate.Decision { return w.Batch(c)[0
 // Batch decides commands in order and appends all their events as one entry.
 func (w *World) Batch(commands ...aggregate.Command) []aggregate.Decision {
 	w.At += events.Instant(time.Millisecond)
+	if open, _ := commands[0].(aggregate.OpenLedger); open.Upgrade && len(w.past) == 0 {
+		w.isReenacting = false
+	}
+	if w.isReenacting {
+		return w.reenact(commands)
+	}
 	head, branch := w.State.Head(), w.State.Branch()
 	entry := events.Entry{LedgerID: LedgerID, Seq: head.Seq + 1, Prev: head.SHA256, Time: w.At, Writer: w.Life}
 	var decisions []aggregate.Decision
