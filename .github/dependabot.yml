@@ -3,7 +3,7 @@ version: 2
 updates:
   # docs/engines requires the main module, so one pull request updates both.
   - package-ecosystem: gomod
-    directories: [/, /docs/engines]
+    directories: [/, /docs/engines, /.ci/promise]
     schedule:
       interval: weekly
     groups:
