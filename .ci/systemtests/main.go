@@ -1,7 +1,5 @@
 // Command systemtests prints the arguments with which `go test -tags system` runs only what the
-// default tier has left out.
-//
-//	systemtests TEST-FILE...
+// default tier has left out. Run it in the root of the module.
 //
 // It selects each test that depends on the tier, and each test that can skip, so that an unexpected
 // skip is still reported. Sizes that a helper picks for the tier are left to the soak tier.
@@ -14,41 +12,33 @@ import (
 	"fmt"
 	"go/ast"
 	"go/build/constraint"
-	"go/parser"
-	"go/token"
+	"go/types"
 	"log"
 	"maps"
-	"os"
-	"path"
 	"slices"
 	"strings"
 )
 
-// A suite maps each function in a package's test files to the names that it uses.
-type suite map[string]map[string]bool
-
 func main() {
 	log.SetFlags(0)
-	suites := map[string]suite{}
-	for _, name := range os.Args[1:] {
-		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments|parser.SkipObjectResolution)
-		if err != nil {
-			log.Fatal(err)
-		}
+	s := newSuite()
+	err := loadTestCode(func(dir string, file *ast.File, info *types.Info) error {
 		if tests := findTestsWithoutTier(file); len(tests) > 0 {
-			log.Fatalf("%s needs a tier's build tag, so %s must call tiertest.System or tiertest.Soak", name, strings.Join(tests, ", "))
+			return fmt.Errorf("in %s, a file needs a tier's build tag, so %s must call tiertest.System or tiertest.Soak", dir, strings.Join(tests, ", "))
 		}
-		dir := "./" + path.Dir(name)
-		if suites[dir] == nil {
-			suites[dir] = suite{}
-		}
-		suites[dir].add(file)
+		s.add(dir, file, info)
+		return nil
+	})
+	if err != nil {
+		log.Fatal(err)
 	}
-	var dirs, tests []string
-	for _, dir := range slices.Sorted(maps.Keys(suites)) {
-		if selected := suites[dir].selectTests(); len(selected) > 0 {
-			dirs, tests = append(dirs, dir), append(tests, selected...)
-		}
+	selected := s.selectTests()
+	// go test starts the packages in this order, and a slow one that starts last would run alone.
+	dirs := slices.Sorted(maps.Keys(selected))
+	slices.SortStableFunc(dirs, func(a, b string) int { return len(selected[b]) - len(selected[a]) })
+	var tests []string
+	for _, dir := range dirs {
+		tests = append(tests, selected[dir]...)
 	}
 	fmt.Printf("-run=^(%s)$\n%s\n", strings.Join(tests, "|"), strings.Join(dirs, "\n"))
 }
@@ -58,13 +48,9 @@ func findTestsWithoutTier(file *ast.File) (tests []string) {
 	if !needsTierTag(file) {
 		return nil
 	}
-	s := suite{}
-	s.add(file)
-	for _, name := range slices.Sorted(maps.Keys(s)) {
-		isTest := strings.HasPrefix(name, "Test") && name != "TestMain"
-		hasTier := s[name]["System"] || s[name]["Soak"]
-		if isTest && !hasTier {
-			tests = append(tests, name)
+	for _, declaration := range file.Decls {
+		if f, ok := declaration.(*ast.FuncDecl); ok && isTest(f) && !mentions(f, "System") && !mentions(f, "Soak") {
+			tests = append(tests, f.Name.Name)
 		}
 	}
 	return tests
@@ -79,37 +65,15 @@ func needsTierTag(file *ast.File) bool {
 	return false
 }
 
-// add treats functions and methods of the same name as one.
-func (s suite) add(file *ast.File) {
-	for _, declaration := range file.Decls {
-		f, ok := declaration.(*ast.FuncDecl)
-		if !ok {
-			continue
-		}
-		if s[f.Name.Name] == nil {
-			s[f.Name.Name] = map[string]bool{}
-		}
-		for node := range ast.Preorder(f) {
-			if name, ok := node.(*ast.Ident); ok {
-				s[f.Name.Name][name.Name] = true
-			}
-		}
-	}
+func isTest(f *ast.FuncDecl) bool {
+	return f.Recv == nil && strings.HasPrefix(f.Name.Name, "Test") && f.Name.Name != "TestMain"
 }
 
-func (s suite) selectTests() (tests []string) {
-	skipping := []string{"System", "Skip", "Skipf", "SkipNow"}
-	for i := 0; i < len(skipping); i++ {
-		for name, uses := range s {
-			if uses[skipping[i]] && !slices.Contains(skipping, name) {
-				skipping = append(skipping, name)
-			}
+func mentions(n ast.Node, name string) bool {
+	for node := range ast.Preorder(n) {
+		if word, ok := node.(*ast.Ident); ok && word.Name == name {
+			return true
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(s)) {
-		if strings.HasPrefix(name, "Test") && (s[name]["Pick"] || slices.Contains(skipping, name)) {
-			tests = append(tests, name)
-		}
-	}
-	return tests
+	return false
 }
