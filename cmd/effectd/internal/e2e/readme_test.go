@@ -63,7 +63,7 @@ const runExampleBank = "go run ./docs/bank"
 
 func buildExampleBank(t *testing.T) string {
 	t.Helper()
-	return testkit.Build(t, repoDir+"/docs/bank", filepath.Join(t.TempDir(), "bank"))
+	return testkit.BuildOnce(t, "bank", func(file string) { testkit.Build(t, repoDir+"/docs/bank", file) })
 }
 
 // defaultAPIURL is the default URL of the HTTP API. When a test runs the commands on a
