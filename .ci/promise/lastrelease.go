@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -58,8 +59,8 @@ func (last lastRelease) judge(breaks map[string]string) (problems []string) {
 		}
 	}
 	for _, accepted := range slices.Concat(last.names, last.commands) {
-		if !strings.Contains(last.upgradeSteps, accepted) {
-			problems = append(problems, fmt.Sprintf("%s is an accepted break, but no upgrade step in CHANGELOG.md names it", accepted))
+		if !regexp.MustCompile("`(effectd )?" + regexp.QuoteMeta(accepted) + `\b`).MatchString(last.upgradeSteps) {
+			problems = append(problems, fmt.Sprintf("%s is an accepted break, but no upgrade step in CHANGELOG.md names it in backquotes", accepted))
 		}
 	}
 	return problems

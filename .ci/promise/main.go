@@ -1,5 +1,5 @@
 // Command promise checks that a Go program which follows the manual of the last release still
-// compiles. Run it in the root of the module, with the full Git history.
+// compiles. Run it in the root of the module.
 //
 //	promise [-list]
 //
@@ -33,6 +33,10 @@ func run(list bool) error {
 	if err != nil {
 		return err
 	}
+	if isCutOff(last.commit) {
+		fmt.Printf("skipped: this shallow clone lacks the release %s; run: git fetch --unshallow\n", last.commit)
+		return nil
+	}
 	released, err := os.MkdirTemp("", "effectd-release-")
 	if err != nil {
 		return err
@@ -40,7 +44,7 @@ func run(list bool) error {
 	defer func() { _ = os.RemoveAll(released) }()
 	extract := exec.Command("bash", "-o", "pipefail", "-c", `git archive "$0" | tar -x -C "$1"`, last.commit, released)
 	if out, err := extract.CombinedOutput(); err != nil {
-		return fmt.Errorf("extract the release %s: %w; a shallow clone needs `git fetch --unshallow`\n%s", last.commit, err, out)
+		return fmt.Errorf("extract the release %s: %w\n%s", last.commit, err, out)
 	}
 	m, err := readManual(released)
 	if err != nil {
@@ -59,6 +63,12 @@ func run(list bool) error {
 		err = fmt.Errorf("%s\nsee \"Promised names\" in CONTRIBUTING.md", strings.Join(problems, "\n"))
 	}
 	return err
+}
+
+// isCutOff reports whether the repository is a shallow clone without the commit.
+func isCutOff(commit string) bool {
+	shallow, _ := exec.Command("git", "rev-parse", "--is-shallow-repository").Output()
+	return string(shallow) == "true\n" && exec.Command("git", "cat-file", "-e", commit).Run() != nil
 }
 
 // check returns each way in which the module in the directory today breaks the promise.

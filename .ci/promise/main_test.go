@@ -79,9 +79,9 @@ func TestOnlyBrokenPromisesFail(t *testing.T) {
 		"a reached constant changes":   {[]string{`"failed"`, `"lost"`}, "events.Failed is promised: value changed"},
 		"a moved type loses a field":   {append(alias, "; Hook func()", ""), "embedded.Options.Hook is promised: removed"},
 		"only the old sample breaks":   {[]string{"Hook func()", "Hook func(); New int", "nil})", "nil, 0})"}, "too few values"},
-		"a break is not explained":     {[]string{removed, "", "commit 0\n", accept, "FIXED", "client.WithWait", "OLD", "client.WithWait"}, "no upgrade step"},
-		"a command is not explained":   {[]string{"commit 0\n", "command effectd wrap\n"}, "no upgrade step"},
-		"an accepted break is not one": {[]string{"commit 0\n", accept, "None", "client.WithWait"}, "breaks no promise"},
+		"a break is not explained":     {[]string{removed, "", "commit 0\n", accept, "FIXED", "`client.WithWait`", "OLD", "`client.WithWait`"}, "no upgrade step"},
+		"a command is not explained":   {[]string{"commit 0\n", "command wrap\n"}, "no upgrade step"},
+		"an accepted break is not one": {[]string{"commit 0\n", accept, "None", "`client.WithWait`"}, "breaks no promise"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			today := writeModule(t, c.edits...)

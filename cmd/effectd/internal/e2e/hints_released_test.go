@@ -24,13 +24,13 @@ func TestCommandsOfLastReleaseParse(t *testing.T) {
 		case "commit":
 			commit = value
 		case "command":
-			breaks = append(breaks, strings.TrimPrefix(value, "effectd "))
+			breaks = append(breaks, value)
 		}
 	}
 	manual, err := exec.Command("git", "-C", repoDir, "grep", "-h", "", commit, "--", "README.md",
 		"docs/start", "docs/concepts", "docs/guides", "docs/operations", "docs/reference").Output()
 	if err != nil {
-		t.Fatalf("read the manual of %s from the repository's history: %v", commit, err)
+		t.Skipf("the repository's history lacks the manual of %s: %v", commit, err)
 	}
 	commands := findManualCommands(string(manual))
 	for _, s := range commands {
