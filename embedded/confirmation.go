@@ -33,9 +33,6 @@ func (inc *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger
 	if c == nil {
 		return markAstray(ctx, l)
 	}
-	if needsFormat2 := c.HistoryMissing || len(c.Allowed) > 0; needsFormat2 && l.State().Format() < 2 {
-		return inc.Open(ctx, l, aggregate.OpenLedger{Upgrade: true}) // upgrades the log, and calls recordConfirmation again
-	}
 	// logPart logs one part of the confirmation, and leaves the rest in the data directory.
 	logPart := func(part, rest *home.Confirmation) error {
 		command := aggregate.ConfirmPlace{HistoryMissing: part.HistoryMissing, Since: part.Since,

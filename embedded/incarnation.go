@@ -39,9 +39,10 @@ type incarnation struct {
 	keepsFormat bool // only an operator upgrades the log format
 }
 
-// Open implements [leadership.Opener]. It leaves the limits unchanged.
+// Open implements [leadership.Opener]. It leaves the limits unchanged, and switches a log that this
+// version does not write.
 func (inc *incarnation) Open(ctx context.Context, l *ledger.Ledger, c aggregate.OpenLedger) error {
-	c.Limits, c.Upgrade = l.State().Head().Limits, c.Upgrade && !inc.keepsFormat
+	c.Limits, c.Upgrade = l.State().Head().Limits, c.Upgrade || !l.State().IsWritable()
 	return inc.open(ctx, l, c)
 }
 

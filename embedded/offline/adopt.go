@@ -82,6 +82,9 @@ func adopt(ctx context.Context, o RecoverOptions, backup backupSource) (r Recove
 			return r, ErrLeaderRunning
 		}
 		if err == nil {
+			err = f.checkNoOlderNodes(ctx)
+		}
+		if err == nil {
 			err = f.checkCopyFits(ctx, js)
 		}
 		if err == nil {
@@ -156,8 +159,13 @@ func (rec *recovery) restoreOnServer(ctx context.Context, js jetstream.JetStream
 	head, store := rec.audit.State().Head(), status.Fingerprint(rec.node.dir.Home.LedgerID())
 	isBegun := notes.Restore != nil && notes.Restore.Store == store
 	if head.Fingerprint == store && !isBegun && (isLive || !rec.isDisputed()) && (!rec.acceptLoss || rec.hasRecordedLoss(isLive)) {
-		rec.historyMissing = false // the log needs nothing, and only this node's files change
-		err = rec.createAuxStreams(ctx, js, replicas, true)
+		rec.historyMissing = false  // the log needs nothing, and only this node's files change
+		if len(rec.otherKeys) > 0 { // recording them would switch an old log
+			err = rec.checkNoOlderNodes(ctx)
+		}
+		if err == nil {
+			err = rec.createAuxStreams(ctx, js, replicas, true)
+		}
 		if err == nil {
 			err = rec.restorePayloads(ctx, js, isLive)
 		}
@@ -171,6 +179,9 @@ func (rec *recovery) restoreOnServer(ctx context.Context, js jetstream.JetStream
 	}
 	if isLive {
 		return end, nil, ErrLeaderRunning
+	}
+	if err := rec.checkNoOlderNodes(ctx); err != nil {
+		return end, nil, fmt.Errorf("recover: %w", err)
 	}
 	if !isBegun || notes.Restore.Anchored() < max(head.Archived.Last, rec.archivedAhead()) {
 		if err := rec.checkAnchorIsCurrent(); err != nil {
@@ -217,6 +228,15 @@ func (rec *recovery) restoreOnServer(ctx context.Context, js jetstream.JetStream
 		return end, nil, err
 	}
 	return end, nil, marks.EditNotes(ctx, js, func(n *marks.Notes) { n.Disputed, n.Restore = nil, nil })
+}
+
+// checkNoOlderNodes fails if recording the recovery would switch the log's format while an older node runs.
+func (rec *recovery) checkNoOlderNodes(ctx context.Context) error {
+	older, err := trust.FindOlderNodes(ctx, rec.node.connections.Ledger, rec.node.dir.Home.LedgerID(), rec.audit.State().Format())
+	if err != nil {
+		return err
+	}
+	return older.Err()
 }
 
 // noteRestore records on the log's stream that a restore has begun, which makes every node wait,

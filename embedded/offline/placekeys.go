@@ -21,11 +21,6 @@ func (o PlaceOptions) changesKeys() bool { return o.AlreadySent != "" || len(o.N
 func planSentKeys(o PlaceOptions, end *aggregate.State, pending []home.SentKeys, at events.Instant) (
 	changes []home.SentKeys, summaries []sentkeys.Summary, alsoRemoved []string, err error,
 ) {
-	// A node that does not share its log upgrades it when it starts.
-	if o.changesKeys() && o.External && end.Format() < 5 {
-		return nil, nil, nil, errors.New("recording keys requires log format 5; confirm the location without --allow and --already-sent, " +
-			"run effectd ledger upgrade, and then repeat this command")
-	}
 	assume := func(lists []home.SentKeys) {
 		for _, list := range lists {
 			end = end.AssumeSentKeys(aggregate.RecordAlreadySent(list), at)

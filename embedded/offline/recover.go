@@ -467,27 +467,23 @@ func (rec *recovery) recordRecovery(ctx context.Context) (m anchor.Mark, err err
 	return anchor.Mark{LedgerID: id, Fingerprint: fingerprint, Seq: head.Seq, SHA256: head.SHA256, Time: head.Time}, nil
 }
 
-// listCommands returns the commands that record the recovery to a store.
-//
-// Format 1 cannot record a gap, without which other nodes would not wait, and the marks that were
-// given up would still conflict. The log is therefore upgraded now instead of at the confirmation,
-// and so is a log whose format cannot record the keys of a fork.
+// listCommands returns the commands that record the recovery to a store. If there is anything to
+// record, they also switch a log that this version does not write.
 func (rec *recovery) listCommands(store events.Digest, writer events.Incarnation) (all []aggregate.Command) {
 	state, d := rec.audit.State(), rec.node.dir
 	head, recovered := state.Head(), aggregate.RecoverLedger{From: rec.from, Fingerprint: store, HistoryMissing: rec.historyMissing, Since: rec.gapStart}
-	keys := rec.listAlreadySent()
-	cannotRecordGap, cannotRecordKeys := rec.historyMissing && state.Format() < 2, len(keys) > 0 && state.Format() < 5
-	isNewStore := head.Fingerprint != store
+	keys, isNewStore := rec.listAlreadySent(), head.Fingerprint != store
 	if isNewStore {
 		all = append(all, recovered)
 	}
-	if cannotRecordGap || cannotRecordKeys {
+	if !state.IsWritable() && (isNewStore || rec.historyMissing || len(keys) > 0) {
 		all = append(all, aggregate.OpenLedger{LedgerID: head.LedgerID, Writer: writer, Node: d.Name(), Program: site.Program, Limits: head.Limits,
 			Fingerprint: store, Store: head.Store, Upgrade: true})
 	}
 	// In a store that is in use, the keys precede the gap, so that an interruption leaves the fork open.
 	all = append(all, keys...)
-	if hasGap := isNewStore && !cannotRecordGap; rec.historyMissing && !hasGap {
+	hasGap := isNewStore && state.Format() > 1 // format 1 cannot record a gap
+	if rec.historyMissing && !hasGap {
 		all = append(all, recovered)
 	}
 	return all

@@ -78,7 +78,7 @@ func (rec *recovery) readOtherSide(ctx context.Context) error {
 	}
 	switch {
 	case rec.from != forkSource:
-		if err != nil || rec.audit.State().Format() < 5 {
+		if err != nil {
 			rec.otherSends, rec.otherKeys = 0, nil
 		}
 		return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/fork"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // ErrRestartNeeded is wrapped by the fault of a running node that is no evidence against its log.
@@ -65,6 +66,7 @@ type Facts struct {
 	Anchor    marks.Mark // empty if AnchorErr is set
 	AnchorErr error
 	Place     Place
+	Older     OlderNodes
 	// HasPassedMarks is set if the node has not had to wait for a mark at its start. A mark that
 	// becomes unreadable later does not stop it.
 	HasPassedMarks bool
@@ -108,6 +110,9 @@ func (e *Evidence) AsError(v Verdict) error {
 	}
 	if conflicts := e.AllConflicts(); len(conflicts) > 0 {
 		return refusal{v.Reason, NewConflictError("log", conflicts)}
+	}
+	if v.Cause == wire.CauseOlder {
+		return refusal{v.Reason, e.Older.Err()}
 	}
 	return refusal{v.Reason, cmp.Or(e.Fault, eventlog.ErrUntrusted)}
 }

@@ -47,6 +47,9 @@ func (v Verdict) Choices() []string {
 		return []string{v.Remedy}
 	case v.Cause == wire.CauseRestartNeeded:
 		return []string{adviceNewProcess}
+	case v.Cause == wire.CauseOlder:
+		return []string{"stop all nodes of older versions; this node then switches the log's format by itself",
+			"or, to avoid downtime, first run 0.8.0 to 0.10.0 on the other nodes, and with that version: effectd ledger upgrade"}
 	}
 	return nil
 }
@@ -83,6 +86,8 @@ func Judge(e *Evidence) Verdict {
 		return e.unconfirmed(wire.CauseGap, e.Place.Gap)
 	case e.Place.Mismatch != "":
 		return e.unconfirmed(wire.CauseCopy, e.Place.Mismatch)
+	case len(e.Older.Names) > 0:
+		return advise(wire.CauseOlder, e.Older.Err(), "this node then continues by itself", "")
 	}
 	return Verdict{}
 }

@@ -17,6 +17,7 @@ const (
 	CauseRestartNeeded  Cause = "restart_needed"  // the running node has lost something that it opened
 	CauseTwin           Cause = "twin"            // another process has this node's identity
 	CauseNewer          Cause = "newer"           // a newer version of effectd has written the log
+	CauseOlder          Cause = "older"           // an older version of effectd runs on a log that must switch its format
 )
 
 // A Finding is one current problem of the ledger or of a node.

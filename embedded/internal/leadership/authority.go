@@ -105,7 +105,11 @@ func (a *Authority) Do(ctx context.Context, who events.Actor, c aggregate.Comman
 	if who != events.SystemActor {
 		return ledger.Outcome{}, StandbyError()
 	}
-	return a.remote.Load().Do(ctx, who, c)
+	remote := a.remote.Load()
+	if remote.Distrusted() == "" && !remote.State().IsWritable() { // the leader may be older (invariant L12)
+		return ledger.Outcome{}, wire.NewError(wire.LedgerUnavailable, "the log has not switched to a format that this version writes; retry the same request")
+	}
+	return remote.Do(ctx, who, c)
 }
 
 // DoSystem submits a command as [events.SystemActor], and returns any refusal as an error.

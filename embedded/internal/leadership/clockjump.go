@@ -15,7 +15,7 @@ import (
 )
 
 // This file decides who leads after a clock has jumped (invariants L10 and L11). The standby asks for
-// the handover, so an earlier version, which does not watch its clock, never gets one.
+// the handover.
 
 // The headers of a leader's probe reply.
 const (

@@ -151,9 +151,9 @@ func (m *Member) updateRoster() {
 
 func (m *Member) sendHeartbeat(beat wire.NodeBeat) error {
 	beat.Node = m.cfg.Self.Node
-	msg := &nats.Msg{Subject: m.subject(wire.NodeBeatVerb), Data: events.CanonicalOf(beat)}
+	msg := &nats.Msg{Subject: m.subject(wire.NodeBeatVerb), Header: nats.Header{programHeader: {m.cfg.Self.Program}}, Data: events.CanonicalOf(beat)}
 	if reason := m.ownUnfitReason(); reason != "" {
-		msg.Header = nats.Header{unfitHeader: {string(reason)}}
+		msg.Header.Set(unfitHeader, string(reason))
 	}
 	return m.cfg.Peers.PublishMsg(msg)
 }
@@ -200,6 +200,9 @@ func (r router) needsLeader(verb wire.Verb) bool {
 }
 
 func (r router) Hear(reply string, verb wire.Verb, act func(*wire.Error)) {
+	if r.member.isSilent {
+		return
+	}
 	r.member.roster.Receive(roster.Request{ID: roster.IDOf(reply), Command: r.needsLeader(verb),
 		Act: func(d roster.Duty) {
 			if d != roster.Refuse || !r.member.vacant.Load() {

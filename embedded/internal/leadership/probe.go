@@ -17,9 +17,7 @@ import (
 // reply.
 const maxMissedProbes = 3
 
-// A header in the probe reply indicates whether the leader has started serving requests. A header
-// is used because earlier versions of effectd reject unknown fields in the body. Leaders that run
-// those versions do not send the header.
+// A header in the probe reply indicates whether the leader has started serving requests.
 const (
 	phaseHeader   = "Effectd-Phase"
 	phaseStarting = "starting"
@@ -28,10 +26,7 @@ const (
 	// blockedHeader is present if the leader cannot append (invariant L7).
 	blockedHeader = "Effectd-Blocked"
 
-	// probeBody is the body of a probe, and signals that the sender understands the phase header.
-	// Earlier versions of effectd send an empty body instead. The leader has to be able to
-	// recognize them, because they assign commands to any leader that replies, even if it is not
-	// receiving requests yet.
+	// probeBody is not empty, because a starting leader of an earlier release ignores an empty probe.
 	probeBody = "{}"
 )
 
@@ -98,12 +93,8 @@ func (m *Member) probeLeader(ctx context.Context, attempts int) (probeReply, boo
 	}
 	m.recordLeaderContact()
 	reply.qualifies = m.compareClocks(before, reply.clock)
-	switch reply.phase {
-	case phaseStarting: // The leader is not receiving requests yet, so do not assign any to it.
-	case phaseServing:
+	if reply.phase == phaseServing { // A starting leader is not receiving requests yet, so do not assign any to it.
 		m.roster.RecordHeartbeat(wire.NodeBeat{Incarnation: reply.leader.Incarnation})
-	default:
-		m.roster.Alive(reply.leader.Incarnation)
 	}
 	return reply, true
 }
@@ -121,8 +112,8 @@ func (m *Member) startAnsweringProbes() error {
 		if m.joined.Load() {
 			phase = phaseServing
 		}
-		if hasInbox(request) && m.isTrusted() && (phase == phaseServing || len(request.Data) > 0) {
-			header := nats.Header{phaseHeader: {phase}}
+		if hasInbox(request) && m.isTrusted() {
+			header := nats.Header{phaseHeader: {phase}, programHeader: {m.cfg.Self.Program}}
 			if m.ledger.IsLeader() && m.appends.isBlocked() {
 				header.Set(blockedHeader, "true")
 			}

@@ -122,15 +122,10 @@ func (m *Member) enterStandby(ctx context.Context) {
 }
 
 // recordStandby asks the leader to record this incarnation in the log, and reports whether it has
-// been recorded. Version 1 of the log format cannot record standbys. With that format, the node
-// enables its dispatcher anyway and is recorded once the log has been upgraded.
+// been recorded.
 func (m *Member) recordStandby(ctx context.Context) bool {
 	if m.recorded.Load() {
 		return true
-	}
-	if m.ledger.State().Format() < 2 {
-		m.cfg.Dispatcher.Enable()
-		return false
 	}
 	self := m.cfg.Self
 	err := m.ledger.DoSystem(ctx, aggregate.EnterStandby{Node: self.Node, Incarnation: self.Incarnation, Program: self.Program})

@@ -102,7 +102,7 @@ func (m *Member) openLedger(ctx context.Context, log *fencedLog, replaces *aggre
 func (m *Member) openWithFirstWriter(ctx context.Context, replaces *aggregate.Life) (opened bool, err error) {
 	// Upgrade the log format automatically only if no other node can share the log. Otherwise an
 	// operator decides when to upgrade, because nodes that are still running an earlier version
-	// cannot read the new format.
+	// cannot read the new format. The Opener also switches a log that this version does not write.
 	err = m.openLedger(ctx, m.firstLog, replaces, aggregate.OpenLedger{Upgrade: !m.isShared()})
 	switch {
 	case errors.Is(err, eventlog.ErrUntrusted):

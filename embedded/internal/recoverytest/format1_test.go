@@ -1,16 +1,20 @@
 package recoverytest
 
 import (
-	"os"
+	"context"
+	"errors"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -31,50 +35,74 @@ func newFormat1Fixture(t *testing.T) (*testnode.ExternalServer, *testnode.Fixtur
 	return x, r
 }
 
-// Until an operator upgrades the ledger, a node running version 0.1.0 can still become the leader.
-// This works because newer nodes write only entries that version 0.1.0 can read when they start,
-// take over or change the limits.
-func TestMultiNodeLedgerStaysInFormat1(t *testing.T) {
+// The first node to lead switches a shared log, and can then change its limits.
+func TestSharedFormat1LogSwitchesAtTakeover(t *testing.T) {
+	t.Parallel()
+	x, r := newFormat1Fixture(t)
+	log := x.AttachLog(r.OpenHome().LedgerID())
+	before := len(testnode.ReadAll(t, log))
+	r.WriteFile("effectd.yaml", "replicas: 1\nlimits: {effect_records: 700}\n")
+	r.Start()
+	if got := r.Status().Limits.EffectRecords; got != 700 {
+		t.Errorf("the limit of records = %d, want 700", got)
+	}
+	for _, entry := range testnode.ReadAll(t, log)[before:] {
+		if entry.V != events.NewestLogFormat {
+			t.Errorf("entry %d has format %d, want %d", entry.Seq, entry.V, events.NewestLogFormat)
+		}
+	}
+}
+
+// sendOlderHeartbeats imitates a standby of an earlier release until `stop` is called.
+func sendOlderHeartbeats(t *testing.T, x *testnode.ExternalServer, id events.LedgerID) (stop func()) {
+	conn := x.Connect().Conn()
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for wait.For(ctx, 50*time.Millisecond) {
+			beat := wire.NodeBeat{Node: "old", Incarnation: "01JNB800000000000000000000"}
+			_ = conn.Publish(wire.NodeSubject(id, wire.NodeBeatVerb), events.CanonicalOf(beat)) // the next one follows
+		}
+	}()
+	return func() { cancel(); <-done }
+}
+
+// An older node keeps the log from switching even if it is not the leader. Two new nodes do not wait for
+// each other.
+func TestOlderStandbyKeepsTheLogFromSwitching(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	x, first := newFormat1Fixture(t)
-	first.Start()
-	first.WriteFile("effectd.yaml", "replicas: 1\nlimits: {effect_records: 700}\n")
-	first.Stop()
-	first.Start() // as the leader, the node can set the limits
+	id := first.OpenHome().LedgerID()
+	log := x.AttachLog(id)
+	before := len(testnode.ReadAll(t, log))
+	stopOlder := sendOlderHeartbeats(t, x, id)
+
+	if _, err := offline.AdoptWithLoss(t.Context(), first.Opts); !errors.Is(err, leadership.ErrOlderNodes) {
+		t.Errorf("recovery: error = %v, want %v", err, leadership.ErrOlderNodes)
+	}
 	second := x.Join(first)
-	if err := os.CopyFS(filepath.Join(second.Dir, "keys"), os.DirFS(filepath.Join(first.Dir, "keys"))); err != nil {
-		t.Fatal(err)
-	}
-	wantFormat1 := func(when string, r *testnode.Fixture) {
-		t.Helper()
-		if s := r.Status(); s.Format != 1 || s.Limits.EffectRecords != 700 {
-			t.Fatalf("%s: the log is in format %d, with %d records", when, s.Format, s.Limits.EffectRecords)
+	first.Start()
+	for _, r := range []*testnode.Fixture{first, second} {
+		if got := r.Node.Ready(); got.Cause != wire.CauseOlder || !strings.Contains(got.Reason, "(old)") {
+			t.Errorf("cause = %q (%s), want %q and only the node old", got.Cause, got.Reason, wire.CauseOlder)
 		}
 	}
-	wantFormat1("the first leads", first)
-	x.FailOver(t, first, second)
-	wantFormat1("the second leads", second)
-	first.WriteFile("effectd.yaml", "replicas: 1\nlimits: {effect_records: 900}\n")
-	first.Start() // as a standby, the node does not apply its new limits yet
-	wantFormat1("the first is back", first)
-	x.FailOver(t, second, first)
-	wantFormat1("the first leads again", first)
-	for _, entry := range testnode.ReadAll(t, x.AttachLog(first.OpenHome().LedgerID())) {
-		if entry.V != 1 {
-			t.Fatalf("entry %d is of format %d", entry.Seq, entry.V)
+	if got := len(testnode.ReadAll(t, log)); got != before {
+		t.Errorf("the log has %d entries, want %d as before", got, before)
+	}
+
+	stopOlder()
+	for _, r := range []*testnode.Fixture{first, second} {
+		testnode.Receive(t, "the node's request to restart", r.Node.Done())
+		if err := r.Node.Stop(t.Context()); !errors.Is(r.Node.Err(), embedded.ErrConfirmed) {
+			t.Fatalf("the node stopped with %v (%v), want %v", r.Node.Err(), err, embedded.ErrConfirmed)
 		}
+		r.Node = nil
 	}
-	operator := testnode.Dial(t, x.Server.ClientURL(), first.Dir, "operator")
-	producer := testnode.Dial(t, x.Server.ClientURL(), first.Dir, "producer")
-	if _, err := producer.Submit(t.Context(), testnode.NewReplacement(wire.Effect{EffectID: "any"}, 1)); testnode.RefusalCode(err) != wire.Unsupported {
-		t.Errorf("a replacement before the upgrade: %v, want unsupported", err)
-	}
-	if r, err := client.Call[wire.EmptyRequest, wire.UpgradeReply](t.Context(), operator, wire.LedgerUpgrade, wire.EmptyRequest{}); err != nil || r.Format != events.NewestLogFormat {
-		t.Fatalf("%+v %v", r, err)
-	}
-	first.Reload()
-	if got := first.Status().Limits.EffectRecords; got != 900 {
-		t.Errorf("after the upgrade the limit is %d", got)
+	first.Start()
+	if s := first.Status(); s.Format != events.NewestLogFormat || !s.Trusted {
+		t.Errorf("format %d, trusted %t, want format %d, trusted", s.Format, s.Trusted, events.NewestLogFormat)
 	}
 }

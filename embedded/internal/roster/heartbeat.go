@@ -29,7 +29,7 @@ func (r *Roster) Tick() {
 	var mine []assignment
 	for id, q := range r.kept {
 		alive, waited := r.isAlive(q.assignee), now.Sub(q.assignedAt)
-		if waited > r.timers.keep || alive && r.nodes[q.assignee].noHeartbeats && waited > r.timers.missed {
+		if waited > r.timers.keep {
 			delete(r.kept, id)
 			continue
 		}
@@ -90,9 +90,8 @@ func (r *Roster) detectStall() {
 	if gap < r.timers.stall+r.slack {
 		return
 	}
-	for i, n := range r.nodes {
-		n.lastSeen = n.lastSeen.Add(gap)
-		r.nodes[i] = n
+	for i, heard := range r.nodes {
+		r.nodes[i] = heard.Add(gap)
 	}
 	for _, q := range r.kept {
 		q.assignedAt = q.assignedAt.Add(gap)
@@ -118,7 +117,7 @@ func (r *Roster) RecordHeartbeat(b wire.NodeBeat) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if b.Incarnation != r.gone { // A delayed heartbeat must not revive a node that has left.
-		r.nodes[b.Incarnation] = node{lastSeen: r.now()}
+		r.nodes[b.Incarnation] = r.now()
 	}
 	r.markTaken(b.Incarnation, b.Taken)
 	for _, id := range b.Answered {
@@ -167,17 +166,6 @@ func (r *Roster) forget(id ID) {
 func (r *Roster) expectTaken(id ID) {
 	if !r.received.has(id) {
 		r.takenByOthers[id] = r.now()
-	}
-}
-
-// Alive records that node i is running, even if it does not send heartbeats. For example, nodes
-// that run version 0.1.0 never send them.
-func (r *Roster) Alive(i events.Incarnation) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	n, known := r.nodes[i]
-	if i != r.self && i != r.gone {
-		r.nodes[i] = node{lastSeen: r.now(), noHeartbeats: n.noHeartbeats || !known}
 	}
 }
 
@@ -240,8 +228,8 @@ func (r *Roster) Successors() []events.Incarnation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var out []events.Incarnation
-	for i, n := range r.nodes {
-		if !n.noHeartbeats && r.isAlive(i) {
+	for i := range r.nodes {
+		if r.isAlive(i) {
 			out = append(out, i)
 		}
 	}

@@ -69,10 +69,10 @@ type Roster struct {
 	left          bool // this node has left permanently
 	vacant        bool // the NATS server has confirmed that there is no leader
 	leader        events.Incarnation
-	gone          events.Incarnation // the last node that announced that it is leaving
-	successor     events.Incarnation // the next leader, if this node is handing over leadership
-	heir          events.Incarnation // the next leader, if another node is handing over leadership
-	nodes         map[events.Incarnation]node
+	gone          events.Incarnation               // the last node that announced that it is leaving
+	successor     events.Incarnation               // the next leader, if this node is handing over leadership
+	heir          events.Incarnation               // the next leader, if another node is handing over leadership
+	nodes         map[events.Incarnation]time.Time // when each other node was last heard
 	kept          map[ID]*bufferedRequest
 	takenByOthers map[ID]time.Time // when other nodes reported taking requests that have yet to arrive
 	received      recentIDs        // requests that have arrived
@@ -82,12 +82,6 @@ type Roster struct {
 	slack         time.Duration    // see [Roster.ExpectLateTick]
 	// requests that arrived during a stall may not have been read yet
 	draining bool
-}
-
-// node holds the roster's information about another node.
-type node struct {
-	lastSeen     time.Time
-	noHeartbeats bool // the node does not send heartbeats (for example, it runs version 0.1.0)
 }
 
 // A bufferedRequest is a request that is assigned to another node, and is kept in case that node
@@ -104,7 +98,7 @@ type bufferedRequest struct {
 // been silent for the given time. The `woken` callback is called after this process has stalled,
 // and must call [Roster.Awake] once the requests that arrived during the stall have been read.
 func New(self events.Incarnation, silence time.Duration, now func() time.Time, woken func()) *Roster {
-	return &Roster{self: self, timers: newTimeouts(silence), now: now, onStallEnd: woken, absent: true, nodes: map[events.Incarnation]node{}, kept: map[ID]*bufferedRequest{},
+	return &Roster{self: self, timers: newTimeouts(silence), now: now, onStallEnd: woken, absent: true, nodes: map[events.Incarnation]time.Time{}, kept: map[ID]*bufferedRequest{},
 		takenByOthers: map[ID]time.Time{}, own: map[ID]struct{}{}, nextBeat: wire.NodeBeat{Incarnation: self}}
 }
 
@@ -182,8 +176,8 @@ func (r *Roster) Answered(id ID) {
 
 // isAlive reports whether another node has sent a message recently.
 func (r *Roster) isAlive(i events.Incarnation) bool {
-	n, known := r.nodes[i]
-	return known && r.now().Sub(n.lastSeen) < r.timers.silence
+	heard, known := r.nodes[i]
+	return known && r.now().Sub(heard) < r.timers.silence
 }
 
 // hasPeers reports whether any other node is present.
@@ -206,8 +200,8 @@ func (r *Roster) pickNode(id ID, exclude events.Incarnation) events.Incarnation 
 			best, maxWeight = i, weight
 		}
 	}
-	for i, n := range r.nodes {
-		if i != exclude && !n.noHeartbeats && r.isAlive(i) {
+	for i := range r.nodes {
+		if i != exclude && r.isAlive(i) {
 			consider(i)
 		}
 	}

@@ -186,7 +186,6 @@ func TestLeavingNodeTakesNoRequests(t *testing.T) {
 func TestLateHeartbeatDoesNotReviveNode(t *testing.T) {
 	r := newCluster(t, "a", "b").nodes["a"]
 	r.RecordHeartbeat(wire.NodeBeat{Incarnation: "b", Leaving: true})
-	r.Alive("b")
 	r.RecordHeartbeat(wire.NodeBeat{Incarnation: "b"})
 	if got := r.Successors(); len(got) != 0 || r.hasPeers() {
 		t.Errorf("the node is present again; successors: %v", got)

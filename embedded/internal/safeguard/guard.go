@@ -116,6 +116,9 @@ func (g *Guard) JudgeAtStart(ctx context.Context) (distrust, err error) {
 	if facts.Place, err = trust.ReadPlace(d, head); err != nil {
 		return nil, err
 	}
+	if facts.Older, err = g.findOlderNodes(ctx, facts); err != nil {
+		return nil, err
+	}
 	e, err := g.gather(ctx, facts, true)
 	if err != nil {
 		return nil, fmt.Errorf("compare the log with its marks: %w", err)
@@ -181,6 +184,11 @@ func (g *Guard) Check(ctx context.Context) error {
 // conflict, or the error that prevented the comparison.
 func (g *Guard) check(ctx context.Context, everything bool) (*trust.Evidence, error) {
 	v, facts := g.verdicts.current()
+	older, err := g.findOlderNodes(ctx, facts)
+	if err != nil {
+		return nil, err
+	}
+	facts.Older = older
 	e, err := g.gather(ctx, facts, everything || !v.MayWrite())
 	if err != nil {
 		return nil, err
@@ -190,6 +198,26 @@ func (g *Guard) check(ctx context.Context, everything bool) (*trust.Evidence, er
 		return e, e.AsError(v)
 	}
 	return e, e.CompareErr
+}
+
+// findOlderNodes reads the format from the log's last entry, because the projection of a waiting
+// node does not follow the log.
+func (g *Guard) findOlderNodes(ctx context.Context, facts trust.Facts) (trust.OlderNodes, error) {
+	if !facts.IsShared || facts.Fault != nil || g.store.Projection.State().IsWritable() {
+		return trust.OlderNodes{}, nil
+	}
+	last, err := g.store.Log.Last(ctx)
+	var end events.Stored
+	if err == nil {
+		end, err = eventlog.Seen(ctx, g.store.Log, last)
+	}
+	if errors.Is(err, eventlog.ErrUntrusted) { // the comparison or the next start judges that
+		return trust.OlderNodes{}, nil
+	}
+	if err != nil {
+		return trust.OlderNodes{}, fmt.Errorf("read the log's format: %w", err)
+	}
+	return trust.FindOlderNodes(ctx, g.connections.Ledger, g.dir.Home.LedgerID(), end.V)
 }
 
 // gather gathers the evidence, and records its conflicts and the marks that are now required. It
@@ -350,7 +378,7 @@ func (g *Guard) afterBackup(ctx context.Context) error {
 	}
 	g.verdicts.noteBackup(end)
 	g.problems.Clear(string(marks.Backup) + "_mark")
-	if g.peers != nil && g.store.Projection.State().Format() >= 4 {
+	if g.peers != nil {
 		_ = marks.EditNotes(ctx, g.js, func(n *marks.Notes) { // the next backup tries again
 			if n.Backup == "" || g.ledger.IsLeader() {
 				n.Backup = end.Location

@@ -133,7 +133,7 @@ func isNewGap(gap, known *aggregate.Gap) bool {
 
 // compareInterval returns the longest time between two comparisons.
 func (g *Guard) compareInterval(usual time.Duration) time.Duration {
-	if isWaitingForMarks(g.Verdict()) {
+	if v := g.Verdict(); isWaitingForMarks(v) || v.Cause == wire.CauseOlder {
 		return time.Second
 	}
 	return usual

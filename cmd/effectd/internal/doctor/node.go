@@ -304,6 +304,8 @@ func diagnoseVerdict(v trust.Verdict) Diagnosis {
 	d := newFaultDiagnosis("ledger", "NOT TRUSTED: "+v.Reason, cmp.Or(strings.Join(v.Choices(), "\n"), "the node will not write or send anything; see docs/operations/recovery.md"))
 	if v.Cause == wire.CauseNewer {
 		d.Says, d.Do = "read only: "+v.Reason, "no data has been lost, but the node will not write or send anything; "+clierr.StartNewer
+	} else if v.Cause == wire.CauseOlder {
+		d.Says = fmt.Sprintf("waiting: cause %s: %s", v.Cause, v.Reason)
 	} else if v.Cause != "" {
 		d.Says = fmt.Sprintf("NOT TRUSTED: cause %s: %s", v.Cause, v.Reason)
 	}

@@ -182,6 +182,9 @@ func (c *ledgerConfirmClockCmd) Run(e *cli.Env) error {
 // upgradeHint returns a hint that suggests upgrading the log's format. It returns "" if the log
 // already uses the newest format.
 func upgradeHint(format int) string {
+	if format < events.OldestWrittenLogFormat {
+		return "; it switches when only nodes of this version run"
+	}
 	if format < events.NewestLogFormat {
 		return "; once every node runs this version of effectd, you can upgrade the format: effectd ledger upgrade"
 	}

@@ -270,7 +270,7 @@ func formatReadyLine(r embedded.Ready) string {
 	case r.Trusted:
 	case r.Newer:
 		text += ". The ledger is read-only: " + cli.Sanitize(r.Reason) + "; " + clierr.StartNewer
-	case r.Cause == wire.CauseCopy, r.Cause == wire.CauseGap:
+	case r.Cause == wire.CauseCopy, r.Cause == wire.CauseGap, r.Cause == wire.CauseOlder:
 		text += ". The ledger is read-only: " + cli.Sanitize(r.Reason)
 	default:
 		text += ". The ledger is read-only because its log is not trusted: " + cli.Sanitize(r.Reason)
