@@ -73,26 +73,13 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	// The claim includes a fingerprint of the secrets. If it differs from the fingerprint in the
 	// permit, the ledger terminates the effect.
 	if !isBound || ready.credential == "" {
-		ready.credential = d.credentialFingerprint(s, o.Contract, ready.secrets)
+		ready.credential = o.Contract.Fingerprint(d.cfg.CredentialKey, ready.secrets.Value)
 	}
 	send := newSend(e, ready.payload, o.Contract, ready.secrets.Value)
 	send.Claim, ready.nonce = nonce, nonce
 	send.isFromStandby, ready.isHelping = isHelping, isHelping
 	ready.Shot, err = adapter.Render(send)
 	return ready, err
-}
-
-// formatWithKeyedFingerprints is the first log format whose fingerprints of secrets are HMACs.
-const formatWithKeyedFingerprints = 2
-
-// credentialFingerprint returns the fingerprint of the secrets, which is recorded in the claim. If
-// the log uses format 1, the fingerprint is an unkeyed digest, because readers of that format do
-// not support any other kind.
-func (d *Dispatcher) credentialFingerprint(s *aggregate.State, c *operation.Contract, held operation.Held) events.Digest {
-	if s.Format() < formatWithKeyedFingerprints {
-		return c.Credential(held.Value)
-	}
-	return c.Fingerprint(d.cfg.CredentialKey, held.Value)
 }
 
 // handleRenderError decides whether an effect that could not be rendered waits or ends.

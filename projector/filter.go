@@ -40,7 +40,7 @@ func (q *Queries) newFilterInZone(c aggregate.Caller, r wire.ListRequest, zone *
 	f := filter{caller: c, state: wire.State(r.State), operation: r.Operation, task: r.TaskID, unindexed: r.EffectFilter,
 		search: aggregate.SearchFor(r.Search), request: r}
 	if f.selectsConcerns() && q.projection.State().Format() < 6 {
-		return f, wire.FieldError(wire.Unsupported, "attention", "requires log format 6; run effectd ledger upgrade")
+		return f, wire.FieldError(wire.Unsupported, "attention", "requires log format 6; the log switches when a node of this version becomes the leader")
 	}
 	for _, bound := range []struct {
 		field, text string

@@ -33,18 +33,17 @@ const (
 type backlogPage struct {
 	IsRetry, IsResult bool
 	// IsReplace and Task are `replace` and `task_id` of a retry.
-	IsReplace  bool
-	Task       events.TaskID
-	TaskError  *wire.Error
-	CanReplace bool         // the log's format has that choice
-	Selection  []queryParam // the parameters that select the steps
-	Steps      effectGroup
-	Notes      notedSteps // the risks of Steps, or what is unusual about their results
-	Skipped    notedSteps
-	Pending    int                 // the new attempts that need approval
-	IDs        string              // oldest first
-	Reviewed   events.Position     // the end of the log before the effects were read
-	Denials    *wire.AttentionItem // set instead of Steps
+	IsReplace bool
+	Task      events.TaskID
+	TaskError *wire.Error
+	Selection []queryParam // the parameters that select the steps
+	Steps     effectGroup
+	Notes     notedSteps // the risks of Steps, or what is unusual about their results
+	Skipped   notedSteps
+	Pending   int                 // the new attempts that need approval
+	IDs       string              // oldest first
+	Reviewed  events.Position     // the end of the log before the effects were read
+	Denials   *wire.AttentionItem // set instead of Steps
 }
 
 // notedSteps groups steps by a clause that applies to them.
@@ -96,8 +95,7 @@ func (p *backlogPage) ChoiceURL(replace bool) string {
 }
 
 func (v *userRequest) newBacklogPage() *backlogPage {
-	p := &backlogPage{IsRetry: v.r.URL.Path == "/retry", IsResult: v.r.Method == http.MethodPost, Reviewed: v.state().Head().Last,
-		CanReplace: v.state().Format() >= 7}
+	p := &backlogPage{IsRetry: v.r.URL.Path == "/retry", IsResult: v.r.Method == http.MethodPost, Reviewed: v.state().Head().Last}
 	if p.IsRetry && v.formText("replace") != "" {
 		p.IsReplace, p.Task = true, events.TaskID(v.r.FormValue("task"))
 	}
@@ -312,10 +310,7 @@ func (v *userRequest) retryOrDismiss(p *backlogPage, id events.EffectID) (*wire.
 	if !p.IsRetry {
 		return call[*wire.Effect](v, wire.EffectDismiss, wire.DismissRequest{EffectID: id, Reason: v.formText("reason"), UnchangedSince: v.formText(reviewedField)})
 	}
-	r := wire.RetryRequest{EffectID: id, Replace: p.IsReplace, TaskID: p.Task}
-	if p.CanReplace { // before log format 7, the leader may reject this member
-		r.UnchangedSince = v.formText(reviewedField)
-	}
+	r := wire.RetryRequest{EffectID: id, Replace: p.IsReplace, TaskID: p.Task, UnchangedSince: v.formText(reviewedField)}
 	x, refusal := call[*wire.Effect](v, wire.EffectRetry, r)
 	if refusal != nil {
 		return nil, refusal

@@ -287,5 +287,5 @@ func (a effectActions) ReleasesKey() bool {
 		return true
 	}
 	o := a.state().Operation(a.Effect.Operation, a.Effect.Version)
-	return a.state().Format() >= 7 && o != nil && !o.Contract.Guarded && !o.Contract.ReadOnly
+	return o != nil && !o.Contract.Guarded && !o.Contract.ReadOnly
 }

@@ -89,7 +89,7 @@ func (v *userRequest) attentionCaveat() string {
 	case v.past != nil:
 		return "The log does not record the node’s health, failing services, denied or queued requests, or why an effect waited, so a past state lacks them."
 	case v.state().Format() < 6:
-		return "Unfinished steps are reported only from log format 6. Until the upgrade, choose “Not done” on the Effects page."
+		return "Unfinished steps are reported only from log format 6. Until the log has switched, choose “Not done” on the Effects page."
 	case !v.isApprover() && v.isRestricted():
 		return "The policy does not let you observe every effect, and this page has only those that you may see."
 	}

@@ -57,15 +57,6 @@ func (v *userRequest) checkUnchanged(id events.EffectID) *wire.Error {
 	return v.state().CheckUnchanged(id, reviewed)
 }
 
-// unchangedSince returns the position with which the ledger refuses a stale confirmation. Before log
-// format 4, the leader may not accept that member, so this node checks the position itself.
-func (v *userRequest) unchangedSince(x *wire.Effect) (string, *wire.Error) {
-	if v.state().Format() < 4 {
-		return "", v.checkUnchanged(x.EffectID)
-	}
-	return v.r.PostForm.Get(reviewedField), nil
-}
-
 // listFields returns the fields of a form that a confirmation posts again.
 func listFields(form url.Values) (all []queryParam) {
 	for _, name := range slices.Sorted(maps.Keys(form)) {

@@ -33,19 +33,12 @@ func (v *userRequest) handleSettle() {
 		if assertion := parseWebAuthn(v.r); assertion.Signature != "" {
 			r.Statement, r.WebAuthn = form.Get("statement"), &assertion
 		}
-		var stale *wire.Error
-		r.UnchangedSince, stale = v.unchangedSince(x)
-		if stale != nil {
-			v.returnToEffect(x.EffectID, false, describeRefusal(v.units, stale))
-			return
-		}
+		r.UnchangedSince = form.Get(reviewedField)
 		v.submitReviewed(x.EffectID, wire.EffectSettle, r)
 	case !x.IsSettleable():
 		v.rejectForm(x.EffectID, "the effect is not waiting for an outcome")
 	case !slices.Contains(outcomes, r.Outcome):
 		v.rejectForm(x.EffectID, "choose an outcome")
-	case (cost != nil || r.ProviderRef != "") && v.state().Format() < 4:
-		v.rejectForm(x.EffectID, "a cost or a reference requires log format 4; leave them empty, or ask the owner to run effectd ledger upgrade")
 	case r.Outcome == events.OutcomeNoEffect && !words.IsFree(cost):
 		v.rejectForm(x.EffectID, "leave the cost empty if nothing happened")
 	case omitted != nil:
@@ -92,7 +85,7 @@ func (p settlePage) ChargesFullFailure() bool {
 }
 
 func (v *userRequest) reviewSettlement(x *wire.Effect, r wire.SettleRequest) settlePage {
-	p := settlePage{review: v.newReview(x, "settle", words.ForecastSettlement(walltime.Convert(v.clock(), x), r.Outcome, r.Cost).InFormat(v.state().Format())), Request: r}
+	p := settlePage{review: v.newReview(x, "settle", words.ForecastSettlement(walltime.Convert(v.clock(), x), r.Outcome, r.Cost)), Request: r}
 	if !p.Forecast.NeedsSignature {
 		return p
 	}

@@ -84,7 +84,7 @@ func (v *userRequest) summarizeStep(x *wire.Effect) stepSummary {
 
 // explainNoRetry returns the obstacle to a retry if the verdict has neither form of it, and otherwise "".
 func (v *userRequest) explainNoRetry(verdict *wire.StepVerdict) string {
-	o := verdict.Obstacle(wire.EffectRetry, v.state().Format() >= 7)
+	o := verdict.Obstacle(wire.EffectRetry, true)
 	if o == nil || firstRetry(verdict) != nil {
 		return ""
 	}

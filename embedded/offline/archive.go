@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/site"
@@ -24,7 +23,7 @@ import (
 // DescribeArchive returns the part of an archive's status that can be derived from its files. An
 // operator has given up the entries up to `forgotten`. Their loss is not the status's reason, but is
 // described separately, so that it hides no other problem.
-func DescribeArchive(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived, forgotten uint64) (s wire.Archive, loss string) {
+func DescribeArchive(c home.ArchiveConfig, stream eventlog.Status, newest events.Archived, forgotten uint64) (s wire.Archive, loss string) {
 	s = wire.Archive{Enabled: c.Dir != "" && stream.Purgeable, Dir: cmp.Or(c.Dir, newest.Dir), KeepMS: time.Duration(c.Keep).Milliseconds(),
 		Archived: newest.Last, FirstSeq: stream.FirstSeq, LastSeq: stream.LastSeq, StreamBytes: int64(stream.Bytes)}
 	var err error
@@ -37,7 +36,7 @@ func DescribeArchive(c home.ArchiveConfig, format int, stream eventlog.Status, n
 		}
 	}
 	if c.Dir != "" || stream.Purgeable {
-		err = cmp.Or(CheckArchivable(c, format, stream, newest), err)
+		err = cmp.Or(CheckArchivable(c, stream, newest), err)
 	}
 	if err != nil {
 		s.Reason, s.Damaged = err.Error(), IsArchiveDamage(err)
@@ -102,11 +101,7 @@ func ArchiveStatus(ctx context.Context, opts site.Options) (s wire.Archive, err 
 			return s, err
 		}
 	}
-	format := last.V
-	if !n.connections.IsShared() {
-		format = events.NewestLogFormat // the log is upgraded at the next startup
-	}
-	s, loss := DescribeArchive(n.dir.Config.Archive, format, stream, newest, ReadForgottenArchive(n.dir.Home, newest.Last))
+	s, loss := DescribeArchive(n.dir.Config.Archive, stream, newest, ReadForgottenArchive(n.dir.Home, newest.Last))
 	s.Reason = cmp.Or(s.Reason, loss)
 	s.Position = events.Position{Seq: last.Seq, Index: len(last.Events) - 1}
 	return s, nil
@@ -138,7 +133,7 @@ func checkSegments(ctx context.Context, log *eventlog.Stream, c home.Config) err
 // CheckArchivable returns an error if archiving is currently not possible. Among other things, it
 // checks that the newest manifest exists, in order to detect an archive directory that has been
 // unmounted or replaced.
-func CheckArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, newest events.Archived) error {
+func CheckArchivable(c home.ArchiveConfig, stream eventlog.Status, newest events.Archived) error {
 	switch {
 	case c.Dir == "":
 		return wire.NewError(wire.Unsupported, "no archive is configured on this node; set archive.dir in effectd.yaml, stop "+
@@ -146,8 +141,6 @@ func CheckArchivable(c home.ArchiveConfig, format int, stream eventlog.Status, n
 	case c.IsWithheld():
 		return wire.NewError(wire.Unsupported, "this copied or restored ledger does not write to archive.dir, which may be the original's; to archive, "+
 			"run effectd ledger confirm-place --take-backup, which leaves the original alone if it uses neither this backup nor this archive; otherwise, "+home.TakeBackupWarning)
-	case format < 3:
-		return aggregate.ArchiveUnsupported()
 	case !stream.Purgeable:
 		return wire.NewError(wire.Unsupported, "archiving has not been enabled for this ledger; stop all nodes and run effectd archive enable")
 	}

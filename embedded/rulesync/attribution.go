@@ -15,10 +15,9 @@ type statements struct {
 	oldest map[home.Edit]int // the index of the first statement about each edit
 }
 
-// readStatements returns nothing before log format 7, because the leader may reject an attribution.
 func (s *Syncer) readStatements() (statements, error) {
 	all, err := s.cfg.Home.ValidStatements(s.isStarting)
-	if err != nil || s.cfg.Ledger.State().Format() < 7 {
+	if err != nil {
 		return statements{}, err
 	}
 	oldest := map[home.Edit]int{}
@@ -35,14 +34,6 @@ func (s statements) about(e home.Edit) events.Attribution {
 		return s.all[i].Attribution
 	}
 	return events.Attribution{}
-}
-
-// sendable returns a, or nothing before log format 7.
-func (s *Syncer) sendable(a events.Attribution) events.Attribution {
-	if s.cfg.Ledger.State().Format() < 7 {
-		return events.Attribution{}
-	}
-	return a
 }
 
 // loadUsers replaces the logged users with file.table. Each user that a command has changed gets a

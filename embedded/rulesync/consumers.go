@@ -25,10 +25,7 @@ func (s *Syncer) syncConsumers(ctx context.Context, users []events.User) error {
 	defer known.Save()
 	var audits, readers, denials []jetstream.ConsumerConfig // `readers` is for the log and the feed
 	for _, u := range users {
-		var owner map[string]string
-		if s.cfg.Ledger.State().Format() >= 2 {
-			owner = map[string]string{provision.OwnerKey: u.Identity()}
-		}
+		owner := map[string]string{provision.OwnerKey: u.Identity()}
 		if u.Role == events.RoleAuditor {
 			own := jetstream.ConsumerConfig{Durable: natsserver.AuditConsumer(u.Tenant, u.Principal), Metadata: owner}
 			audits = append(audits, own)

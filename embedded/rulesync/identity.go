@@ -55,7 +55,7 @@ func unchangedUsers(users []events.User, s *aggregate.State, rotated map[string]
 func reassignedNames(s *aggregate.State, table []events.User) (names []events.Actor) {
 	for _, u := range table {
 		name := events.ActorOf(u.Tenant, u.Principal)
-		if known, ok := s.User(name); ok && s.Format() >= 2 && known.Identity() != u.Identity() {
+		if known, ok := s.User(name); ok && known.Identity() != u.Identity() {
 			names = append(names, name)
 		}
 	}

@@ -48,7 +48,7 @@ func (s *Syncer) removeLostPasskeys(ctx context.Context) error {
 		if _, known := s.cfg.Ledger.State().User(p.User); !known {
 			continue
 		}
-		if err := s.submit(ctx, aggregate.RemovePasskey{User: p.User, ID: p.ID, Attribution: s.sendable(p.Attribution)}); err != nil {
+		if err := s.submit(ctx, aggregate.RemovePasskey{User: p.User, ID: p.ID, Attribution: p.Attribution}); err != nil {
 			return err
 		}
 		s.cfg.Logger.Info("a passkey was removed", "user", p.User, "passkey", p.ID)

@@ -32,7 +32,7 @@ func continuesRevisions(s *aggregate.State, revision int64) bool {
 
 // acceptsRevision reports whether a watching node loads files that have the given revision.
 func acceptsRevision(s *aggregate.State, revision int64) bool {
-	return isNewLedger(s) || revision > s.Head().ConfigRevision && s.Format() >= 4
+	return isNewLedger(s) || revision > s.Head().ConfigRevision
 }
 
 // refuseLowerRevision returns [ErrOutdated] if a load that basis.json allows would change the rules
@@ -99,8 +99,6 @@ func (s *Syncer) loadRevisionOnce(ctx context.Context) error {
 		s.withheld = nil
 	case len(differing) == 0:
 		return errors.Join(s.saveBaseRevisions(files), s.authorize(ctx))
-	case state.Format() < 4:
-		return fmt.Errorf("the changes in %s are ignored, because --watch requires log format 4; run effectd ledger upgrade", strings.Join(differing, ", "))
 	default:
 		return fmt.Errorf("the changes in %s are ignored, because the revision has not been raised; set \"revision: %d\" in %s",
 			strings.Join(differing, ", "), applied+1, h.ConfigFile())
@@ -171,12 +169,11 @@ func (s *Syncer) hasPolicy() bool {
 type watchState struct {
 	files                         events.Digest
 	config, users, policy, limits int64
-	format                        int
 }
 
 func (s *Syncer) readWatchState() watchState {
 	state := s.cfg.Ledger.State()
 	_, _, policy := state.Policy()
 	head := state.Head()
-	return watchState{s.cfg.Home.FilesDigest(), head.ConfigRevision, state.AccessRevision(), policy, head.LimitsRevision, head.Format}
+	return watchState{s.cfg.Home.FilesDigest(), head.ConfigRevision, state.AccessRevision(), policy, head.LimitsRevision}
 }

@@ -26,7 +26,7 @@ func (s *Syncer) revokeTokens(ctx context.Context) error {
 		var refusal *wire.Error
 		if t, known := s.cfg.Ledger.State().Token(c.Token.ID); !known || t.User != c.Token.User {
 			refusal = wire.NewError(wire.InvalidRequest, string(c.Token.User)+" does not have a token with ID "+c.Token.ID)
-		} else if err := s.submit(ctx, aggregate.RemoveToken{User: t.User, ID: t.ID, Attribution: s.sendable(c.Attribution)}); err != nil {
+		} else if err := s.submit(ctx, aggregate.RemoveToken{User: t.User, ID: t.ID, Attribution: c.Attribution}); err != nil {
 			return err
 		}
 		s.recordTokenResult(c, refusal)
@@ -46,10 +46,7 @@ func (s *Syncer) addTokens(ctx context.Context) error {
 		// The user list has only the current key, which after a rotation is not the user's identity.
 		c.UserID = cmp.Or(s.cfg.Ledger.State().Whose()[c.UserID], c.UserID)
 		var refusal *wire.Error
-		// A leader running an earlier version would not understand the command.
-		if s.cfg.Ledger.State().Format() < 3 {
-			refusal = aggregate.TokensUnsupported()
-		} else if err := s.submit(ctx, aggregate.AddToken{Token: c.Token, UserID: c.UserID, Attribution: s.sendable(c.Attribution)}); err != nil && !errors.As(err, &refusal) {
+		if err := s.submit(ctx, aggregate.AddToken{Token: c.Token, UserID: c.UserID, Attribution: c.Attribution}); err != nil && !errors.As(err, &refusal) {
 			refusal = wire.NewError(wire.CommitUnknown, err.Error())
 		}
 		s.recordTokenResult(c, refusal)

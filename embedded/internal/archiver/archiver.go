@@ -187,7 +187,7 @@ func (a *Archiver) runPass(ctx context.Context, due, cutoff events.Instant) erro
 	}
 	state := a.Ledger.State()
 	head := state.Head()
-	if err := a.checkOrRepair(ctx, state.Format(), status, head.Archived); err != nil {
+	if err := a.checkOrRepair(ctx, status, head.Archived); err != nil {
 		return err
 	}
 	if status.FirstSeq <= head.Archived.Last {

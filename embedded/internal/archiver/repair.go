@@ -16,9 +16,9 @@ import (
 
 // checkOrRepair returns an error if archiving is currently not possible. It rebuilds lost manifests.
 // If an operator has given up the archive, the next segment no longer needs the earlier ones.
-func (a *Archiver) checkOrRepair(ctx context.Context, format int, stream eventlog.Status, newest events.Archived) error {
+func (a *Archiver) checkOrRepair(ctx context.Context, stream eventlog.Status, newest events.Archived) error {
 	check := func() error {
-		if err := offline.CheckArchivable(a.Settings, format, stream, newest); err != nil {
+		if err := offline.CheckArchivable(a.Settings, stream, newest); err != nil {
 			return err
 		}
 		// A restore leaves archived entries in the stream if their files are missing.
@@ -39,9 +39,9 @@ func (a *Archiver) checkOrRepair(ctx context.Context, format int, stream eventlo
 	case !errors.Is(err, os.ErrNotExist) || newest.Last == 0:
 		return err
 	case forgotten == newest.Last:
-		return offline.CheckArchivable(a.Settings, format, stream, events.Archived{})
+		return offline.CheckArchivable(a.Settings, stream, events.Archived{})
 	case forgotten > 0: // the entries before the new chain stay unreadable
-		return offline.CheckArchivable(a.Settings, format, stream, newest)
+		return offline.CheckArchivable(a.Settings, stream, newest)
 	}
 	return adviseIfLost(err)
 }

@@ -32,7 +32,7 @@ func (a *Archiver) ServeRun(ctx context.Context, r endpoint.Request) (any, *wire
 	case a.Ledger.Distrusted() != "":
 		return nil, eventlog.Refusal(a.Ledger.Distrusted())
 	case a.Settings.Dir == "":
-		return nil, toArchiveRefusal(offline.CheckArchivable(a.Settings, 0, eventlog.Status{}, events.Archived{}))
+		return nil, toArchiveRefusal(offline.CheckArchivable(a.Settings, eventlog.Status{}, events.Archived{}))
 	case !a.Ledger.IsLeader():
 		return nil, leadership.StandbyError()
 	}
@@ -106,7 +106,7 @@ func (a *Archiver) status(ctx context.Context) (*wire.Archive, *wire.Error) {
 	}
 	state := a.Ledger.State()
 	newest := state.Head().Archived
-	s, loss := offline.DescribeArchive(a.Settings, state.Format(), stream, newest, a.ForgottenArchive(false, newest.Last))
+	s, loss := offline.DescribeArchive(a.Settings, stream, newest, a.ForgottenArchive(false, newest.Last))
 	s.Position = state.Head().Last
 	isGivenUp := func(err error) bool { return loss != "" && errors.Is(err, os.ErrNotExist) }
 	if err := a.Segments.Recheck(newest); err != nil && s.Reason == "" && !isGivenUp(err) {

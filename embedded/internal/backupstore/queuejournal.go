@@ -25,7 +25,6 @@ const (
 // A QueueChange is a change of the queue, with the restrictions on how it is stored.
 type QueueChange struct {
 	queuediff.Change
-	IsPlain   bool // version 0.7.0 may read the copy, so it can have neither removals nor parts
 	MustErase bool // a removed request may have a protected payload
 }
 
@@ -49,7 +48,7 @@ func (j *QueueJournal) apply(ctx context.Context, c QueueChange, stored lineSour
 		return c.Added, false, nil
 	}
 	lines = append([]archive.Message{{Subject: removedSubject, Data: events.CanonicalOf(c.Removed)}}, c.Added...)
-	if !c.IsPlain && !c.MustErase && c.QueuedBytes > max(shortQueueBytes, j.removedBytes) {
+	if !c.MustErase && c.QueuedBytes > max(shortQueueBytes, j.removedBytes) {
 		return lines, false, nil
 	}
 	j.removedBytes = 0

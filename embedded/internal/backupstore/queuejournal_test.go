@@ -65,17 +65,16 @@ func TestQueueUpdateWritesOnlyItsChange(t *testing.T) {
 	check(t, journal.Save(t.Context(), dir, q.change))
 	readFile := func() []byte { text, _ := os.ReadFile(filepath.Join(dir, RequestsFile)); return text }
 	for i, s := range []struct {
-		added, removed                  int
-		mustErase, isPlain, isRewritten bool
+		added, removed         int
+		mustErase, isRewritten bool
 	}{
 		{added: 1}, {removed: 1}, {}, {added: 200, removed: 100}, {added: 1, removed: 1},
 		{removed: 1, mustErase: true, isRewritten: true},
 		{removed: 900}, {removed: 300, isRewritten: true},
-		{removed: 1, isPlain: true, isRewritten: true},
 	} {
 		file, objects := readFile(), b.Objects("requests/")
 		q.step(s.added, s.removed)
-		q.change.MustErase, q.change.IsPlain = s.mustErase, s.isPlain
+		q.change.MustErase = s.mustErase
 		check(t, errors.Join(journal.Save(t.Context(), dir, q.change), w.Write(t.Context(), 0)))
 		q.step(0, 0)
 		check(t, w.Write(t.Context(), 0))
@@ -95,8 +94,6 @@ func TestQueueUpdateWritesOnlyItsChange(t *testing.T) {
 			t.Errorf("step %d: the copies store %d requests, want %d each", i, stored, len(q.queue))
 		case !s.isRewritten && (appended > most || uploaded > most+shortQueueBytes):
 			t.Errorf("step %d: appended %d bytes and uploaded %d, want about %d", i, appended, uploaded, most)
-		case s.isPlain && len(b.Objects("requests/")) != 1:
-			t.Errorf("step %d: the queue has parts, want one object", i)
 		}
 	}
 }

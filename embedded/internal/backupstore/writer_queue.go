@@ -93,7 +93,7 @@ func (w *Writer) readQueue(ctx context.Context) (*queueUpdate, error) {
 	}
 	body, err := encodeMessages(lines)
 	u.next.tail = append(u.next.tail, body...)
-	if !c.IsPlain && len(u.next.tail) > shortQueueBytes {
+	if len(u.next.tail) > shortQueueBytes {
 		u.part, u.next.tail = u.next.tail, nil
 		u.next.parts = append(u.next.parts, revision{name: requestPrefixOf(w.generation) + partSubject + messageSuffix(u.part)})
 	}

@@ -56,13 +56,12 @@ func (c *Checkpointer) ReloadKeys() {
 	c.isSignerWithheld.Store(slices.Contains(withheld, c.Signer().Verifier().String()))
 }
 
-// RecordKeyChanges records each pending key change in the log exactly once. It does nothing for a
-// format 1 log, which cannot record key changes.
+// RecordKeyChanges records each pending key change in the log exactly once.
 func (c *Checkpointer) RecordKeyChanges(ctx context.Context) error {
 	c.mu.Lock()
 	pending := c.pendingKeys
 	c.mu.Unlock()
-	if len(pending) == 0 || c.Ledger.State().Format() < 2 {
+	if len(pending) == 0 {
 		return nil
 	}
 	for _, k := range pending {

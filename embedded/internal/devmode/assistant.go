@@ -38,7 +38,7 @@ type Assistant struct {
 	seen atomic.Pointer[map[string]stamp] // the files before the last load
 
 	mu         sync.Mutex // held while files are written or loaded
-	format     int        // the log format for which the token and the task were provided
+	hasSynced  bool
 	hasToken   bool
 	hasProblem bool
 	missing    []events.OperationName // the operations that were reported to have no file
@@ -80,8 +80,8 @@ func (a *Assistant) Sync(ctx context.Context) {
 	if !a.CanWrite() {
 		return
 	}
-	if format := a.State().Format(); format != a.format {
-		a.format = format
+	if !a.hasSynced {
+		a.hasSynced = true
 		_ = a.load(ctx) // it has reported the error
 		a.provide(ctx)
 		return

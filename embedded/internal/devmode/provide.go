@@ -20,7 +20,6 @@ import (
 )
 
 const (
-	callerFormat = 6 // the first log format with the kind "caller"
 	taskLifetime = 3653 * 24 * time.Hour
 	taskEffects  = 1_000_000_000
 )
@@ -29,10 +28,6 @@ func (a *Assistant) tokenFile() string { return filepath.Join(a.Home.Dir(), "tok
 
 // provide makes sure that a first call has a token and a task. The caller must hold a.mu.
 func (a *Assistant) provide(ctx context.Context) {
-	if a.format < callerFormat {
-		a.notifyf("warning: this ledger has log format %d, and once needs %d; earlier versions of effectd cannot use it after you run: "+
-			"effectd ledger upgrade", a.format, callerFormat)
-	}
 	producer, err := a.provideToken(ctx)
 	a.hasToken = err == nil
 	if err != nil {

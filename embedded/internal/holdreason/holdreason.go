@@ -34,7 +34,6 @@ type heldEffectsQuery struct {
 	Resources bool       `json:"resources,omitzero"`
 	Holds     *HoldQuery `json:"holds,omitzero"`
 	// Backlog requests the backlog of all tenants, and BacklogOf the backlog that one user may see.
-	// They are separate so that a leader of version 0.3.0 does not reply to the latter.
 	Backlog   bool              `json:"backlog,omitzero"`
 	BacklogOf *aggregate.Caller `json:"backlog_of,omitzero"`
 }

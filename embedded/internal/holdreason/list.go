@@ -50,7 +50,7 @@ func (h *Annotator) List(ctx context.Context, q HoldQuery) (*attention.HoldPage,
 		return nil, fmt.Errorf("ask the leader: %w", err)
 	}
 	if leader.Holds == nil {
-		return nil, errors.New("the leader cannot read the waiting effects, or is older than version 0.9.0")
+		return nil, errors.New("the leader cannot read the waiting effects")
 	}
 	return leader.Holds, nil
 }

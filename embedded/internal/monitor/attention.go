@@ -125,8 +125,5 @@ func countItems(items []attention.Item) map[[2]string]int64 {
 
 // pointToAttention returns a clause about where the remedies of some work are, after a semicolon.
 func (v *View) pointToAttention(r Reader, t events.Tenant, work string) string {
-	if v.State.Format() < 6 {
-		return "; " + r.command(t, notDoneCommand) + " shows how to continue " + work
-	}
 	return "; " + r.command(t, attentionCommand) + " shows how to continue " + work
 }

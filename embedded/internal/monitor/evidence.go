@@ -11,10 +11,7 @@ import (
 // evidenceFindings reports the open contradictions, and the evidence that could not be applied. A
 // reader who oversees a tenant but may not read such an effect gets a finding that does not name it.
 func (v *View) evidenceFindings(r Reader) (all []Finding) {
-	s, first := v.State, ""
-	if s.Format() < 4 {
-		first = "run " + hint.New("ledger upgrade", "").String() + ", then "
-	}
+	s := v.State
 	alarm := Finding{Alert: "EffectdContradicted", Listed: true}
 	warning := Finding{Alert: "EffectdWarning", Check: "evidence", Warning: true, Listed: true}
 	add := func(f Finding, t events.Tenant, format string, args ...any) {
@@ -32,7 +29,7 @@ func (v *View) evidenceFindings(r Reader) (all []Finding) {
 			release = "; if the action was undone, correct the cost to 0 and add --release-key, so that it can be requested again"
 		}
 		summary := fmt.Sprintf("effect %s (%s) is contradicted by later evidence, so its recorded outcome or cost may be wrong", e.ID, e.Operation())
-		alarm.advice = fmt.Sprintf("to close the alarm, %sreview it with %s, and run either %s or %s%s", first,
+		alarm.advice = fmt.Sprintf("to close the alarm, review it with %s, and run either %s or %s%s",
 			r.command(e.Tenant, hint.New("list", "--contradicted")),
 			r.command(e.Tenant, hint.New("correct", "%s --cost UNIT=N --source TEXT --reference TEXT", e.ID)),
 			r.command(e.Tenant, acknowledgeCommand(e.ID)), release)

@@ -25,18 +25,12 @@ type Failure struct {
 	Detail    string // description of the most recent failure
 	// Unknown counts the effects of those sends whose outcome is still unknown.
 	Unknown int64
-
-	advice string
 }
 
 // failures returns the operations whose recent sends have all failed, according to the log. A user
 // gets only the sends of their own tenant. The operation that has been failing longest comes first.
 func (v *View) failures(r Reader) (all []Failure) {
 	s, tenant, isProducer := v.State, r.user.Tenant, r.user.Role == events.RoleProducer
-	advice := words.WhileFailing
-	if s.Format() < 6 {
-		advice = words.AfterFailingSends
-	}
 	for name, f := range s.Head().FailingAt(v.Now) {
 		if endsInSuccess(s, name, f) || v.isOnlyTesting(name, f) {
 			continue
@@ -66,7 +60,7 @@ func (v *View) failures(r Reader) (all []Failure) {
 		if f.Status >= 400 { // an HTTP status, not an exit code
 			f.Detail = "the service responded with " + formatHTTPStatus(f.Status)
 		}
-		all = append(all, Failure{name, f.Sends, f.Since, f.Detail, v.countUnknownSince(r, name, f.Since), advice})
+		all = append(all, Failure{name, f.Sends, f.Since, f.Detail, v.countUnknownSince(r, name, f.Since)})
 	}
 	slices.SortFunc(all, func(a, b Failure) int {
 		return cmp.Or(cmp.Compare(a.Since, b.Since), cmp.Compare(a.Operation, b.Operation))
@@ -162,7 +156,7 @@ func (f Failure) describeResult() (result, caveat string) {
 
 func (f Failure) toFinding(r Reader, began time.Time) Finding {
 	found := Finding{Alert: "EffectdOperationFails", Tenant: r.user.Tenant, Listed: true, Failure: &f}
-	found.setMessage(string(f.Operation)+": the latest sends did not receive a usable response", f.advice)
+	found.setMessage(string(f.Operation)+": the latest sends did not receive a usable response", words.WhileFailing)
 	if f.Sends == 0 {
 		return found
 	}
@@ -172,7 +166,7 @@ func (f Failure) toFinding(r Reader, began time.Time) Finding {
 		sends, text = "the last send, at "+since+",", fmt.Sprintf("The last send of %s, at %s,", f.Operation, when)
 	}
 	result, caveat := f.describeResult()
-	found.setMessage(fmt.Sprintf("%s: %s %s%s; the latest failure: %s", f.Operation, sends, result, caveat, f.Detail), f.advice)
+	found.setMessage(fmt.Sprintf("%s: %s %s%s; the latest failure: %s", f.Operation, sends, result, caveat, f.Detail), words.WhileFailing)
 	found.Notice = &Notice{On: NotifyFailing, Subject: fmt.Sprint(f.Operation, " ", f.Since.Time().UnixMilli()), Title: "An operation is failing", Operation: f.Operation,
 		Path: "/", Text: text + " " + result + `. To see the cause, run "` + statusCommand.String() + `".`}
 	return found

@@ -20,7 +20,7 @@ func (v *View) holdFinding(r Reader, held wire.Held) Finding {
 	sender := "operation " + string(held.Operation)
 	if held.OlderVersion {
 		sender = "an older version of " + sender
-	} else if v.State.Format() >= 6 && !v.State.HoldOf(held.Operation).InForce() {
+	} else if !v.State.HoldOf(held.Operation).InForce() {
 		sender = "a task or a resource of " + sender
 	}
 	return Finding{Tenant: r.user.Tenant, ID: "sends_held", Operation: held.Operation, Warning: true, Listed: true,

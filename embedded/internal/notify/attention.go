@@ -31,7 +31,7 @@ var outageCauses = []wire.AttentionCause{wire.AttentionRetrying, wire.AttentionS
 
 // mayBeBrief reports whether a finding is about failed sends that are throttled, or that the node retries.
 func mayBeBrief(v *monitor.View, f monitor.Finding) bool {
-	if f.Failure == nil || v.State.Format() < 6 {
+	if f.Failure == nil {
 		return false
 	}
 	o := v.State.Operation(f.Failure.Operation, 0)
@@ -129,18 +129,13 @@ func (n *subscriber) isFindingReported(v *monitor.View, f monitor.Finding) bool 
 	if f.HasItem {
 		return true
 	}
-	hasItems := v.State.Format() >= 6
 	switch f.Name() {
 	case "nothing_sent", "backlog": // the item is named after what holds the effects
-		return hasItems && !f.Local
-	case "steps_dropped":
-		return hasItems || n.isEnabled(home.NotifyDropped)
+		return !f.Local
+	case "steps_dropped", "contradicted", "evidence":
+		return true
 	case "unknown_for_long":
 		return n.isEnabled(home.NotifyUnknown)
-	case "contradicted":
-		return hasItems || n.isEnabled(home.NotifyContradicted)
-	case "evidence":
-		return hasItems
 	case "approval_waits":
 		return n.isEnabled(home.NotifyApproval)
 	case "stopping": // the owner has asked for it

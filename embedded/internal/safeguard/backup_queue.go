@@ -44,7 +44,7 @@ func (b *Backup) QueueProblems() []monitor.Problem {
 func (b *Backup) readQueueChange(ctx context.Context, since queuediff.Cursor) (backupstore.QueueChange, error) {
 	change, err := queuediff.Read(ctx, b.js, since)
 	s := b.state()
-	c := backupstore.QueueChange{Change: change, IsPlain: s.Format() < 8}
+	c := backupstore.QueueChange{Change: change}
 	for name := range c.RemovedOperations {
 		if s.Operation(name, 0) == nil {
 			name = "" // it may be a misspelling of any operation

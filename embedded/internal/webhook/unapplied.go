@@ -57,11 +57,6 @@ func (h *Handler) warn(ctx context.Context, d *delivery, c *operation.Contract, 
 	mac := hmac.New(sha256.New, []byte("effectd unapplied evidence\x00"+secret))
 	mac.Write(d.body)
 	report.Operation, report.Fingerprint = d.name, events.Digest(hex.EncodeToString(mac.Sum(nil)))
-	if h.cfg.Ledger.State().Format() < 4 {
-		h.cfg.Logger.Warn("cannot apply a webhook, because its effect was collected or its payload was shredded; "+
-			"run effectd ledger upgrade to have such webhooks reported in the status", "run_id", report.RunID, "causal_id", report.CausalID)
-		return Ignored, nil
-	}
 	o, err := h.cfg.Ledger.Do(ctx, events.SystemActor, report)
 	switch {
 	case err != nil:

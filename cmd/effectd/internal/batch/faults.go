@@ -43,7 +43,7 @@ func (p *Plan) checkFault(r *row) error {
 	_, isUnmet := errors.AsType[unmetError](r.fault)
 	switch {
 	case r.fault == nil:
-	case r.isCorrection() && p.format >= 8: // a node before 0.8.0 would not stop the step
+	case r.isCorrection():
 		p.foresee(r, "%v; submitting the row only keeps the step's earlier request from being sent from then on", r.fault)
 	case !r.isInvalid && r.found != nil && !r.replaces: // the step keeps the terms of its own version
 		r.fault = nil

@@ -64,7 +64,6 @@ type Plan struct {
 	rows        []*row
 	byStep      map[string]*row
 	problems    problems
-	format      int // of the log
 }
 
 // A Summary is what a person reviews before the rows are submitted.
@@ -124,7 +123,7 @@ func Check(ctx context.Context, l *client.Client, f *table.File, o Options) (*Pl
 	if err != nil {
 		return nil, err
 	}
-	p.format, p.terms.recordBytes, p.terms.whole = status.Format, status.Limits.RecordBytes, p.terms.findContract(o.Contracts)
+	p.terms.recordBytes, p.terms.whole = status.Limits.RecordBytes, p.terms.findContract(o.Contracts)
 	task, taskErr := l.TaskGet(ctx, wire.TaskGetRequest{TaskID: o.Request.TaskID})
 	if taskErr != nil && !hasCode(taskErr, wire.UnknownTask) {
 		return nil, taskErr

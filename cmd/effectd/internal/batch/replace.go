@@ -59,7 +59,7 @@ func (p *Plan) selectReplacement(ctx context.Context, r *row) error {
 	switch {
 	case refusal != nil && refusal.Mismatch.Superseded, a.isSuperseded && !r.isChanged:
 		return p.selectReturn(ctx, r, refusal)
-	case p.format >= 7 && canBeSent && r.isChanged: // it stops the old request even if it cannot be applied
+	case canBeSent && r.isChanged: // it stops the old request even if it cannot be applied
 		r.replaces = true
 	case !a.isReplaceable:
 		if r.isChanged || p.hasOtherCost(r) {
@@ -79,7 +79,7 @@ func (p *Plan) selectReplacement(ctx context.Context, r *row) error {
 
 // skipReturn leaves out a row that has gone back to earlier values, because an old file looks the same.
 func (p *Plan) skipReturn(r *row, x *wire.Effect, refusal *wire.Error) {
-	text := Return{x, refusal, p.format, p.options.Command(p.requestOf(r), x.EffectID)}.Describe(p.options.Units)
+	text := Return{x, refusal, p.options.Command(p.requestOf(r), x.EffectID)}.Describe(p.options.Units)
 	if len(r.cost) > 0 {
 		text = "the row has " + p.formatCost(r.cost) + ", but " + text
 	}

@@ -129,7 +129,7 @@ func TestPaidRowOffersToWithdrawItsLateCorrection(t *testing.T) {
 func TestStepThatCannotContinueOffersNoWayBack(t *testing.T) {
 	t.Parallel()
 	beforeGap := &wire.Effect{EffectID: "E", State: wire.StateSettled, Fate: wire.FateUnknown}
-	got := Return{Latest: beforeGap, Format: 8, Command: "submit"}.describeWayBack()
+	got := Return{Latest: beforeGap, Command: "submit"}.describeWayBack()
 	if want := "; these values cannot be requested again now; to see what can be done, run: effectd get E"; got != want {
 		t.Errorf("way back = %q, want %q", got, want)
 	}

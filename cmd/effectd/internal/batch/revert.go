@@ -39,7 +39,7 @@ func (p *Plan) selectReturn(ctx context.Context, r *row, refusal *wire.Error) er
 	if err != nil {
 		return err
 	}
-	if !isRevertible(&x) || x.EffectID != r.found.id || !isStoppedPayload(refusal) || p.format < 8 {
+	if !isRevertible(&x) || x.EffectID != r.found.id || !isStoppedPayload(refusal) {
 		p.skipReturn(r, &x, refusal)
 		return nil
 	}

@@ -78,7 +78,6 @@ func describeRerun(x *wire.Effect, r wire.Remedy) string {
 type Return struct {
 	Latest  *wire.Effect // the step's latest attempt
 	Refusal *wire.Error  // nil if the request repeats that attempt
-	Format  int          // of the log
 	Command string       // submits the request with --replaces
 }
 
@@ -108,11 +107,9 @@ func (r Return) describeWayBack() string {
 	switch {
 	case r.Refusal != nil && r.Refusal.Mismatch.Withdrawn:
 		return "; these values were withdrawn, and stay refused"
-	case isStoppedPayload(r.Refusal) && r.Format < 8:
-		return "; going back requires log format 8, and so version 0.8.0 on every node"
 	case x.Replaceable:
 		return "; to go back to these values, run: " + r.Command
-	case x.Fate == wire.FateStopped, r.Format < 7:
+	case x.Fate == wire.FateStopped:
 		return ""
 	case words.LostCorrection(x.Verdict) != "":
 		return "; " + words.LostCorrection(x.Verdict) + ", and then run: effectd get " + string(x.EffectID)

@@ -154,7 +154,7 @@ func describeEnd(x *wire.Effect) string {
 		return advice.Meaning()
 	case x.Fate == wire.FateSuperseded && x.Replaceable:
 		text = "a correction has stopped this request; only its producer can go back to these or earlier values, with --replaces " +
-			hint.Quote(string(x.EffectID)) + " (log format 8)"
+			hint.Quote(string(x.EffectID))
 	case x.Fate == wire.FateSuperseded:
 		text = "a correction has stopped this request, which is not sent unless its producer returns to it"
 	case x.Undone:

@@ -200,4 +200,4 @@ func (e *Env) adviceForRequest(r *wire.RequestStatus) string {
 
 // QueuedRequestHint tells how to reach a request that a pause keeps in the queue.
 const QueuedRequestHint = "to correct or revoke a request that is queued behind the pause of a tenant or producer, " +
-	"pause its operation, and then lift the wider pause (this requires keep_trying and log format 8)"
+	"pause its operation, and then lift the wider pause (this requires keep_trying)"

@@ -42,12 +42,12 @@ func TestBlockedFeedProducesWarning(t *testing.T) {
 	}
 }
 
-// Effects that failed to send are not retried automatically, so the diagnosis tells the user how to
-// retry them.
-func TestFailingSendsSuggestRetry(t *testing.T) {
+// Effects that failed to send may not be retried automatically, so the diagnosis tells the user where to
+// find them.
+func TestFailingSendsSuggestAttention(t *testing.T) {
 	t.Parallel()
-	d := diagnoseLedgerProblem("charge: why; "+words.AfterFailingSends, "")
-	if d.Verdict != Fault || d.Says != "charge: why" || !strings.Contains(d.Do, "submit --retry") || strings.Contains(d.Do, "automatically") {
+	d := diagnoseLedgerProblem("charge: why; "+words.WhileFailing, "")
+	if d.Verdict != Fault || d.Says != "charge: why" || !strings.Contains(d.Do, "effectd attention") || strings.Contains(d.Do, "automatically") {
 		t.Errorf("%+v", d)
 	}
 }

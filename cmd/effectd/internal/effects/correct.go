@@ -55,10 +55,6 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 	if err != nil {
 		return err
 	}
-	if status.Format < 4 {
-		return clierr.Hint(wire.NewError(wire.Unsupported, "cost corrections require log format 4"), "once every node is running this "+
-			"version, run %s", hint.New("ledger upgrade", ""))
-	}
 	operator := events.ActorOf(who.Tenant, who.Principal)
 	evidence := wire.OperatorEvidence{Who: cmp.Or(c.Who, string(operator)), Source: c.Source, Reference: c.Reference}.Document()
 	id, err := resolveForEvidence(e, &c.EffectRef, l, evidence)
@@ -76,10 +72,6 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 			r.Cost[unit] = x.CurrentCost()[unit]
 		}
 		delete(r.Cost, aggregate.UnitEffects)
-	}
-	isKeyless := x.BusinessKey == "" && x.Operation != ""
-	if c.ReleaseKey && isKeyless && status.Format < 7 {
-		e.Note("warning: before log format 7, --release-key needs a business key (\"unique\" in the operation file), and the effect has none")
 	}
 	var refusal *wire.Error
 	x.Repeat, refusal = words.CheckCorrection(&x, r)

@@ -85,7 +85,7 @@ func (c *PauseCmd) Run(e *cli.Env) error {
 	if err == nil && !e.JSON {
 		queued := cli.QueuedRequestHint
 		if c.Operation != nil || c.Task != nil {
-			queued = "a queued request can be corrected or revoked only with keep_trying and log format 8"
+			queued = "a queued request can be corrected or revoked only with keep_trying"
 		}
 		e.Note("note: a resume sends the waiting effects as they are; before that, their producers can correct them with --replace, "+
 			"and an operator can revoke them; %s", queued)

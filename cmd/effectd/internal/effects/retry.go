@@ -9,7 +9,6 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -69,9 +68,6 @@ func (c *RetryCmd) Run(e *cli.Env) error {
 
 // selectSteps returns the selected steps, and skips those that the ledger would refuse or that may repeat another.
 func (c *RetryCmd) selectSteps(e *cli.Env, l *client.Client) (backlog, error) {
-	if err := c.checkSupport(e.Ctx, l); err != nil {
-		return nil, err
-	}
 	r := c.buildRequest()
 	r.ForRetry, r.ForReplace = !c.Replace, c.Replace
 	b, err := c.load(e, l, r)
@@ -93,18 +89,6 @@ func (c *RetryCmd) selectSteps(e *cli.Env, l *client.Client) (backlog, error) {
 		s.EffectID, s.isRequested = id, true
 	}
 	return b, c.checkSpellings(e.Ctx, l, b)
-}
-
-func (c *RetryCmd) checkSupport(ctx context.Context, l *client.Client) error {
-	if !c.Replace {
-		return nil
-	}
-	status, err := l.Status(ctx)
-	if err != nil || status.Format >= 7 {
-		return err
-	}
-	return clierr.Hint(wire.NewError(wire.Unsupported, "retry --replace requires log format 7"),
-		"once every node is running version 0.7.0 or later, an operator can run: %s", hint.New("ledger upgrade", ""))
 }
 
 // findObstacle returns why the ledger would refuse the step, or why its flags must not select it, or "".

@@ -138,29 +138,13 @@ func (c *SettleCmd) settle(e *cli.Env, who connect.Identity, l *client.Client) e
 		}
 	}
 	if wasReviewed {
-		if request.UnchangedSince, err = unchangedSince(e, l, &x); err != nil {
-			return err
-		}
+		request.UnchangedSince = x.Position.String()
 	}
 	x, err = l.Settle(e.Ctx, request)
 	if err == nil {
 		defer c.warnAboutDefaultCost(e, &x)
 	}
 	return showEffect(e, &x, cli.MarkOutcomeUnknown(err), false)
-}
-
-// unchangedSince returns the position with which the ledger refuses a decision if x has changed during
-// the prompt. Before log format 4, the leader may not accept that member, so x is read again instead.
-func unchangedSince(e *cli.Env, l *client.Client, x *wire.Effect) (string, error) {
-	status, err := l.Status(e.Ctx)
-	if err != nil || status.Format >= 4 {
-		return x.Position.String(), err
-	}
-	current, err := l.Get(e.Ctx, wire.GetRequest{EffectID: x.EffectID})
-	if err == nil && current.UpdatedAt != x.UpdatedAt {
-		return "", wire.StaleReview()
-	}
-	return "", err
 }
 
 // warnAboutDefaultCost warns if x is charged for a failure only because --cost was omitted.
@@ -186,7 +170,7 @@ func (c *SettleCmd) sign(e *cli.Env, l *client.Client, who connect.Identity, x *
 		return err
 	}
 	s := policy.NewSettlement(status.LedgerID, events.ActorOf(who.Tenant, who.Principal), events.InstantOf(e.Now()), x, *r)
-	f := words.ForecastSettlement(x, r.Outcome, r.Cost).InFormat(status.Format)
+	f := words.ForecastSettlement(x, r.Outcome, r.Cost)
 	show := func(p *cli.Page) { PrintSettlement(p, &s, x, r.Evidence, f) }
 	if x.ByCaller && f.Caution != "" {
 		err = e.RequireConsent(c.Yes, "Have the call and all work that it started ended, and do you sign this?", show)

@@ -52,10 +52,7 @@ func (s *batchSettler) settle(review match.Review, r wire.SettleRequest, isSigne
 	if !isAsReviewed(&x, review) {
 		return wire.StaleReview(), nil
 	}
-	r.EffectID = review.ID
-	if s.status.Format >= 4 { // an older leader may not accept the member
-		r.UnchangedSince = review.Position.String()
-	}
+	r.EffectID, r.UnchangedSince = review.ID, review.Position.String()
 	if isSigned {
 		statement := policy.NewSettlement(s.status.LedgerID, s.operator(), events.InstantOf(s.env.Now()), &x, r)
 		signed, err := s.who.Sign(statement.Text())

@@ -72,7 +72,7 @@ func (c *SettleCmd) settleFrom(e *cli.Env, who connect.Identity, l *client.Clien
 	e.Show(map[string]any{"counts": counts}, func(p *cli.Page) {
 		p.Line(fmt.Sprintf("%d settled as %s, %d already settled, %d skipped", counts.Settled, c.Outcome, counts.Already, counts.Skipped))
 	})
-	if counts.Settled > 0 && request.Outcome == events.OutcomeNoEffect && status.Format >= 6 {
+	if counts.Settled > 0 && request.Outcome == events.OutcomeNoEffect {
 		e.Note("  → if the actions are still needed, the producer can submit the requests or their file with the same --run-id, and with --replace; a program that uses once calls again")
 	}
 	if counts.Skipped > 0 {

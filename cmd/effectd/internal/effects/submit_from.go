@@ -62,7 +62,7 @@ func (c *SubmitCmd) submitFile(e *cli.Env) error {
 		return noteNothingSubmitted(err)
 	}
 	return c.Call(e, events.RoleProducer, func(ctx context.Context, l *client.Client) error {
-		if _, err := c.checkReplaceSupport(ctx, l); err != nil {
+		if err := c.checkReplaceSupport(ctx, l); err != nil {
 			return err
 		}
 		observer := c.dialObserver()

@@ -22,29 +22,22 @@ import (
 
 func (c *SubmitCmd) isReplacing() bool { return c.Replace || c.Replaces != "" }
 
-// checkReplaceSupport refuses a replacement that the ledger would not make. It reports whether a correction
-// that cannot be applied at once stops the old request.
-func (c *SubmitCmd) checkReplaceSupport(ctx context.Context, l *client.Client) (canStop bool, _ error) {
+// checkReplaceSupport refuses a correction on an old log, where it might not stop the old request.
+func (c *SubmitCmd) checkReplaceSupport(ctx context.Context, l *client.Client) error {
 	if !c.isReplacing() {
-		return false, nil
+		return nil
 	}
 	status, err := l.Status(ctx)
-	c.format = status.Format
-	if err == nil && c.Revert && status.Format < 8 {
-		return false, clierr.Hint(wire.NewError(wire.Unsupported, "--revert requires log format 8, so nothing was submitted"),
-			"once every node is running version 0.8.0 or later, an operator can run: %s", hint.New("ledger upgrade", ""))
+	if err != nil {
+		return err
 	}
-	if err != nil || status.Format >= 6 {
-		return status.Format >= 7, err
-	}
-	return false, clierr.Hint(wire.NewError(wire.Unsupported, "replacements require log format 6, so nothing was submitted"),
-		"once every node is running version 0.6.0 or later, an operator can run: %s", hint.New("ledger upgrade", ""))
+	return cli.CheckLogFormat(&status)
 }
 
 // buildSubmission adds to r the attempt that it retries or replaces.
 func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.Client, r wire.PrepareRequest) (wire.SubmitRequest, error) {
 	request := wire.SubmitRequest{PrepareRequest: r, Replaces: events.EffectID(c.Replaces)}
-	canStop, err := c.checkReplaceSupport(ctx, l)
+	err := c.checkReplaceSupport(ctx, l)
 	if err == nil {
 		err = c.checkRespelledSuccessor(ctx, e, l, r)
 	}
@@ -61,8 +54,7 @@ func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.C
 		newest, err = refusal.Request, nil
 	}
 	isBehindRequest := c.Queue && newest != nil && newest.State == wire.RequestQueued
-	canOvertake := canStop && x.EffectID != ""
-	if isBehindRequest && !canOvertake { // that request would be decided first, and this one denied
+	if isBehindRequest && x.EffectID == "" { // that request would be decided first, and this one denied
 		return request, clierr.Hint(errors.New("nothing was queued, because an earlier request for the step is still in the queue, and can be sent"),
 			"repeat this command without --queue, or after that request has been decided: %s",
 			hint.New("get", "--as %s --run-id %s --step %s", e.Producer, c.RunID, c.CausalID))
@@ -153,7 +145,7 @@ func (c *SubmitCmd) submitOnce(ctx context.Context, e *cli.Env, l *client.Client
 }
 
 func (c *SubmitCmd) describeReturn(e *cli.Env, r wire.PrepareRequest, latest *wire.Effect, refusal *wire.Error) string {
-	back := batch.Return{Latest: latest, Refusal: refusal, Format: c.format, Command: c.formatReplacement(r, latest.EffectID)}
+	back := batch.Return{Latest: latest, Refusal: refusal, Command: c.formatReplacement(r, latest.EffectID)}
 	return cli.Sanitize(back.Describe(e.Units()))
 }
 

@@ -9,8 +9,7 @@ import (
 
 // A Review identifies the state in which an effect was compared.
 //
-// A settlement reads the effect again, and from log format 4 on passes the position as
-// `unchanged_since`.
+// A settlement reads the effect again, and passes the position as `unchanged_since`.
 type Review struct {
 	ID        events.EffectID
 	Position  events.Position

@@ -9,7 +9,6 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/nodectl"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/wire"
 )
 
 // attributionFlags holds what a command that changes rules, users or tokens records about itself.
@@ -28,9 +27,8 @@ func (f attributionFlags) attribution(e *cli.Env, h *home.Home) (events.Attribut
 	if !a.IsValid() {
 		return a, clierr.Usage("--by or --reason is too long, or is not UTF-8", "use at most 256 bytes for --by, and 1,024 for --reason")
 	}
-	if status, err := askStatus(e, h); err == nil && status.Format < 7 {
-		return a, clierr.Hint(wire.NewError(wire.Unsupported, "--by and --reason require log format 7; nothing was changed"),
-			"omit them, or once every node is running this version, run: effectd ledger upgrade")
+	if status, err := askStatus(e, h); err == nil {
+		return a, cli.CheckLogFormat(&status)
 	}
 	return a, nil
 }

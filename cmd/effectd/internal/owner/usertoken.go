@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
@@ -60,12 +59,6 @@ func (c *userTokenCmd) Run(e *cli.Env) error {
 	u, err := cli.LookupUser(h, events.Tenant(c.Tenant), events.Principal(c.Name))
 	if err != nil {
 		return err
-	}
-	if home.Unlocked(h.Dir()) == nil { // if a node is running, it checks the log format itself
-		if logged, err := datadir.LoggedAccess(e.Ctx, h); err == nil && logged.Head().LedgerID != "" && logged.Format() < 3 {
-			return clierr.Hint(aggregate.TokensUnsupported(), "start the node first; a single-node ledger that uses the embedded NATS server upgrades "+
-				"its log format automatically at startup")
-		}
 	}
 	token, change := home.NewToken(u, expiresAt)
 	if change.Attribution, err = c.attribution(e, h); err != nil {
@@ -199,19 +192,16 @@ func (c *userRemoveTokenCmd) Run(e *cli.Env) error {
 			false: "takes effect when this node next starts; any other nodes accept the token until then"}[known])
 	})
 	if !e.JSON {
-		c.noteRequests(e, h, id)
+		c.noteRequests(e, id)
 	}
 	return nil
 }
 
 // noteRequests tells what becomes of the requests that were made with a removed token.
-func (c *userRemoveTokenCmd) noteRequests(e *cli.Env, h *home.Home, id string) {
-	text := "the node makes no further attempts for this token's requests"
-	if status, err := askStatus(e, h); err != nil || status.Format < 7 {
-		text = "since log format 7, " + text
-	}
+func (c *userRemoveTokenCmd) noteRequests(e *cli.Env, id string) {
 	list := "effectd list --token " + id + selectOperator(events.Tenant(c.Tenant))
-	e.Note("note: %s, but it still sends a first attempt that it has accepted; to find them, run: %s", text, list)
+	e.Note("note: the node makes no further attempts for this token's requests, but it still sends a first attempt that it has accepted; "+
+		"to find them, run: %s", list)
 }
 
 // loadUserTokens returns a user's tokens, including new tokens that are still queued for the node

@@ -3,7 +3,7 @@ package view
 import (
 	"context"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -76,6 +76,5 @@ func CheckAttentionSupport(ctx context.Context, l *client.Client) error {
 	if err != nil || status.Format >= 6 {
 		return err
 	}
-	return clierr.Hint(wire.NewError(wire.Unsupported, "attention, retry and dismiss require log format 6"),
-		"until then, use effectd list --not-done; once every node is running version 0.6.0 or later, an operator can run: effectd ledger upgrade")
+	return cli.CheckLogFormat(&status)
 }

@@ -31,9 +31,6 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// minLogFormat is the first log format with guarded operations.
-const minLogFormat = 5
-
 // A Node is the node of the guards' data directory.
 type Node struct {
 	Dir string
@@ -105,12 +102,10 @@ func (n Node) start(ctx context.Context, h *home.Home) error {
 		return err
 	case !status.Trusted:
 		return fmt.Errorf("the node is not writing: %s; run %s", status.Reason, n.command("doctor"))
-	case status.Format >= minLogFormat:
-		return nil
-	case isOlder:
-		return fmt.Errorf("the running node is %s, which is too old for guarded calls; when its work is done, run %s", status.Program, n.command("stop"))
+	case status.Format < events.OldestWrittenLogFormat:
+		return fmt.Errorf("the running node is %s, and its log is too old for guarded calls; when its work is done, run %s", status.Program, n.command("stop"))
 	}
-	return fmt.Errorf("guarded calls need log format %d; run %s", minLogFormat, n.command("ledger upgrade"))
+	return nil
 }
 
 func (n Node) command(words string) string {
