@@ -41,7 +41,7 @@ import (
 // format6Program is the script that `once` ran for the fixture. Its only argument is the key.
 const format6Program = `echo "$0" >> performed; exit $(cat code)`
 
-// A ledger created by version 0.6.0 has the same state digest. After the upgrade, its replies include
+// A ledger created by version 0.6.0 verifies as before. After the upgrade, its replies include
 // all that version 0.6.0 returned, and its steps, business keys and keys of `once` match as before.
 func TestFormat6LedgerOpensUnchanged(t *testing.T) {
 	t.Parallel()
@@ -61,9 +61,9 @@ func (l fixtureLedger) do(args ...string) cmdResult {
 
 func checkFormat6Ledger(t *testing.T, dir string) {
 	l := fixtureLedger{t, dir}
-	wantSavedDigest(t, dir)
-	wantSavedDigest(t, dir, "--export", "log.jsonl.zst")
-	wantSavedDigest(t, dir, "--export", "backup/log.jsonl")
+	wantSavedAudit(t, dir)
+	wantSavedAudit(t, dir, "--export", "log.jsonl.zst")
+	wantSavedAudit(t, dir, "--export", "backup/log.jsonl")
 	for _, step := range []string{"replaced", "retried", "dismissed", "returned", "kept-trying", "policy-ended", "done"} {
 		l.do("verify", "--passport", filepath.Join(dir, "passports", step+".json")).want(t, 0)
 	}

@@ -34,7 +34,7 @@ import (
 // The steps trying/kept-trying and held/holding, and the keys of "job", are like those in format6.tgz.
 const format7Position = "108.0"
 
-// A ledger created by version 0.7.0 has the same state digest. After the upgrade, its replies include
+// A ledger created by version 0.7.0 verifies as before. After the upgrade, its replies include
 // all that version 0.7.0 returned, and its steps and keys match as before.
 func TestFormat7LedgerOpensUnchanged(t *testing.T) {
 	t.Parallel()
@@ -43,9 +43,9 @@ func TestFormat7LedgerOpensUnchanged(t *testing.T) {
 
 func checkFormat7Ledger(t *testing.T, dir string) {
 	l := fixtureLedger{t, dir}
-	wantSavedDigest(t, dir)
-	wantSavedDigest(t, dir, "--export", "log.jsonl.zst")
-	wantSavedDigest(t, dir, "--export", "backup/log.jsonl")
+	wantSavedAudit(t, dir)
+	wantSavedAudit(t, dir, "--export", "log.jsonl.zst")
+	wantSavedAudit(t, dir, "--export", "backup/log.jsonl")
 	for _, step := range []string{"reissued", "revoked", "stopped", "returned"} {
 		l.do("verify", "--passport", filepath.Join(dir, "passports", step+".json")).want(t, 0)
 	}

@@ -34,7 +34,7 @@ import (
 // The keys of "job" are like those in format6.tgz. The protected operation "letter" has the keys "kept"
 // and "shredded", whose results are "sent KEY". The backup has the payloads of both.
 
-// A ledger created by version 0.8.0 has the same state digest. Its replies include all that version
+// A ledger created by version 0.8.0 verifies as before. Its replies include all that version
 // 0.8.0 returned, and its steps, keys and protected results are as before.
 func TestFormat8LedgerOpensUnchanged(t *testing.T) {
 	t.Parallel()
@@ -43,9 +43,9 @@ func TestFormat8LedgerOpensUnchanged(t *testing.T) {
 
 func checkFormat8Ledger(t *testing.T, dir string) {
 	l := fixtureLedger{t, dir}
-	wantSavedDigest(t, dir)
-	wantSavedDigest(t, dir, "--export", "log.jsonl.zst")
-	wantSavedDigest(t, dir, "--export", "backup/log.jsonl")
+	wantSavedAudit(t, dir)
+	wantSavedAudit(t, dir, "--export", "log.jsonl.zst")
+	wantSavedAudit(t, dir, "--export", "backup/log.jsonl")
 	for _, step := range []string{"reverted", "continued", "stopped"} {
 		l.do("verify", "--passport", filepath.Join(dir, "passports", step+".json")).want(t, 0)
 	}

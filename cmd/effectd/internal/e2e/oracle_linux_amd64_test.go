@@ -23,12 +23,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A restore by version 0.9.0, a plain restore and a finished spare give the same ledger, at every stage
+// A restore by version 0.10.0, a plain restore and a finished spare give the same ledger, at every stage
 // of a ledger's life. One spare follows that life from its beginning.
 func TestEveryRestoreGivesTheSameLedger(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	current, released, seed := testkit.Effectd(t), release9.build(t), tiertest.Seed(t)
+	current, released, seed := testkit.Effectd(t), release10.build(t), tiertest.Seed(t)
 	forEachBackup(t, current, func(s *agingSite) {
 		o := newRestoreOracle(s, released, seed)
 		o.workAndCrash()
@@ -105,7 +105,7 @@ func newRestoreOracle(s *agingSite, released string, seed uint64) *restoreOracle
 	for _, f := range o.faults {
 		s.Error(f)
 	}
-	o.pass(2 * time.Hour) // or version 0.9.0 would restore expired payloads
+	o.pass(2 * time.Hour)
 	o.copySpare(hourlySpare, staleSpare)
 	o.readDuringUpkeep()
 

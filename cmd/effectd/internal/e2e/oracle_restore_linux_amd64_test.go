@@ -47,7 +47,7 @@ func (o *restoreOracle) compareRestores(stage string) {
 		target := restoreTargets[o.targets%len(restoreTargets)]
 		o.targets++
 		o.Logf("%s, %+v", stage, target)
-		want := o.drill(restoreMethod{name: "version 0.9.0", program: o.released}, target, end)
+		want := o.drill(restoreMethod{name: "version 0.10.0", program: o.released}, target, end)
 		o.wantQueueRestored()
 		for _, m := range methods {
 			got := o.drill(m, target, end)
@@ -56,7 +56,7 @@ func (o *restoreOracle) compareRestores(stage string) {
 			}
 			for name := range want {
 				if diff := cmp.Diff(want[name], got[name]); diff != "" {
-					o.Errorf("with %s and %+v, %s differs from version 0.9.0 in %q (-want +got):\n%s", stage, target, m.name, name, diff)
+					o.Errorf("with %s and %+v, %s differs from version 0.10.0 in %q (-want +got):\n%s", stage, target, m.name, name, diff)
 				}
 			}
 		}

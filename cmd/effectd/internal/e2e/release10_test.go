@@ -27,7 +27,7 @@ import (
 //	lost  finished  sent again by the node, and paid
 //	gone  absent    left without effect, because its rule has no retry
 
-// A ledger created by version 0.10.0 has the same state digest. Its replies include all that version
+// A ledger created by version 0.10.0 verifies as before. Its replies include all that version
 // 0.10.0 returned, and its steps, keys and protected results are as before.
 func TestRelease10LedgerOpensUnchanged(t *testing.T) {
 	t.Parallel()
@@ -36,9 +36,9 @@ func TestRelease10LedgerOpensUnchanged(t *testing.T) {
 
 func checkRelease10Ledger(t *testing.T, dir string) {
 	l := fixtureLedger{t, dir}
-	wantSavedDigest(t, dir)
-	wantSavedDigest(t, dir, "--export", "log.jsonl.zst")
-	wantSavedDigest(t, dir, "--export", "backup/log.jsonl")
+	wantSavedAudit(t, dir)
+	wantSavedAudit(t, dir, "--export", "log.jsonl.zst")
+	wantSavedAudit(t, dir, "--export", "backup/log.jsonl")
 	l.do("verify", "--passport", filepath.Join(dir, "passports", "finished.json")).want(t, 0)
 
 	node := withRootKey(format4RootKey).serve(t, filepath.Join(dir, "ledger"))

@@ -29,7 +29,7 @@ import (
 // The restored ledger's effectd.yaml names no limits, and its log has a limit of 1,000 records. Its
 // producer was refused once for the operation "unregistered".
 
-// A ledger created by version 0.9.0 has the same state digest. Its replies include all that version
+// A ledger created by version 0.9.0 verifies as before. Its replies include all that version
 // 0.9.0 returned, and its steps, keys and protected results are as before.
 func TestRelease9LedgerOpensUnchanged(t *testing.T) {
 	t.Parallel()
@@ -38,9 +38,9 @@ func TestRelease9LedgerOpensUnchanged(t *testing.T) {
 
 func checkRelease9Ledger(t *testing.T, dir string) {
 	l := fixtureLedger{t, dir}
-	wantSavedDigest(t, dir)
-	wantSavedDigest(t, dir, "--export", "log.jsonl.zst")
-	wantSavedDigest(t, dir, "--export", "backup/log.jsonl")
+	wantSavedAudit(t, dir)
+	wantSavedAudit(t, dir, "--export", "log.jsonl.zst")
+	wantSavedAudit(t, dir, "--export", "backup/log.jsonl")
 	l.do("verify", "--passport", filepath.Join(dir, "passports", "paid.json")).want(t, 0)
 
 	node := withRootKey(format4RootKey).serve(t, filepath.Join(dir, "ledger"))

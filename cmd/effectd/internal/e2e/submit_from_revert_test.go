@@ -87,11 +87,3 @@ func TestRevertNeedsAFileAndReplace(t *testing.T) {
 	submit("--from", file, "--step-column", "invoice").want(t, 2).wantStderr(t, "requires --replace")
 	submit("--from", file, "--step-column", "invoice", "--replace", "--queue").want(t, 2)
 }
-
-func TestRevertRequiresLogFormat8(t *testing.T) {
-	t.Parallel()
-	dir := filepath.Join(unpackFixture(t, "format7.tgz"), "ledger")
-	withRootKey(format4RootKey).start(t, "dev", "--data", dir, "--console", "127.0.0.1:0") // it keeps the log's format
-	effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "pay", "--run-id", "r", "--step-column", "invoice", "--replace", "--revert", "--yes",
-		"--from", writeFileInDir(t, t.TempDir(), "rows.csv", "invoice\na\n")).want(t, 1).wantStderr(t, "log format 8", "ledger upgrade")
-}

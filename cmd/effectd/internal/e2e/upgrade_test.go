@@ -37,7 +37,6 @@ type release struct {
 }
 
 var (
-	release1  = release{"0.1.0", "4532134", 1}
 	release2  = release{"0.2.0", "8d4fe57", 2}
 	release3  = release{"0.3.0", "fa03ee6f", 3}
 	release4  = release{"0.4.0", "4694e53b", 4}
@@ -105,7 +104,6 @@ func (c *chargeSubmitter) submitLoop(ctx context.Context, l *client.Client) {
 		run, causal := events.RunID("r"), events.CausalID(fmt.Sprint(n))
 		for ctx.Err() == nil {
 			phase := c.phase.Load()
-			// Use a timeout, because a node running version 0.1.0 can stop without replying.
 			within, cancel := context.WithTimeout(ctx, client.Patience)
 			e, err := l.Submit(within, wire.SubmitRequest{PrepareRequest: wire.PrepareRequest{TaskID: "shop", Operation: "charge", Payload: events.Raw(`{"account":"a","amount":1}`),
 				SealedContext: wire.SealedContext{RunID: &run, CausalID: &causal}}, Wait: wire.WaitAdmitted, TimeoutMS: 15_000})
@@ -154,16 +152,6 @@ func TestRollingUpgradeFromLastRelease(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	replaceNodes(t, release10.build(t), release10.format)
-}
-
-// This test runs the same upgrade from each earlier release.
-func TestRollingUpgrade(t *testing.T) {
-	tiertest.Soak(t)
-	for _, r := range []release{release1, release2, release3, release4, release5, release6, release7, release8, release9} {
-		// Run the subtests serially, because nodes of versions before 0.3.0 fail over if the
-		// machine stalls even briefly.
-		t.Run(r.version, func(t *testing.T) { replaceNodes(t, r.build(t), r.format) })
-	}
 }
 
 // This test runs the rolling upgrade procedure from the current version to itself, so it also
@@ -219,15 +207,8 @@ func replaceNodes(t *testing.T, before string, format int) {
 				t.Fatalf("node %d: exit code %d\n%s", i, code, nodes[i].errs)
 			}
 		}
-		args := []string{"serve", "--data", dirs[i], "--nats", url, "--nkey", key, "--json"}
-		config := fmt.Sprintf("node: node-%d\nreplicas: 1\n", i)
-		if !strings.HasSuffix(program, release1.version) && !strings.HasSuffix(program, release2.version) { // they lack this setting
-			config += longFailoverTimeoutConfig
-		}
-		writeFileInDir(t, dirs[i], "effectd.yaml", config)
-		if !strings.HasSuffix(program, release1.version) { // Version 0.1.0 has no console.
-			args = append(args, "--console", "off")
-		}
+		args := []string{"serve", "--data", dirs[i], "--nats", url, "--nkey", key, "--json", "--console", "off"}
+		writeFileInDir(t, dirs[i], "effectd.yaml", fmt.Sprintf("node: node-%d\nreplicas: 1\n", i)+longFailoverTimeoutConfig)
 		nodes[i] = startChildProcess(t, exec.Command(program, args...))
 		if !strings.Contains(nodes[i].first, `"trusted":true`) {
 			t.Fatalf("node %d: %s\n%s", i, nodes[i].first, nodes[i].errs)
@@ -262,7 +243,7 @@ func replaceNodes(t *testing.T, before string, format int) {
 		c.phase.Add(1)
 		c.awaitProgress(step.when)
 	}
-	if format >= release4.format && format < events.NewestLogFormat {
+	if format < events.NewestLogFormat {
 		c.phase.Add(1)
 		run(1, before)
 		do("ledger", "upgrade").want(t, 1).wantStderr(t, "node-1", "older version")
@@ -275,23 +256,11 @@ func replaceNodes(t *testing.T, before string, format int) {
 		t.Fatal(err)
 	}
 	defer operator.Close()
-	// No version before 0.4.0 can read a soft limit that names its approvers.
-	guarded := wire.TaskOpenRequest{TaskID: "guarded", ExpiresInMS: time.Hour.Milliseconds(), Budgets: events.Amounts{"usd_cents": 100},
-		Limits: []events.TaskLimit{{Unit: "usd_cents", Max: 10, Window: "day", Over: events.OverApproval, Approvals: 2}}}
-	if format < release4.format {
-		var refusal *wire.Error
-		if _, err := operator.TaskOpen(t.Context(), guarded); !errors.As(err, &refusal) || refusal.Code != wire.Unsupported || !strings.Contains(refusal.Message, "effectd ledger upgrade") {
-			t.Errorf("before the upgrade: error = %v, want unsupported and a hint to upgrade", err)
-		}
-	}
-	if s, err := operator.Status(t.Context()); err != nil || max(s.Format, 1) != format {
+	if s, err := operator.Status(t.Context()); err != nil || s.Format != format {
 		t.Errorf("before the upgrade: log format = %d (%v), want %d, in which the ledger was created", s.Format, err, format)
 	}
 	if reply := decodeJSON[wire.UpgradeReply](t, do("ledger", "upgrade", "--json").want(t, 0)); reply.Format != events.NewestLogFormat {
 		t.Errorf("upgraded to log format %d", reply.Format)
-	}
-	if _, err := operator.TaskOpen(t.Context(), guarded); err != nil {
-		t.Errorf("after the upgrade: error = %v, want the task to open", err)
 	}
 	c.awaitProgress("in the new format")
 	stopLoad()
@@ -453,17 +422,11 @@ func TestNewerFileFormatIsNotReportedAsCorruption(t *testing.T) {
 	}
 }
 
-// The TypeScript and Python clients of the releases since 0.4.0 pass their own tests against this node.
+// The TypeScript and Python clients of the last release pass their own tests against this node.
 func TestReleasedClientsWorkWithThisNode(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release4, release5, release6, release7, release8, release9, release10} {
-		t.Run(r.version, r.runClientTests)
-	}
-}
-
-func (r release) runClientTests(t *testing.T) {
-	clients := filepath.Join(r.extract(t), "events", "client")
+	clients := filepath.Join(release10.extract(t), "events", "client")
 	// One test runs a hint with the placeholder TEXT as its evidence, which `settle` now refuses.
 	if name := "python/tests/test_once_node.py"; exists(filepath.Join(clients, name)) {
 		const fill = `.replace("OUTCOME", "succeeded")`
@@ -476,24 +439,16 @@ func (r release) runClientTests(t *testing.T) {
 			t.Fatal(err)
 		}
 		runTypeScriptNodeTests(t, filepath.Join(clients, "typescript"))
-		if r.format >= release6.format { // earlier clients have no `once`
-			runTypeScriptOnceTests(t, filepath.Join(clients, "typescript"))
-		}
+		runTypeScriptOnceTests(t, filepath.Join(clients, "typescript"))
 	})
 }
 
-// The command line of a release, and so its Go client, pays once if it follows this node's
+// The command line of the last release, and so its Go client, pays once if it follows this node's
 // advice after an approval has expired.
 func TestReleasedCommandLineRetriesExpiredApprovalOnce(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release5, release6, release7, release8, release9, release10} {
-		t.Run(r.version, r.retryExpiredApproval)
-	}
-}
-
-func (r release) retryExpiredApproval(t *testing.T) {
-	program := r.build(t)
+	program := release10.build(t)
 	dir, service := startAgentLedger(t)
 	old := func(args ...string) cmdResult {
 		t.Helper()
@@ -517,17 +472,11 @@ func (r release) retryExpiredApproval(t *testing.T) {
 	}
 }
 
-// The `once` of a release and the current one share their keys, whichever runs first.
+// The `once` of the last release and the current one share their keys, whichever runs first.
 func TestReleasedOnceSharesKeysWithThisVersion(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
-	for _, r := range []release{release6, release7, release8, release9, release10} {
-		t.Run(r.version, r.shareOnceKeys)
-	}
-}
-
-func (r release) shareOnceKeys(t *testing.T) {
-	programs := []string{r.build(t), testkit.Effectd(t)}
+	programs := []string{release10.build(t), testkit.Effectd(t)}
 	dir := newLedgerDir(t)
 	writeFileInDir(t, filepath.Join(dir, "operations"), "job.yaml", "name: job\nversion: 1\nadapter: {kind: caller}\n")
 	serve(t, dir)

@@ -13,11 +13,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Version 0.9.0 verifies a log in which a call is claimed in its admission's entry, and takes that call over.
-func TestRelease9TakesOverAFusedCall(t *testing.T) {
+// Version 0.10.0 verifies a log in which a call is claimed in its admission's entry, and takes that call over.
+func TestRelease10TakesOverAFusedCall(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	released, dir := release9.build(t), newLedgerDir(t)
+	released, dir := release10.build(t), newLedgerDir(t)
 	writeFileInDir(t, filepath.Join(dir, "operations"), "job.yaml", "name: job\nversion: 1\ntimeout: 1h\nadapter: {kind: caller}\n")
 	connect := func() *client.Client {
 		c, err := client.Open(t.Context(), client.Config{Data: dir, User: "producer"})

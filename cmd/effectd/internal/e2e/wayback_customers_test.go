@@ -35,28 +35,12 @@ outcomes: [{when: response.status == 200, outcome: succeeded}]
 func TestWayBackToRelease10AfterTroubleOfCustomers(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	release10.checkWayBackAfterTrouble(t)
-}
-
-func TestWayBackToRelease9AfterTroubleOfCustomers(t *testing.T) {
-	tiertest.System(t)
-	t.Parallel()
-	release9.checkWayBackAfterTrouble(t)
-}
-
-func TestWayBackToRelease8AfterTroubleOfCustomers(t *testing.T) {
-	tiertest.System(t)
-	t.Parallel()
-	release8.checkWayBackAfterTrouble(t)
-}
-
-func (r release) checkWayBackAfterTrouble(t *testing.T) {
 	service := testkit.StartService(t, func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/failing") {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	})
-	dir, release := newLedgerDir(t), r.build(t)
+	dir, release := newLedgerDir(t), release10.build(t)
 	writeFileInDir(t, dir, "effectd.yaml", "limits: {prepared_per_principal: 2}\n")
 	writeFileInDir(t, dir, "operations/text.yaml", strings.ReplaceAll(customerTextContract, "URL", service.URL))
 	current := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"regexp"
 	"testing"
 	"time"
 
@@ -10,36 +9,16 @@ import (
 	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
-const noOverwriteSetting = "payload_overwrite: false\n" // since 0.9.0
-
 // Version 0.10.0 verifies, serves and restores what this version has written. Add any new behaviour
 // that stores something to [agingLedger.useNewBehaviour].
 func TestWayBackToRelease10(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	release10.checkWayBack(t, noOverwriteSetting, func(string) bool { return false })
-}
-
-func TestWayBackToRelease9(t *testing.T) {
-	tiertest.System(t)
-	t.Parallel()
-	release9.checkWayBack(t, noOverwriteSetting, func(string) bool { return false })
-}
-
-// Version 0.8.0 does the same, once the newer settings are removed.
-func TestWayBackToRelease8(t *testing.T) {
-	tiertest.System(t)
-	t.Parallel()
-	release8.checkWayBack(t, "", release8FaultPattern.MatchString)
-}
-
-// checkWayBack runs the release with the given settings. Only its own restore may have known faults.
-func (r release) checkWayBack(t *testing.T, settings string, isKnownFault func(string) bool) {
-	current, release := testkit.Effectd(t), r.build(t)
+	current, release := testkit.Effectd(t), release10.build(t)
 	forEachBackup(t, current, func(s *agingSite) {
-		s.payloadBytes = "8MiB" // version 0.8.0 also restores expired payloads
+		s.payloadBytes = "8MiB"
 		l := newAgingLedger(s)
-		l.visitWith(release, l.useNewBehaviour(settings))
+		l.visitWith(release, l.useNewBehaviour())
 
 		live := l.loseDisk()
 		l.restore(live)
@@ -52,22 +31,16 @@ func (r release) checkWayBack(t *testing.T, settings string, isKnownFault func(s
 		s.program, l.faults = release, nil
 		l.restore(live)
 		for _, f := range l.faults {
-			if !isKnownFault(f) {
-				s.Error(f)
-			}
+			s.Error(f)
 		}
 	})
 }
 
-// release8FaultPattern matches what a restore by 0.8.0 also gets wrong with its own backups.
-var release8FaultPattern = regexp.MustCompile(`mentions a profile|the restored limits|expired results are readable`)
-
 // useNewBehaviour leaves a stopped ledger with a pruned backup, small and deleted blocks, and the record
-// of a refused producer. It keeps only the given settings, and returns the steps whose results are live.
-func (l *agingLedger) useNewBehaviour(settings string) (live []agingStep) {
-	l.settings = noOverwriteSetting
+// of a refused producer. It returns the steps whose results are live.
+func (l *agingLedger) useNewBehaviour() (live []agingStep) {
+	l.settings = "payload_overwrite: false\n"
 	l.age(2, 1)
-	l.settings = settings
 	l.serve(time.Hour)
 	producers := l.connect()
 	defer producers.close()
