@@ -241,10 +241,10 @@ func TestAcceptedLossInFormat1StopsEveryNode(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	x, first := newFormat1Fixture(t)
-	first.Start()
+	stopOlder := sendOlderHeartbeats(t, x, first.OpenHome().LedgerID()) // so that the start does not switch the log
 	second := x.Join(first)
 	second.Stop()
-	first.Stop()
+	stopOlder()
 	_, err := offline.AdoptWithLoss(t.Context(), first.Opts)
 	testnode.Must(t, err)
 	if gap := testnode.FoldAndCheck(t, testnode.ReadAll(t, x.AttachLog(first.OpenHome().LedgerID()))).Head().Gap; gap == nil || !gap.OtherKeys {

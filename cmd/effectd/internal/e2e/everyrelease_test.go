@@ -99,13 +99,17 @@ func (r storedRelease) wantNewWork(t *testing.T, data string, commands ...[]stri
 	do := func(args ...string) cmdResult { t.Helper(); return rooted.run(t, append(args, "--data", data)...) }
 	do("verify").want(t, 0)
 	node := rooted.serve(t, data)
-	if s := decodeJSON[wire.Status](t, do("ledger", "status", "--json")); s.Format != events.NewestLogFormat || !s.Trusted {
+	s := decodeJSON[wire.Status](t, do("ledger", "status", "--json"))
+	if s.Format != events.NewestLogFormat || !s.Trusted {
 		t.Fatalf("format %d, trusted %t (%s), want format %d, trusted", s.Format, s.Trusted, s.Reason, events.NewestLogFormat)
 	}
 	do("get", "--run-id", r.run, "--step", "paid").want(t, 0).wantStdout(t, "succeeded")
 
 	writeNewWorkOperation(t, data, service)
 	do("policy", "apply").want(t, 0)
+	if len(s.Gaps) > 0 {
+		do("ledger", "confirm-place", "--allow", "new-work").want(t, 0)
+	}
 	do(openNewWorkTask...).want(t, 0)
 	for range 2 {
 		do(submitNewWork("new", wire.WaitTerminal)...).want(t, 0).wantStdout(t, "succeeded")
