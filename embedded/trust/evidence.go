@@ -9,7 +9,6 @@ import (
 	"github.com/effectd/effectd/embedded/internal/fork"
 	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/events/eventlog"
-	"github.com/effectd/effectd/events/wire"
 )
 
 // ErrRestartNeeded is wrapped by the fault of a running node that is no evidence against its log.
@@ -110,9 +109,6 @@ func (e *Evidence) AsError(v Verdict) error {
 	}
 	if conflicts := e.AllConflicts(); len(conflicts) > 0 {
 		return refusal{v.Reason, NewConflictError("log", conflicts)}
-	}
-	if v.Cause == wire.CauseOlder {
-		return refusal{v.Reason, e.Older.Err()}
 	}
 	return refusal{v.Reason, cmp.Or(e.Fault, eventlog.ErrUntrusted)}
 }

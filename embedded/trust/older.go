@@ -33,6 +33,6 @@ func (o OlderNodes) Err() error {
 	if len(o.Names) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w (%s), and the log is in format %d, which this version reads but does not write; stop all nodes of older versions, "+
-		"or run effectd ledger upgrade while they all run 0.8.0 to 0.10.0", leadership.ErrOlderNodes, strings.Join(o.Names, ", "), o.Format)
+	return fmt.Errorf("an older version of effectd is running (%s), and the log is in format %d, which this version reads but does not write; "+
+		"stop all nodes of older versions, or run effectd ledger upgrade while they all run 0.8.0 to 0.10.0", strings.Join(o.Names, ", "), o.Format)
 }

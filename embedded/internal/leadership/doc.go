@@ -24,7 +24,7 @@
 //	Effectd-Blocked       reply: appends have hung or failed for 2.5 times failover_timeout (L7)
 //	Effectd-Time          reply: the ledger time
 //	Effectd-Clock-Jumped  reply: the leader distrusts its clock, so a standby may ask to lead (L11)
-//	Effectd-Program       both: the node's release (L12)
+//	Effectd-Program       both: the node's release, for [FindOlderNodes]
 //	Effectd-Unfit         heartbeat: "stopping" or "clock"; the node should not lead
 //
 // Invariants:
@@ -54,8 +54,7 @@
 //	    again when it agrees with a leader's trusted clock.
 //	L11 A leader that distrusts its clock hands over only to a standby that has seen no jump, and
 //	    that agrees with the ledger time.
-//	L12 A standby forwards nothing while the log has a format that this version does not write. A node
-//	    that starts with [ErrOlderNodes] also replies to no request, because the older nodes serve them.
+//	L12 A standby forwards nothing while the log has a format that this version does not write.
 //
 // A Member reaches its peers, the log and the clock through interfaces, so that the tests can
 // simulate crashes and partitions.

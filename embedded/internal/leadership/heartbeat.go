@@ -200,9 +200,6 @@ func (r router) needsLeader(verb wire.Verb) bool {
 }
 
 func (r router) Hear(reply string, verb wire.Verb, act func(*wire.Error)) {
-	if r.member.isSilent {
-		return
-	}
 	r.member.roster.Receive(roster.Request{ID: roster.IDOf(reply), Command: r.needsLeader(verb),
 		Act: func(d roster.Duty) {
 			if d != roster.Refuse || !r.member.vacant.Load() {

@@ -26,8 +26,6 @@ type Member struct {
 	roster  *roster.Roster
 	appends appendWatch
 	unfit   unfitNodes
-	// isSilent is set if the node leaves all requests to older nodes (invariant L12).
-	isSilent bool
 
 	// These fields belong to the goroutine that calls Start, Run or Stop.
 	stopDeciding  func()         // stops the writer or, on a standby, stops following the log
@@ -62,7 +60,6 @@ func New(ctx context.Context, cfg Config, authority *Authority, distrust error) 
 	m := &Member{cfg: cfg, ledger: authority, takeOvers: make(chan *wire.HandOver), handingOver: make(chan struct{}, 1)}
 	m.roster = roster.New(cfg.Self.Incarnation, cfg.Timers.LeaderTimeout, cfg.Clock.Now, m.handleStall)
 	m.appends.now, m.appends.timeout = cfg.Clock.Now, cfg.Timers.AppendTimeout
-	m.isSilent = errors.Is(distrust, ErrOlderNodes)
 	m.recordLeaderContact()
 	state := cfg.Projection.State().Branch()
 	if distrust == nil && m.isShared() && m.findLeader(ctx) {

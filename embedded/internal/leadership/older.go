@@ -17,9 +17,6 @@ import (
 // programHeader is set on heartbeats and probe replies. Releases up to 0.10.0 omit it.
 const programHeader = "Effectd-Program"
 
-// ErrOlderNodes is the cause of a node's distrust while it leaves the log to older nodes (invariant L12).
-var ErrOlderNodes = errors.New("an older version of effectd is running")
-
 // FindOlderNodes listens for a few heartbeats, and returns the names of the running nodes of another
 // release. A standby of version 0.1.0 sends nothing, and is not found.
 func FindOlderNodes(ctx context.Context, peers Peers, self Identity) ([]string, error) {

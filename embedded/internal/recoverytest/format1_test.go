@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
@@ -79,8 +78,8 @@ func TestOlderStandbyKeepsTheLogFromSwitching(t *testing.T) {
 	before := len(testnode.ReadAll(t, log))
 	stopOlder := sendOlderHeartbeats(t, x, id)
 
-	if _, err := offline.AdoptWithLoss(t.Context(), first.Opts); !errors.Is(err, leadership.ErrOlderNodes) {
-		t.Errorf("recovery: error = %v, want %v", err, leadership.ErrOlderNodes)
+	if _, err := offline.AdoptWithLoss(t.Context(), first.Opts); err == nil || !strings.Contains(err.Error(), "stop all nodes") {
+		t.Errorf("recovery: error = %v, want one that says to stop all nodes", err)
 	}
 	second := x.Join(first)
 	first.Start()

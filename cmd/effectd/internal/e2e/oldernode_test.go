@@ -116,7 +116,8 @@ func TestNewNodeWaitsBesideOlderNode(t *testing.T) {
 			if ready.Trusted || ready.Cause != wire.CauseOlder || isNodeReady(t, ready) {
 				t.Fatalf("the new node reports %+v, want it unready with the cause %s", ready, wire.CauseOlder)
 			}
-			advice := []string{"(old)", "format 5", "stop all nodes", "effectd ledger upgrade", "0.8.0 to 0.10.0"}
+			effectd(t, "policy", "fetch", "--data", dir).want(t, 0)
+			advice := []string{"(old-", "format 5", "stop all nodes", "effectd ledger upgrade", "0.8.0 to 0.10.0"}
 			cmdResult{out: ready.Reason}.wantStdout(t, advice...)
 			effectd(t, "doctor", "--data", dir).want(t, 4).wantStdout(t, advice...)
 			effectd(t, "ledger", "status", "--data", dir).wantStdout(t, advice...)
@@ -137,7 +138,7 @@ func TestNewNodeWaitsBesideOlderNode(t *testing.T) {
 				if r := effectd(t, "ledger", "status", "--json", "--data", dir); strings.Contains(r.out, `"nodes"`) {
 					s = decodeJSON[wire.Status](t, r)
 				}
-				return slices.ContainsFunc(s.Nodes, func(n wire.NodeStatus) bool { return n.Node != "old" && n.Ready })
+				return slices.ContainsFunc(s.Nodes, func(n wire.NodeStatus) bool { return !strings.HasPrefix(n.Node, "old-") && n.Ready })
 			})
 			c.wantOutcomes(dir, map[string]wire.State{"before": wire.StateSettled, "after": wire.StateSettled})
 		})
