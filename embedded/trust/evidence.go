@@ -65,6 +65,7 @@ type Facts struct {
 	Anchor    marks.Mark // empty if AnchorErr is set
 	AnchorErr error
 	Place     Place
+	Older     OlderNodes
 	// HasPassedMarks is set if the node has not had to wait for a mark at its start. A mark that
 	// becomes unreadable later does not stop it.
 	HasPassedMarks bool

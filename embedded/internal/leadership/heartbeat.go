@@ -151,9 +151,9 @@ func (m *Member) updateRoster() {
 
 func (m *Member) sendHeartbeat(beat wire.NodeBeat) error {
 	beat.Node = m.cfg.Self.Node
-	msg := &nats.Msg{Subject: m.subject(wire.NodeBeatVerb), Data: events.CanonicalOf(beat)}
+	msg := &nats.Msg{Subject: m.subject(wire.NodeBeatVerb), Header: nats.Header{programHeader: {m.cfg.Self.Program}}, Data: events.CanonicalOf(beat)}
 	if reason := m.ownUnfitReason(); reason != "" {
-		msg.Header = nats.Header{unfitHeader: {string(reason)}}
+		msg.Header.Set(unfitHeader, string(reason))
 	}
 	return m.cfg.Peers.PublishMsg(msg)
 }
