@@ -60,11 +60,7 @@ type callHarness struct {
 func newCallHarness(t *testing.T, configure func(*harness)) *callHarness {
 	h := &callHarness{harness: newHarness(t, "{name: note, version: 2, timeout: 1m, adapter: {kind: caller}}")}
 	configure(h.harness)
-	var err error
-	h.Deliveries, err = h.log.Deliveries(t.Context(), "dispatch", h.ledger.State().Seq()+1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	h.Deliveries = h.log.Follow("dispatch", h.ledger.State().Seq()+1)
 	h.dispatcher = New(h.cfg, h.ledger, h.harness, h.spool)
 	h.begin = ledger.NewEndpoints(h.ledger, nil, nil, nil, h.cfg.Self).ServeCalls(h.dispatcher)[wire.EffectBegin]
 	ctx, cancel := context.WithCancel(context.Background())
@@ -83,12 +79,12 @@ func (h *callHarness) stall() (resume func()) {
 }
 
 // Next implements [eventlog.Deliveries]. A stall holds an entry back, without losing it.
-func (h *callHarness) Next(ctx context.Context) (eventlog.Delivery, error) {
+func (h *callHarness) Next(ctx context.Context) (events.Stored, error) {
 	if stalled := h.stalled.Load(); stalled != nil {
 		select {
 		case <-*stalled:
 		case <-ctx.Done():
-			return eventlog.Delivery{}, ctx.Err()
+			return events.Stored{}, ctx.Err()
 		}
 	}
 	return h.Deliveries.Next(ctx)

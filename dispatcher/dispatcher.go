@@ -192,8 +192,7 @@ func (d *Dispatcher) Run(ctx context.Context, deliveries eventlog.Deliveries) er
 	return err
 }
 
-// consumeDeliveries queues the effects that are admitted in each delivered log entry, and then
-// acknowledges the entry.
+// consumeDeliveries queues the effects that are admitted in each delivered log entry.
 func (d *Dispatcher) consumeDeliveries(ctx context.Context, deliveries eventlog.Deliveries) error {
 	var queuedUntil events.Instant
 	for {
@@ -215,9 +214,6 @@ func (d *Dispatcher) consumeDeliveries(ctx context.Context, deliveries eventlog.
 			state := d.ledger.State().Reading()
 			queuedUntil = d.enqueueDelivered(state, lookUpEffects(state, admitted), queuedUntil)
 			d.enqueueUnread(state)
-		}
-		if err := entry.Ack(); err != nil {
-			d.cfg.Logger.Debug("cannot acknowledge an entry; it will be redelivered", "seq", entry.Seq, "error", err)
 		}
 	}
 }

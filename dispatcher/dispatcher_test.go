@@ -139,7 +139,7 @@ func TestStoppedDispatcherDoesNotClaimEffects(t *testing.T) {
 	if b.awaitSettled(first).Outcome != events.OutcomeSucceeded || b.effect(second).State != wire.StateAdmitted {
 		t.Fatal(b.effect(second).State)
 	}
-	b.startDispatcher() // the entry was acknowledged, so it is not redelivered
+	b.startDispatcher()
 	b.awaitSettled(second)
 }
 
@@ -226,7 +226,7 @@ func (s barrierSpy) Do(ctx context.Context, who events.Actor, c aggregate.Comman
 }
 
 // An entry can be delivered to the dispatcher before the log has acknowledged the append. In that
-// case, the dispatcher does not acknowledge the delivery until the ledger has applied the entry and
+// case, the dispatcher does not take the next entry until the ledger has applied the entry and
 // the entry's effects have been queued.
 func TestEarlyDeliveryWaitsForLedger(t *testing.T) {
 	b := newHarness(t)
@@ -242,51 +242,14 @@ func TestEarlyDeliveryWaitsForLedger(t *testing.T) {
 	submitted := make(chan events.EffectID, 1)
 	go func() { submitted <- b.submit("charge", "1") }()
 	receive(t, "the dispatcher waits for the ledger", b.client.(barrierSpy).called)
-	if seq := b.firstRedeliveredSeq(); seq != b.ledger.State().Seq()+1 {
-		t.Fatalf("entry %d is redelivered, but the ledger is at %d", seq, b.ledger.State().Seq())
+	if seq := b.processed.Load(); seq != b.ledger.State().Seq() {
+		t.Fatalf("entry %d is processed, but the ledger is at %d", seq, b.ledger.State().Seq())
 	}
 	release()
 	b.awaitSettled(receive(t, "the effect is admitted", submitted))
 	b.wantTrace("fired charge")
 	if err := stop(); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// firstRedeliveredSeq reopens the dispatch consumer and returns the sequence number of its first
-// entry.
-func (h *harness) firstRedeliveredSeq() uint64 {
-	h.Helper()
-	d, err := h.log.Deliveries(h.Context(), "dispatch", 1)
-	if err != nil {
-		h.Fatal(err)
-	}
-	defer d.Stop()
-	ctx, cancel := context.WithTimeout(h.Context(), testTimeout)
-	defer cancel()
-	entry, err := d.Next(ctx)
-	if err != nil {
-		h.Fatal("no entry was delivered: ", err)
-	}
-	return entry.Seq
-}
-
-// A processed entry is acknowledged and not redelivered.
-func TestDeliveriesAreAcknowledged(t *testing.T) {
-	b := newHarness(t)
-	_, stop := b.startDispatcher()
-	var last uint64
-	for _, causal := range []events.CausalID{"1", "2", "3"} {
-		b.awaitSettled(b.submit("charge", causal))
-		last = b.ledger.State().Seq()
-	}
-	b.eventually("the last entry is processed", func() bool { return b.processed.Load() == last })
-	if err := stop(); err != nil {
-		t.Fatal(err)
-	}
-	b.submit("charge", "new")
-	if seq := b.firstRedeliveredSeq(); seq != last+1 {
-		t.Fatalf("entry %d is redelivered", seq)
 	}
 }
 

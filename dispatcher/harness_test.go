@@ -103,10 +103,7 @@ func (h *harness) startLedger(incarnation events.Incarnation) *ledger.Ledger {
 // startDispatcher runs the dispatcher until stop is called or the test ends.
 func (h *harness) startDispatcher() (d *Dispatcher, stop func() error) {
 	h.Helper()
-	deliveries, err := h.log.Deliveries(h.Context(), "dispatch", 1)
-	if err != nil {
-		h.Fatal(err)
-	}
+	deliveries := h.log.Follow("dispatch", 1)
 	d = New(h.cfg, h.client, h, h.spool)
 	cfg := d.schedulerConfig()
 	cfg.Limits = scheduler.RangeLimits{Loaded: 8, Page: 4, Reads: 2} // so that a test's backlog is a large one
@@ -127,7 +124,7 @@ type trackedDeliveries struct {
 	processed *atomic.Uint64
 }
 
-func (td *trackedDeliveries) Next(ctx context.Context) (eventlog.Delivery, error) {
+func (td *trackedDeliveries) Next(ctx context.Context) (events.Stored, error) {
 	td.processed.Store(td.last)
 	d, err := td.Deliveries.Next(ctx)
 	td.last = d.Seq

@@ -326,9 +326,9 @@ func TestUnreachableVersionDoesNotBlockOthers(t *testing.T) {
 // entries are all delivered to another node.
 type idleConsumer struct{ eventlog.Deliveries }
 
-func (idleConsumer) Next(ctx context.Context) (eventlog.Delivery, error) {
+func (idleConsumer) Next(ctx context.Context) (events.Stored, error) {
 	<-ctx.Done()
-	return eventlog.Delivery{}, ctx.Err()
+	return events.Stored{}, ctx.Err()
 }
 
 // A standby does not send paced effects. If their log entries are delivered to a standby, the

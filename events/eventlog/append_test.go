@@ -262,10 +262,7 @@ func TestAckedEntriesSurviveServerKill(t *testing.T) {
 
 // consumeDeliveries consumes deliveries until it has seen each entry at least once.
 func consumeDeliveries(ctx context.Context, l Log, last int) error {
-	d, err := l.Deliveries(ctx, "dispatcher", 1)
-	if err != nil {
-		return err
-	}
+	d := l.Follow("dispatcher", 1)
 	defer d.Stop()
 	for seen := map[uint64]bool{}; len(seen) < last; {
 		got, err := d.Next(ctx)
@@ -273,7 +270,6 @@ func consumeDeliveries(ctx context.Context, l Log, last int) error {
 			return err
 		}
 		seen[got.Seq] = true
-		_ = got.Ack() // ignore the error, which is expected when the connection is lost
 	}
 	return nil
 }

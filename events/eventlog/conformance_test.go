@@ -97,7 +97,6 @@ var conformanceTests = []struct {
 	{"another ledger", testEntryFromAnotherLedger},
 	{"not an entry", testInvalidEntry},
 	{"deliveries", testDeliverAll},
-	{"deliver again", testRedelivery},
 	{"status", testStatus},
 }
 
@@ -319,63 +318,23 @@ func testInvalidEntry(t *testing.T, r fixture) {
 func testDeliverAll(t *testing.T, r fixture) {
 	list := newTestEntries(300, "a", 0)
 	appendAll(t, r.log, list[:200])
-	d, err := r.log.Deliveries(testContext(t), "dispatcher", 101)
-	if err != nil {
-		t.Fatal(err)
-	}
+	d := r.log.Follow("dispatcher", 101)
 	defer d.Stop()
 	appendAll(t, r.log, list[200:])
 	for _, want := range list[100:] {
 		got, err := d.Next(testContext(t))
-		// Skip entries that were redelivered because their ack was late.
-		for err == nil && got.Times > 1 && got.Seq < want.Seq {
-			got, err = d.Next(testContext(t))
-		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantEntries(t, []events.Stored{got.Stored}, []events.Stored{want})
-		if err := got.Ack(); err != nil {
-			t.Fatal(err)
-		}
+		wantEntries(t, []events.Stored{got}, []events.Stored{want})
 	}
 	ctx, cancel := context.WithCancel(testContext(t))
 	cancel()
-	_, err = d.Next(ctx)
+	_, err := d.Next(ctx)
 	wantError(t, err, context.Canceled)
 	d.Stop()
 	_, err = d.Next(testContext(t))
 	wantError(t, err, ErrClosed)
-}
-
-func testRedelivery(t *testing.T, r fixture) {
-	appendAll(t, r.log, newTestEntries(3, "a", 0))
-	d, err := r.log.Deliveries(testContext(t), "dispatcher", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	// on a slow machine, an entry may be redelivered during this loop
-	for seen := map[uint64]bool{}; len(seen) < 3; {
-		got, err := d.Next(testContext(t))
-		if err != nil {
-			t.Fatal(err)
-		}
-		seen[got.Seq] = true
-		if got.Seq != 2 {
-			if err := got.Ack(); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	d.Stop()
-	if d, err = r.log.Deliveries(testContext(t), "dispatcher", 0); err != nil {
-		t.Fatal(err)
-	}
-	defer d.Stop()
-	got, err := d.Next(testContext(t))
-	if err != nil || got.Seq != 2 || got.Times < 2 {
-		t.Fatal(got.Seq, got.Times, err)
-	}
 }
 
 func testStatus(t *testing.T, r fixture) {

@@ -10,8 +10,7 @@
 //	reader ◀── Read (direct get, from N for N+1) ◀── decode once, check chain ◀┤
 //	reader ◀── Tail (Read while behind, then a consumer) ◀── same checks ◀─────┤
 //	           with a single writer: directly from Append                      │
-//	dispatcher ◀── Follow (like Tail, but always a consumer) ◀─────────────────┤
-//	workers ◀── Deliveries (shared durable consumer, explicit ack) ◀───────────┘
+//	dispatcher ◀── Follow (like Tail, but always a consumer) ◀─────────────────┘
 //
 // The package maintains the following invariants:
 //

@@ -93,7 +93,7 @@ func UnavailableRefusal(err error) *wire.Error {
 }
 
 // SaysNewer reports whether an error message came from an error that wrapped [events.ErrNewer]. It is
-// the fallback for older nodes, and for the released interfaces that pass a reason only as text.
+// for a reason that is passed only as text.
 func SaysNewer(reason string) bool { return strings.Contains(reason, events.ErrNewer.Error()) }
 
 func distrustf(seq uint64, format string, args ...any) *Distrust {

@@ -6,9 +6,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Follow delivers every entry from sequence number `from` on, in order, through a consumer of its own
-// whose name begins with `name`. The servers neither store nor replicate that consumer, and its entries
-// need no acknowledgement. It is replaced if it is lost or stalls (invariant L8).
+// Follow implements [Log] with a consumer of its own, whose name begins with `name`. The servers neither
+// store nor replicate that consumer, and its entries need no acknowledgement. It is replaced if it is lost
+// or stalls (invariant L8).
 //
 // Each node follows the whole log in this way, because the servers would replicate and sync a
 // shared consumer's state twice for each entry.
@@ -43,14 +43,14 @@ type follower struct {
 }
 
 // Next implements [Deliveries].
-func (f *follower) Next(ctx context.Context) (Delivery, error) {
+func (f *follower) Next(ctx context.Context) (events.Stored, error) {
 	select {
 	case e := <-f.entries:
-		return Delivery{Stored: e, Times: 1}, nil
+		return e, nil
 	case <-f.done:
-		return Delivery{}, f.err
+		return events.Stored{}, f.err
 	case <-ctx.Done():
-		return Delivery{}, ctx.Err()
+		return events.Stored{}, ctx.Err()
 	}
 }
 

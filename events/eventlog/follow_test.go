@@ -36,7 +36,7 @@ func TestFollowReplacesItsConsumer(t *testing.T) {
 				for i := range list {
 					got, err := d.Next(ctx)
 					wantError(t, err, nil)
-					wantEntries(t, []events.Stored{got.Stored}, list[i:i+1])
+					wantEntries(t, []events.Stored{got}, list[i:i+1])
 				}
 			}
 			list := newTestEntries(5, "a", 0)
@@ -88,7 +88,7 @@ func TestFollowPrefetchesLimitedBytes(t *testing.T) {
 	for i := range list {
 		got, err := d.Next(ctx)
 		wantError(t, err, nil)
-		wantEntries(t, []events.Stored{got.Stored}, list[i:i+1])
+		wantEntries(t, []events.Stored{got}, list[i:i+1])
 	}
 	awaitConsumer("a consumer", func(int) bool { return true })
 	if name != first {

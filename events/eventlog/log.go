@@ -50,37 +50,18 @@ type Log interface {
 	// non-nil error: the error from fn, the context's error, [ErrClosed] or a [*Distrust].
 	Tail(ctx context.Context, from uint64, prev events.Digest, fn func(events.Stored) error) error
 
-	// Deliveries opens the named durable consumer. If the consumer does not exist, Deliveries
-	// creates one that starts at sequence number `from`, or at the first entry if `from` is 0.
-	Deliveries(ctx context.Context, durable string, from uint64) (Deliveries, error)
+	// Follow delivers every entry from sequence number `from` on, or from the first if `from` is 0.
+	// The caller must call [Deliveries.Stop].
+	Follow(name string, from uint64) Deliveries
 }
 
-// Deliveries delivers log entries at least once, in no particular order. Each entry is redelivered
-// until it has been acknowledged. Next must not be called concurrently.
+// Deliveries delivers log entries in order. Next must not be called concurrently.
 type Deliveries interface {
 	// Next blocks until an entry is available, and keeps waiting if the connection has to be
 	// reestablished. On failure, it returns the context's error, [ErrClosed] or a [*Distrust].
-	Next(ctx context.Context) (Delivery, error)
-	// Stop stops prefetching. Unacknowledged entries are redelivered later.
+	Next(ctx context.Context) (events.Stored, error)
+	// Stop ends the deliveries.
 	Stop()
-}
-
-// A Delivery is an entry returned by [Deliveries.Next]. Call [Delivery.Ack] once the entry has been
-// processed.
-type Delivery struct {
-	events.Stored
-	Times uint64 // delivery count, including this delivery
-
-	ack func() error
-}
-
-// Ack acknowledges the entry. If the acknowledgement is lost, the entry is simply delivered again.
-// Ack does nothing for an entry that did not come from a consumer.
-func (d Delivery) Ack() error {
-	if d.ack == nil {
-		return nil
-	}
-	return d.ack()
 }
 
 // Status describes the current state of a log, as reported by its store.

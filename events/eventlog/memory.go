@@ -24,17 +24,16 @@ type Memory struct {
 	opener  *entryDecoder
 	created time.Time
 
-	mu      sync.Mutex
-	grown   *sync.Cond
-	bodies  [][]byte // bodies[i] is entry i+1, or nil if that entry is missing
-	durable map[string]*memoryConsumer
+	mu     sync.Mutex
+	grown  *sync.Cond
+	bodies [][]byte // bodies[i] is entry i+1, or nil if that entry is missing
 }
 
 var _ Log = (*Memory)(nil)
 
 // NewMemory returns an empty log. If the ledger ID is empty, it is taken from the first entry.
 func NewMemory(ledger events.LedgerID, created time.Time) *Memory {
-	m := &Memory{opener: newEntryDecoder(ledger), created: created.UTC(), durable: make(map[string]*memoryConsumer)}
+	m := &Memory{opener: newEntryDecoder(ledger), created: created.UTC()}
 	m.grown = sync.NewCond(&m.mu)
 	return m
 }

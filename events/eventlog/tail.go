@@ -220,7 +220,7 @@ func (t *tailer) consume(ctx context.Context, c jetstream.Consumer, heartbeat ti
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
-		m, _, err := parseMessage(received)
+		m, err := parseMessage(received)
 		if err != nil {
 			return err
 		}
@@ -261,12 +261,12 @@ func (s *Stream) createConsumer(ctx context.Context, cfg jetstream.ConsumerConfi
 	return s.stream.CreateConsumer(ctx, cfg)
 }
 
-func parseMessage(msg jetstream.Msg) (message, uint64, error) {
+func parseMessage(msg jetstream.Msg) (message, error) {
 	meta, err := msg.Metadata()
 	if err != nil {
-		return message{}, 0, fmt.Errorf("%w: %w", ErrUnavailable, err)
+		return message{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
-	return message{meta.Sequence.Stream, msg.Data()}, meta.NumDelivered, nil
+	return message{meta.Sequence.Stream, msg.Data()}, nil
 }
 
 // onDisconnect calls stop once when the connection is lost. A consumer may not survive a

@@ -51,10 +51,7 @@ func TestAbandonedClaimIsNotSent(t *testing.T) {
 	}
 	standby := dispatcher.New(dispatcher.Config{Self: events.Dispatcher{Node: "standby", Incarnation: testnode.NewIncarnation()}, Now: time.Now, Entropy: rand.Reader,
 		Retry: 20 * time.Millisecond, Logger: testnode.NewLogger(), Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, remote, testnode.NoopAnchor{}, results)
-	deliveries, err := d.Log.Deliveries(t.Context(), "dispatch-late", 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	deliveries := d.Log.Follow("dispatch-late", 1)
 	defer deliveries.Stop()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 2)

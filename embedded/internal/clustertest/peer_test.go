@@ -106,10 +106,7 @@ func (rd *remoteDispatcher) start(t testing.TB) {
 	t.Helper()
 	d := dispatcher.New(dispatcher.Config{Self: rd.self, Now: time.Now, Entropy: rand.Reader, SpoolAfter: time.Hour, Retry: 20 * time.Millisecond, Logger: testnode.NewLogger(),
 		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, rd, rd, rd.spool)
-	deliveries, err := rd.log.Deliveries(t.Context(), "dispatch-outpost", 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	deliveries := rd.log.Follow("dispatch-outpost", 1)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- d.Run(ctx, deliveries) }()

@@ -69,8 +69,7 @@ func TestSharedConsumerIsRetired(t *testing.T) {
 	r.Stop()
 	x := r.SwitchToExternalServer()
 	js := x.Connect()
-	limited := eventlog.ConsumerConfig("dispatch", 1)
-	limited.MaxDeliver = 5
+	limited := jetstream.ConsumerConfig{Durable: "dispatch", AckPolicy: jetstream.AckExplicitPolicy, MaxDeliver: 5}
 	if _, err := js.CreateConsumer(t.Context(), wire.LogStream, limited); err != nil {
 		t.Fatal(err)
 	}

@@ -441,10 +441,7 @@ func (sn *simNode) startDispatcher(ctx context.Context) error {
 			return err
 		}
 	}
-	deliveries, err := sn.log.Deliveries(ctx, "dispatch", 1)
-	if err != nil {
-		return err
-	}
+	deliveries := sn.log.Follow("dispatch", 1)
 	sn.spawn(func(ctx context.Context) {
 		defer deliveries.Stop()
 		_ = d.Run(ctx, deliveries)

@@ -84,10 +84,7 @@ func (sr *spoolFixture) start() {
 	for _, id := range l.State().Orphans() {
 		sr.mustDo(events.SystemActor, aggregate.Orphaned{EffectID: id})
 	}
-	deliveries, err := sr.log.Deliveries(sr.Context(), "dispatch", 1)
-	if err != nil {
-		sr.Fatal(err)
-	}
+	deliveries := sr.log.Follow("dispatch", 1)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- d.Run(ctx, deliveries) }()

@@ -131,10 +131,7 @@ func (sw *SharedWriter) StartDispatcher(t testing.TB, name string) {
 	}
 	d := dispatcher.New(dispatcher.Config{Self: sw.Self, Now: time.Now, Entropy: rand.Reader, Logger: NewLogger(),
 		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, sw.Ledger, NoopAnchor{}, sp)
-	deliveries, err := sw.Log.Deliveries(t.Context(), name, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	deliveries := sw.Log.Follow(name, 1)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- d.Run(ctx, deliveries) }()
