@@ -112,7 +112,7 @@ func (r *Reconciler) awaitTurn(ctx context.Context, q *runningAttempt) error {
 		q.hasTurn = false
 		return nil
 	}
-	for delay := r.takeResourceTurn(q.effect); delay > 0; delay = r.takeResourceTurn(q.effect) {
+	for delay := r.cfg.Pacer.TakeResourceTurn(q.effect); delay > 0; delay = r.cfg.Pacer.TakeResourceTurn(q.effect) {
 		if at := r.cfg.Now().Add(delay); at.After(q.deadline) || !wait.For(ctx, delay) {
 			return aggregate.NotSent("nothing was sent: the resource's pacing allows no request before " +
 				at.UTC().Format(time.RFC3339) + "; reconcile again then, or with a longer deadline")

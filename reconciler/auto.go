@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/wait"
 )
@@ -51,8 +50,8 @@ func (r *Reconciler) Run(ctx context.Context, every time.Duration) {
 		case <-tick.C:
 			a.queueDueEffects(ctx)
 		}
-		if l, ok := r.ledger.(interface{ Adopted() <-chan struct{} }); ok && every < wait.IdleInterval {
-			wait.WhileIdle(ctx, l.Adopted, a.isIdle)
+		if every < wait.IdleInterval {
+			wait.WhileIdle(ctx, r.ledger.Adopted, a.isIdle)
 		}
 	}
 }
@@ -155,7 +154,7 @@ func (a *autoRunner) takeNext(q *autoQueue, finished events.EffectID, mayContinu
 func (a *autoRunner) reconcile(ctx context.Context, id events.EffectID) bool {
 	e, _ := a.effectIfDue(id)
 	// The next check finds the effect again. A worker that waited for one resource would delay the others.
-	if e == nil || a.takeResourceTurn(e) > 0 {
+	if e == nil || a.cfg.Pacer.TakeResourceTurn(e) > 0 {
 		return true
 	}
 	if c := a.boundContract(e); c != nil && a.cfg.Pacer.AwaitTurn(ctx, c, time.Time{}) != nil {
@@ -178,19 +177,11 @@ func (a *autoRunner) reconcile(ctx context.Context, id events.EffectID) bool {
 	return true
 }
 
-// A lateReporter is a ledger that remembers late reports. The method is not in [ledgerClient], which released
-// programs may implement.
-type lateReporter interface {
-	LateReportTime(events.EffectID) events.Instant
-}
-
-var _ lateReporter = (*ledger.Ledger)(nil)
-
 // isPostponed counts a late report like the writer does, or the last query would await a healthy node's restart.
 func (r *Reconciler) isPostponed(state *aggregate.State, e *aggregate.Effect, at events.Instant) bool {
 	var sendEndedAt events.Instant
-	if l, ok := r.ledger.(lateReporter); ok && e != nil {
-		sendEndedAt = l.LateReportTime(e.ID)
+	if e != nil {
+		sendEndedAt = r.ledger.LateReportTime(e.ID)
 	}
 	if state.IsAutoPostponed(e, sendEndedAt, at) {
 		return true

@@ -268,7 +268,10 @@ func TestUnloggedPollOverlapsOperator(t *testing.T) {
 }
 
 // A recordingPacer records its calls, and refuses the turns that have a deadline.
-type recordingPacer struct{ calls []string }
+type recordingPacer struct {
+	unpaced
+	calls []string
+}
 
 func (p *recordingPacer) AwaitTurn(_ context.Context, _ *operation.Contract, deadline time.Time) error {
 	if !deadline.IsZero() {

@@ -64,26 +64,15 @@ type pacer interface {
 	AwaitSend(ctx context.Context, c *operation.Contract)
 	// Delay holds back later requests for as long as the service has asked.
 	Delay(c *operation.Contract, delay time.Duration)
-}
-
-// A resourcePacer is a [pacer] that also enforces the pacing of each resource.
-type resourcePacer interface {
 	// TakeResourceTurn returns zero if the effect's resource allows another request, and otherwise a time to wait.
 	TakeResourceTurn(e *aggregate.Effect) time.Duration
 	// DelayResource reports whether it has applied the delay to the resource, so that Delay is not needed.
 	DelayResource(e *aggregate.Effect, delay time.Duration) bool
 }
 
-func (r *Reconciler) takeResourceTurn(e *aggregate.Effect) time.Duration {
-	if p, ok := r.cfg.Pacer.(resourcePacer); ok {
-		return p.TakeResourceTurn(e)
-	}
-	return 0
-}
-
 // delayRequests passes on the delay that a response about e has requested.
 func (r *Reconciler) delayRequests(e *aggregate.Effect, c *operation.Contract, delay time.Duration) {
-	if p, ok := r.cfg.Pacer.(resourcePacer); !ok || !p.DelayResource(e, delay) {
+	if !r.cfg.Pacer.DelayResource(e, delay) {
 		r.cfg.Pacer.Delay(c, delay)
 	}
 }
@@ -93,6 +82,8 @@ type unpaced struct{}
 func (unpaced) AwaitTurn(context.Context, *operation.Contract, time.Time) error { return nil }
 func (unpaced) AwaitSend(context.Context, *operation.Contract)                  {}
 func (unpaced) Delay(*operation.Contract, time.Duration)                        {}
+func (unpaced) TakeResourceTurn(*aggregate.Effect) time.Duration                { return 0 }
+func (unpaced) DelayResource(*aggregate.Effect, time.Duration) bool             { return false }
 
 // serviceClient sends requests to a service. If no complete response arrives, its methods return an
 // error along with any partial response.
@@ -108,6 +99,10 @@ type ledgerClient interface {
 	Do(ctx context.Context, who events.Actor, c aggregate.Command) (ledger.Outcome, error)
 	State() *aggregate.State
 	Now() (events.Instant, bool)
+	// Adopted returns a channel that is closed when the state changes.
+	Adopted() <-chan struct{}
+	// LateReportTime returns when the ledger received a late report of a send, or zero.
+	LateReportTime(events.EffectID) events.Instant
 }
 
 // An anchorWriter durably records a log position outside the stream (specification section 16).

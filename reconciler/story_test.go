@@ -102,6 +102,10 @@ func (s *story) Now() (events.Instant, bool) {
 	return s.world.At, true
 }
 
+func (s *story) Adopted() <-chan struct{} { return nil }
+
+func (s *story) LateReportTime(events.EffectID) events.Instant { return 0 }
+
 func (s *story) Mark(context.Context, uint64, events.Digest) error { return nil }
 
 func (s *story) Ask(_ context.Context, call operation.Call, _ time.Time) (operation.Response, error) {
