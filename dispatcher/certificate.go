@@ -18,11 +18,6 @@ type certificateError string
 
 func (e certificateError) Error() string { return string(e) }
 
-// CheckCertificate is [CheckCertificateWithCA] for an operation without `tls.ca`.
-func CheckCertificate(secret, value string, now time.Time) error {
-	return CheckCertificateWithCA(secret, value, "", now)
-}
-
 // CheckCertificateWithCA returns an error if the client certificate in a secret, or an issuer that it needs, is not
 // valid at the given time. The adapters send nothing then, because a server such as nginx rejects the certificate
 // only with a status, which does not prove that nothing happened. An issuer is not needed if the certificate verifies

@@ -98,12 +98,3 @@ func (d *Dispatcher) Holds(e *aggregate.Effect) []wire.Hold {
 	}
 	return holds
 }
-
-// EachHeldResource calls f for each resource in [Dispatcher.Holds]. The name is normalized.
-func (d *Dispatcher) EachHeldResource(e *aggregate.Effect, f func(name string, heldBy wire.HeldBy, since events.Instant)) {
-	for _, h := range d.Holds(e) {
-		if h.TaskID == "" {
-			f(h.Resource, h.HeldBy, h.Since)
-		}
-	}
-}

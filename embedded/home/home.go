@@ -156,11 +156,6 @@ func (h *Home) IsFetched() bool {
 	return h.identity.Joined && (b.Fetched || err != nil)
 }
 
-// HoldsLaw is the former name of [Home.HoldsFiles].
-//
-// Deprecated: use [Home.HoldsFiles].
-func (h *Home) HoldsLaw() bool { return h.HoldsFiles() }
-
 // Paths in the data directory.
 func (h *Home) Dir() string           { return h.dir }
 func (h *Home) KeysDir() string       { return filepath.Join(h.dir, "keys") }

@@ -332,7 +332,7 @@ func TestIncompleteBackupIsDetected(t *testing.T) {
 		"gap":                  {writeBackup(t, append(log[:2:2], log[3:]...), 5, true), 2, "entry 3: the entry is missing"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r, err := OpenBackup(c.dir)
+			r, err := OpenBackup(c.dir, NewSegments(""))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -343,7 +343,7 @@ func TestIncompleteBackupIsDetected(t *testing.T) {
 			}
 		})
 	}
-	if _, err := OpenBackup(t.TempDir()); !errors.Is(err, eventlog.ErrUnavailable) {
+	if _, err := OpenBackup(t.TempDir(), NewSegments("")); !errors.Is(err, eventlog.ErrUnavailable) {
 		t.Error(err)
 	}
 }

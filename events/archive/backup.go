@@ -24,11 +24,8 @@ const (
 )
 
 // OpenBackup opens a backup of the log created by "nats backup stream".
-func OpenBackup(dir string) (*Reader, error) { return OpenBackupWith(dir, NewSegments("")) }
-
-// OpenBackupWith is like [OpenBackup], but also takes the ledger's archive. Entries that had
-// already been purged from the stream when the backup was created are read from the archive.
-func OpenBackupWith(dir string, archived *Segments) (*Reader, error) {
+// Entries that had already been purged from the stream at that time are read from the archive.
+func OpenBackup(dir string, archived *Segments) (*Reader, error) {
 	first, newest, err := findArchivedPrefix(dir)
 	if err != nil {
 		return nil, err

@@ -190,20 +190,9 @@ func Newest(dir string) (*Manifest, error) {
 	return nil, nil
 }
 
-// NewestFirst yields the readable manifests in a directory, starting with the newest. It skips
-// damaged manifests, and does not verify that the others are authentic.
-func NewestFirst(dir string) iter.Seq[*Manifest] {
-	return func(yield func(*Manifest) bool) {
-		for m, err := range Manifests(dir) {
-			if err != nil || !yield(m) { // an unreadable archive has nothing to yield
-				return
-			}
-		}
-	}
-}
-
-// Manifests is like [NewestFirst], but ends with an error if the archive cannot be listed, or if
-// its object store is unavailable.
+// Manifests yields the readable manifests in a directory, starting with the newest. It skips damaged
+// manifests, and does not verify that the others are authentic. It ends with an error if the archive
+// cannot be listed, or if its object store is unavailable.
 func Manifests(dir string) iter.Seq2[*Manifest, error] {
 	return func(yield func(*Manifest, error) bool) {
 		for f, err := range newestManifests(dir) {

@@ -175,7 +175,7 @@ func TestBackupReadsPurgedEntriesFromArchive(t *testing.T) {
 		Actor: events.SystemActor, Data: writeArchive(t, newKey(t), log, 3)}}
 	log = append(log, events.Seal(next))
 	for first := 1; first <= 5; first++ {
-		r, err := OpenBackup(writeBackupWithState(t, fmt.Sprintf(`{"first_seq":%d,"last_seq":6}`, first), log[first-1:], true))
+		r, err := OpenBackup(writeBackupWithState(t, fmt.Sprintf(`{"first_seq":%d,"last_seq":6}`, first), log[first-1:], true), NewSegments(""))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -47,10 +47,6 @@ type Config struct {
 	// If KeepLimits is set, MaxBytes and MaxAge are applied only when the stream is created. The
 	// limits of an existing stream are left unchanged, because another node manages them.
 	KeepLimits bool
-	// Bounded is the name that version 0.1.0 gave to KeepLimits.
-	//
-	// Deprecated: use KeepLimits.
-	Bounded bool
 	// End returns the known end of the log without blocking. Once Await has returned for an entry,
 	// the result of End includes that entry.
 	End func() End

@@ -67,7 +67,7 @@ func (f *Feed) openStream(ctx context.Context) (jetstream.Stream, error) {
 		return nil, errMismatch
 	}
 	hasLimits := have.MaxBytes == want.MaxBytes && have.MaxAge == want.MaxAge
-	if hasLimits || f.cfg.KeepLimits || f.cfg.Bounded {
+	if hasLimits || f.cfg.KeepLimits {
 		return s, nil
 	}
 	have.MaxBytes, have.MaxAge = want.MaxBytes, want.MaxAge

@@ -82,7 +82,7 @@ func (s Source) openCopy(ctx context.Context) (*archive.Reader, error) {
 	case ContinuousBackup:
 		return offline.OpenBackup(ctx, location)
 	case StreamBackup:
-		return archive.OpenBackupWith(location, archive.NewSegments(s.Ledger.Archive))
+		return archive.OpenBackup(location, archive.NewSegments(s.Ledger.Archive))
 	}
 	return archive.Open(location)
 }
