@@ -140,10 +140,6 @@ func (v *userRequest) newRoleError() *wire.Error {
 // effects, or if it can cause an effect to be sent.
 func (v *userRequest) handleAction() {
 	form := v.r.PostForm
-	if form.Get("do") == "settle" {
-		v.handleOneStepSettlement()
-		return
-	}
 	d := v.findAction(form.Get("do"))
 	if d == nil {
 		v.renderRefusal(v.newRoleError())

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -52,24 +51,7 @@ func (a *approval) PolicyReason() string {
 	if short := a.Pending.ShortReason; short != nil {
 		return *short
 	}
-	return shortenOlderReason(a.Pending)
-}
-
-// shortenOlderReason derives the short reason from the text of a node before 0.8.0.
-func shortenOlderReason(p *wire.Pending) string {
-	return strings.Join(slices.DeleteFunc(strings.Split(p.Reason, "; "), func(part string) bool {
-		if namesOtherRequest(p, part) {
-			return true
-		}
-		if p.Denied != nil && strings.Contains(part, string(p.Denied.EffectID)) {
-			return true
-		}
-		if p.Duplicate != nil && strings.Contains(part, string(p.Duplicate.EffectID)) {
-			return true
-		}
-		return slices.ContainsFunc(p.Earlier, func(x wire.EarlierCall) bool { return strings.Contains(part, string(x.EffectID)) }) ||
-			slices.ContainsFunc(p.Limits, func(l wire.LimitStatus) bool { return strings.Contains(part, l.String()) })
-	}), "; ")
+	return a.Pending.Reason
 }
 
 // An inbox holds one page of the list of effects that are awaiting approval.

@@ -69,10 +69,6 @@ func (v *userRequest) serveLog() {
 		return
 	}
 	q := v.r.URL.Query()
-	if _, err := strconv.ParseUint(q.Get("until"), 10, 64); err == nil { // a link of an earlier version
-		q.Set("cursor", q.Get("until"))
-		q.Del("until")
-	}
 	body := logPage{Query: q, IsFiltered: slices.ContainsFunc(logParams, func(name string) bool { return q.Get(name) != "" })}
 	for _, d := range events.Types() {
 		body.Types = append(body.Types, d.Type())

@@ -136,23 +136,22 @@ func TestOutcomesStateTheirCost(t *testing.T) {
 	}
 }
 
-// The forms of earlier versions still record an outcome, but no longer charge a failure unseen.
-func TestEarlierSettlementFormsWork(t *testing.T) {
+func TestSettlementShowsItsChargeAndIsFoundByItsEvidence(t *testing.T) {
 	t.Parallel()
 	w := newPayoutFixture(t, nil)
 	o := w.newPasskeyApprover("operator")
-	post := func(path string, x wire.Effect, outcome string) string {
-		return o.submitForm(path, url.Values{"token": {o.csrfToken()}, "do": {"settle"}, "effect": {string(x.EffectID)}, "outcome": {outcome},
+	review := func(x wire.Effect, outcome string) string {
+		return o.submitForm(pathOf(x)+"/settle", url.Values{"token": {o.csrfToken()}, "outcome": {outcome},
 			"source": {"the bank"}, "reference": {"po_1279"}, "who": {"operator"}})
 	}
 	paid, failed, lost := w.payOut("a", "7", http.StatusBadGateway), w.payOut("b", "8", http.StatusBadGateway), w.payOut("c", "9", http.StatusBadGateway)
-	w.assertText(post("/act", paid, "succeeded"), "", "The outcome is recorded. It succeeded. Charged now: USD 40.00.")
+	w.assertText(o.confirm(paid, "settle", review(paid, "succeeded")), "", "The outcome is recorded. It succeeded. Charged now: USD 40.00.")
 	o.assertPage("/effects?search=PO_1279", "e-"+string(paid.EffectID), "evidence po_1279", "!"+string(failed.EffectID))
-	page := post("/act", failed, "failed")
+	page := review(failed, "failed")
 	w.assertText(page, "", "This charges the full USD 40.00")
 	w.assertSpent(4000)
 	w.assertText(o.confirm(failed, "settle", page), "", "The outcome is recorded. It failed. Charged now: USD 40.00.")
-	w.assertText(o.confirm(lost, "settle", post(pathOf(lost)+"/no-effect", lost, "")), "", "It did not happen.")
+	w.assertText(o.confirm(lost, "settle", review(lost, "no_effect")), "", "It did not happen.")
 	w.assertSpent(8000)
 }
 

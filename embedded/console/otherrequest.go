@@ -2,7 +2,6 @@ package console
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -44,13 +43,4 @@ func (v *userRequest) compareRequest(a *approval, x *wire.OtherRequest) *otherRe
 // hasDifferentRival reports whether another request for the same work is waiting with other values.
 func (a *approval) hasDifferentRival() bool {
 	return slices.ContainsFunc(a.Rivals, func(x *otherRequest) bool { return len(x.Changes) > 0 })
-}
-
-// namesOtherRequest reports whether a part of p's reason is about a replaced attempt or a rival.
-func namesOtherRequest(p *wire.Pending, part string) bool {
-	isNamed := func(x wire.OtherRequest) bool { return strings.Contains(part, string(x.EffectID)) }
-	if p.Replaces != nil && isNamed(*p.Replaces) {
-		return true
-	}
-	return slices.ContainsFunc(p.Rivals, isNamed)
 }

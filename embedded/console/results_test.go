@@ -17,7 +17,7 @@ func init() { sendWaitTimeout = time.Minute }
 func TestContradictedOutcomeIsNotShownAsProven(t *testing.T) {
 	t.Parallel()
 	x := &wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, ContradictionsOpen: 1,
-		Contradicted: []events.Contradicted{{Outcome: events.OutcomeSucceeded, Cost: events.Amounts{"usd_cents": 700}}}}
+		Charged: events.Amounts{"usd_cents": 700}, Contradicted: []events.Contradicted{{Outcome: events.OutcomeSucceeded, Cost: events.Amounts{"usd_cents": 700}}}}
 	if got := words.Units(nil).FormatCost(displayCost(x)); got != "USD 7.00" {
 		t.Errorf("the cost is %s", got)
 	}
