@@ -133,6 +133,7 @@ func (d *Directory) WriteNodeFile(info nodefile.Info) error {
 	if d.released {
 		return nil
 	}
+	info.Program = Program
 	return nodefile.Write(d.Home.Dir(), info)
 }
 

@@ -29,6 +29,7 @@ type Info struct {
 	Console  string `json:"console_url,omitzero"`       // public URL of the console
 	LocalURL string `json:"console_local_url,omitzero"` // URL of the console on this machine
 	PID      int    `json:"pid"`
+	Program  string `json:"program,omitzero"` // as in [wire.Status]
 	LedgerID string `json:"ledger_id"`
 	Config   string `json:"config"`               // configuration directory
 	Data     string `json:"data"`                 // data directory, used to detect copies

@@ -24,7 +24,7 @@ func (e *Env) PrintErrorWithHint(err error, refusal *wire.Error) {
 	if refusal.Code == wire.UnknownTask { // the missing task may be the parent
 		s.task = cmp.Or(s.nameOfField(refusal.Field), s.task)
 	}
-	short := cmp.Or(refusal.Shortfall, &events.Shortfall{}) // an older node sends none
+	short := cmp.Or(refusal.Shortfall, &events.Shortfall{})
 	s.shortTask, s.unit = string(short.TaskID), string(short.Unit)
 	if refusal.Code == wire.BudgetExceeded && events.ValidToken(refusal.Field) {
 		s.unit = cmp.Or(s.unit, refusal.Field)

@@ -10,7 +10,7 @@ import (
 // which may be an ancestor of the effect's task.
 func (e *Env) admissionRemedy(refusal *wire.AdmitError) string {
 	s := refusal.Shortfall
-	if s == nil { // an older node or log format
+	if s == nil { // an earlier log format has not recorded it
 		s = &events.Shortfall{TaskID: "TASK", Unit: "UNIT", Limit: &events.TaskLimit{Window: "WINDOW"}}
 	}
 	amend := hint.New("task amend", "%s", s.TaskID)

@@ -8,14 +8,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func TestHintFollowsCauseOrOlderText(t *testing.T) {
+func TestHintFollowsCause(t *testing.T) {
 	t.Parallel()
 	for refusal, want := range map[*wire.Error]string{
-		{DueTo: wire.CauseArchive}:                                  "#archiving",
-		{DueTo: wire.CauseNewer}:                                    clierr.StartNewer,
-		{Message: "cannot read the archive: why"}:                   "#archiving",
-		{Message: "archiving has stopped: why"}:                     "#archiving",
-		{Message: "entry 3: written by a newer version of effectd"}: clierr.StartNewer,
+		{DueTo: wire.CauseArchive}: "#archiving",
+		{DueTo: wire.CauseNewer}:   clierr.StartNewer,
 	} {
 		if got := new(Env).newSubject(refusal, nil).adviceForError(refusal); !strings.Contains(got, want) {
 			t.Errorf("hint for %+v = %q, want %q in it", *refusal, got, want)

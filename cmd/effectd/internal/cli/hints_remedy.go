@@ -14,8 +14,8 @@ import (
 // This file puts the remedies of a step's verdict into words. It only changes their order,
 // in the same case as `attention`.
 
-// Remedies returns the remedies that apply to the attempt x. A node before 0.7.0 names none. It omits
-// `retry --replace` if a plain retry does the same.
+// Remedies returns the remedies that apply to the attempt x. It omits `retry --replace` if a plain
+// retry does the same.
 func Remedies(x *wire.Effect) []wire.Remedy {
 	if x.Verdict == nil {
 		return nil

@@ -77,7 +77,7 @@ func (f AmountsFlag) Resolve(e *Env, name string) (all events.Amounts, _ error) 
 			return nil, clierr.Usage("--"+name+": "+Sanitize(err.Error()), "for example, --"+name+" USD=200.00 or --"+name+" usd_cents=20000")
 		}
 		if earlier, isRepeated := all[unit]; isRepeated && earlier != n {
-			// A released script may set a default that its caller overrides.
+			// A script may set a default that its caller overrides.
 			e.Note("warning: --%s: the unit %s is given more than once; %s replaces %s, and is not added to it",
 				name, Sanitize(string(unit)), Sanitize(e.Units().Format(unit, n)), Sanitize(e.Units().Format(unit, earlier)))
 		}

@@ -86,6 +86,9 @@ func (t *Target) CallWithIdentity(e *Env, role events.Role, f func(connect.Ident
 	e.Ledger, e.role = c, who.Role
 	defer func() { e.Ledger = nil }()
 	e.enterTenant(t, who.Tenant, cmp.Or(who.Role, role))
+	if err := e.refuseOldNode(who, c); err != nil {
+		return err
+	}
 	return t.Resolver().ExplainDenial(role, f(who, c))
 }
 

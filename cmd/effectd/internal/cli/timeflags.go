@@ -50,7 +50,7 @@ func ParseTime(flag, text string, now time.Time, sign time.Duration) (string, er
 		return "", clierr.Usage("--"+flag+": "+explainBadTime(text, forms), "for example, --"+flag+" 1h or --"+flag+" "+now.UTC().Format(time.RFC3339))
 	}
 	if datePattern.MatchString(text) {
-		return at.String(), nil // older nodes do not accept a date without a time
+		return at.String(), nil
 	}
 	return text, nil
 }

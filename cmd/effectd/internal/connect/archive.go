@@ -104,7 +104,7 @@ func (a *fallbackArchive) readPageWithRetries(r wire.LogReadRequest) (wire.LogPa
 			continue
 		}
 		if errors.Is(err, nats.ErrNoResponders) {
-			err = errors.New("no node serves log.read; ask the ledger's owner to start a node of version 0.4.0 or later")
+			err = errors.New("no node serves log.read; ask the ledger's owner to start a node")
 		}
 		return page, err
 	}

@@ -10,8 +10,7 @@ import (
 // has every other reason why archiving has stopped.
 func checkArchive(ctx context.Context, l *client.Client) []Diagnosis {
 	s, err := l.ArchiveStatus(ctx)
-	isDamaged := s.Damaged || isOlderArchiveDamage(s.Reason)
-	if err != nil || !isDamaged {
+	if err != nil || !s.Damaged {
 		return nil
 	}
 	return []Diagnosis{diagnoseArchiveDamage(s.Reason)}

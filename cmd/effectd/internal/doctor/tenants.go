@@ -85,9 +85,7 @@ func (doc *Doctor) checkTenants(ctx context.Context, h *home.Home, tenants []ten
 	for _, t := range tenants[min(1, len(tenants)):] {
 		failure := doc.actAsOperator(t, func(l *client.Client) error {
 			s, err := l.Status(ctx)
-			isShared := func(line string) bool {
-				return cmp.Or(findingOf(line, s.Findings).Tenant, tenantOfOlderLine(line)) != t.name
-			}
+			isShared := func(line string) bool { return findingOf(line, s.Findings).Tenant != t.name }
 			all.Findings = append(all.Findings, s.Findings...)
 			all.Troubles = append(all.Troubles, slices.DeleteFunc(s.Troubles, isShared)...)
 			all.Warnings = append(all.Warnings, slices.DeleteFunc(s.Warnings, isShared)...)
@@ -215,7 +213,6 @@ func (f findings) diagnose(tenants []tenant) (found []Diagnosis) {
 
 // diagnoseLedgerProblem converts a problem reported in the ledger's status to a diagnosis.
 func diagnoseLedgerProblem(trouble, advice string) Diagnosis {
-	advice = cmp.Or(advice, adviceOfOlderLine(trouble))
 	if advice != "" {
 		return newFaultDiagnosis("ledger", strings.TrimSuffix(trouble, "; "+advice), advice)
 	}

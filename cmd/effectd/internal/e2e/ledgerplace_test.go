@@ -46,8 +46,12 @@ func copyDirWithCp(t *testing.T, dir string) string {
 // outcome.
 func submitPayment(t *testing.T, dir, causal string) wire.Effect {
 	t.Helper()
-	return decodeJSON[wire.Effect](t, effectd(t, "submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", causal,
-		"--wait", "terminal", "--timeout", "30s", `{"account":"alice","amount":1}`).want(t, 0))
+	return decodeJSON[wire.Effect](t, effectd(t, paymentArgs(dir, causal)...).want(t, 0))
+}
+
+func paymentArgs(dir, causal string) []string {
+	return []string{"submit", "--json", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", causal,
+		"--wait", "terminal", "--timeout", "30s", `{"account":"alice","amount":1}`}
 }
 
 func parseReadyLine(t *testing.T, node *backgroundCmd) (r embedded.Ready) {

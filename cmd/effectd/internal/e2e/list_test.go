@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -9,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/effects"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -97,16 +95,6 @@ func TestDroppedStepsAreReportedUntilRevoked(t *testing.T) {
 		t.Errorf("warnings = %q, want none", got)
 	}
 	do("verify").want(t, 0)
-}
-
-func TestOlderNodeRefusalOfNotDoneNamesUpgrade(t *testing.T) {
-	type olderRequest struct {
-		State string `json:"state"`
-	}
-	_, refusal := wire.Decode[olderRequest]([]byte(`{"not_done":true}`))
-	if err := effects.ExplainUnknownFilter(refusal); errors.Unwrap(err) == nil || !errors.Is(err, refusal) {
-		t.Errorf("error = %#v, want the refusal with a hint", err)
-	}
 }
 
 func TestEmptyListNamesHistoryOfEarlierStates(t *testing.T) {

@@ -417,7 +417,7 @@ func TestRetiredCopyHandsOverItsSends(t *testing.T) {
 func TestForkInFormat4IsKept(t *testing.T) {
 	tiertest.Soak(t)
 	l := newHarmedLedger(t, ledgerState{}, release4.build(t))
-	clone := l.fork(func(dir string) { submitPayment(t, dir, filepath.Base(dir)) })
+	clone := l.fork(func(dir string) { l.before(paymentArgs(dir, filepath.Base(dir))...) })
 	serve(t, l.dir)
 	l.runPrinted(awaitCause(t, l.dir, wire.CauseFork).Remedy)
 	l.runPrinted(awaitCause(t, l.dir, wire.CauseGap).Remedy)

@@ -75,7 +75,7 @@ func newHarmedLedger(t *testing.T, s ledgerState, program string) *harmedLedger 
 		}
 	}
 	node = l.serveBefore()
-	l.paid = submitPayment(t, l.dir, "paid")
+	l.paid = decodeJSON[wire.Effect](t, l.runBefore(paymentArgs(l.dir, "paid")...).want(t, 0))
 	l.before("task", "open", "last", "--data", l.dir)
 	l.stopAfterBackup(node)
 	return l

@@ -117,13 +117,6 @@ func printAttention(p *cli.Page, a attentionView, inTenant string, now time.Time
 }
 
 func printItem(p *cli.Page, item wire.AttentionItem) {
-	if item.Summary == "" { // an older node's message has commands, so it is not wrapped
-		p.Line("  " + p.AddConnectionFlags(item.Message))
-		if item.Remedy != "" {
-			p.Choice("next", item.Remedy)
-		}
-		return
-	}
 	p.Fact(item.Summary)
 	for _, detail := range item.Details {
 		p.Fact(detail)

@@ -2,12 +2,10 @@ package effects
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -50,10 +48,6 @@ func showHolds(ctx context.Context, e *cli.Env, l *client.Client) error {
 func listHolds(ctx context.Context, l *client.Client) (all []wire.Hold, _ error) {
 	for r := (wire.AttentionRequest{Held: true}); ; {
 		page, err := client.Call[wire.AttentionRequest, wire.Attention](ctx, l, wire.LedgerAttention, r)
-		if refusal, isRefused := errors.AsType[*wire.Error](err); isRefused && refusal.Code == wire.InvalidRequest && r.Cursor == "" {
-			return nil, clierr.Hint(err, "--held requires nodes of version 0.9.0 or later; to list the waiting effects, run: %s",
-				hint.New("list", "--state admitted"))
-		}
 		if err != nil {
 			return nil, err
 		}

@@ -55,10 +55,3 @@ func TestAttentionFitsIn100Columns(t *testing.T) {
 		t.Errorf("the output differs from %s (%v); run with -update, and read the difference", golden, err)
 	}
 }
-
-func TestItemOfAnOlderNodeKeepsItsCommands(t *testing.T) {
-	item := wire.AttentionItem{Message: "1 effect expired; run effectd dismiss --cause expired", Remedy: "effectd retry --cause expired"}
-	if got := renderItems(30, item); !strings.Contains(got, item.Message) || !strings.Contains(got, item.Remedy) {
-		t.Errorf("output = %q, want the whole message and the remedy", got)
-	}
-}

@@ -76,7 +76,7 @@ type backlogStep struct {
 	dismissal   *wire.Dismissal
 
 	task            events.TaskID
-	verdict         *wire.StepVerdict // nil if the step is routine, or the node is older than 0.7.0
+	verdict         *wire.StepVerdict // nil if the step is routine
 	hasFate, isCall bool
 	remark          string // about the result
 
@@ -162,7 +162,7 @@ func listBacklog(e *cli.Env, l *client.Client, r wire.ListRequest) (b backlog, _
 	for r.Limit = view.MaxPageRows; ; {
 		list, err := l.List(e.Ctx, r)
 		if err != nil {
-			return nil, ExplainUnknownFilter(err)
+			return nil, err
 		}
 		for i := range list.Items {
 			b = append(b, newBacklogStep(&list.Items[i], list.Position))

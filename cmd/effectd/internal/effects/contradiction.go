@@ -16,11 +16,9 @@ import (
 // not be applied.
 func printLaterEvidence(p *cli.Page, x *wire.Effect, now time.Time) {
 	for i := range x.Contradicted {
-		status := ""
+		status := "closed: "
 		if i >= len(x.Contradicted)-x.ContradictionsOpen {
 			status = "OPEN: "
-		} else if x.Advice != "" { // a node before 0.4.0 does not close contradictions
-			status = "closed: "
 		}
 		p.Field("contradicted", status+describeContradiction(p, &x.Contradicted[i]))
 	}

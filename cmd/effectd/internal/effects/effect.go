@@ -75,7 +75,7 @@ func Print(p *cli.Page, x *wire.Effect, now time.Time) {
 	}
 }
 
-// printFate shows the fate of the step of x. A node before 0.7.0 does not report that.
+// printFate shows the fate of the step of x.
 func printFate(p *cli.Page, x *wire.Effect) {
 	p.Field("fate", words.Fate(x))
 	p.Field("superseded", describeSuperseded(p, x))

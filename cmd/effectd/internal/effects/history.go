@@ -122,23 +122,7 @@ func printHistory(e *cli.Env, pages []wire.History) error {
 		return err
 	}
 	e.PrintPage(func(p *cli.Page) { PrintTimeline(p, steps) })
-	if isApprovalUnexplained(steps) {
-		e.Note("note: the node has not named the rules that demanded the approval, which requires version 0.7.0")
-	}
 	return nil
-}
-
-// isApprovalUnexplained reports whether a timeline has an approval, but nothing that demanded one.
-func isApprovalUnexplained(steps []TimelineEvent) bool {
-	isApproved := false
-	for _, s := range steps {
-		d, _ := s.Event.Data.(events.Permitted)
-		if len(s.Remarks) > 0 || d.Permit.Authorization.Lifts != nil {
-			return false
-		}
-		isApproved = isApproved || d.Permit.Authorization.Kind == events.AuthorizationApproval
-	}
-	return isApproved
 }
 
 // A TimelineEvent pairs an event with its log position.

@@ -32,7 +32,7 @@ func (t *timeline) present(e *cli.Env, id events.EffectID) *wire.Effect {
 // print prints the events of each attempt, between the fate of the step and its remedies.
 func (t *timeline) print(e *cli.Env) error {
 	last := t.present(e, t.attempts[len(t.attempts)-1])
-	if last != nil && last.Fate != "" {
+	if last != nil {
 		e.PrintPage(func(p *cli.Page) {
 			printFate(p, last)
 			p.Line("")
@@ -45,7 +45,7 @@ func (t *timeline) print(e *cli.Env) error {
 		return nil
 	}
 	printLaterState(e, last)
-	if last.LatestAttempt != "" && last.Fate != "" { // the timeline ends with an outcome that is not the step's
+	if last.LatestAttempt != "" { // the timeline ends with an outcome that is not the step's
 		e.PrintPage(func(p *cli.Page) {
 			p.Line("")
 			p.Field("step now", words.Fate(last))

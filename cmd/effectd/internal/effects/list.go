@@ -98,7 +98,7 @@ func (c *ListCmd) Run(e *cli.Env) error {
 					unknown = append(unknown, x)
 				}
 			}
-			return list, ExplainUnknownFilter(err)
+			return list, err
 		})
 		if err != nil {
 			return err

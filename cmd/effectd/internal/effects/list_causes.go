@@ -20,10 +20,10 @@ import (
 // filterFacts holds what is known about the names that a filter can use. Whatever could not be looked
 // up is nil or false, and is never reported as missing.
 type filterFacts struct {
-	operations    []wire.Operation
-	users         []events.User
-	isTaskMissing bool
-	fieldSupport
+	operations         []wire.Operation
+	users              []events.User
+	isTaskMissing      bool
+	areFieldsForbidden bool
 }
 
 func (c *ListCmd) lookUpFacts(ctx context.Context, l *client.Client, r wire.ListRequest) (f filterFacts) {
@@ -35,7 +35,7 @@ func (c *ListCmd) lookUpFacts(ctx context.Context, l *client.Client, r wire.List
 		var refusal *wire.Error
 		f.isTaskMissing = errors.As(err, &refusal) && refusal.Code == wire.UnknownTask
 	}
-	f.users, f.fieldSupport = c.LocalUsers(), probeFieldSupport(ctx, l)
+	f.users, f.areFieldsForbidden = c.LocalUsers(), areFieldsForbidden(ctx, l)
 	return f
 }
 
@@ -80,15 +80,12 @@ func explainEmptyList(e *cli.Env, r wire.ListRequest, tenant events.Tenant, f fi
 			}
 		}
 	}
-	canUseFields := !f.isOldNode && !f.isForbidden
+	canUseFields := !f.areFieldsForbidden
 	if len(causes) == 0 && canUseFields && r.HasFieldFilter() {
 		causes = append(causes, explainFields(*r.Fields, f.operations))
 	}
 	if r.Search != "" && canUseFields && !r.HasFieldFilter() {
 		causes = append(causes, suggestField(r.Search))
-	}
-	if f.isOldNode && r.LosesCollected() {
-		causes = append(causes, describeOldNode(e))
 	}
 	for _, cause := range causes {
 		e.Note("note: %s", cli.Sanitize(cause))

@@ -1,7 +1,6 @@
 package effects
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -43,12 +42,6 @@ func (f *fieldFlags) addTo(r *wire.ListRequest) error {
 	}
 	f.ShowField = names
 	return nil
-}
-
-// isUnknownFieldMember reports whether a node has refused a list because it predates exposed fields.
-func isUnknownFieldMember(err error) bool {
-	var refusal *wire.Error
-	return errors.As(err, &refusal) && refusal.Message == "unknown field" && slices.Contains([]string{"fields", "show_fields"}, refusal.Field)
 }
 
 // explainFields tells why the conditions of --field may have matched nothing.

@@ -1,7 +1,6 @@
 package effects
 
 import (
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -9,7 +8,6 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
-	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/wire"
@@ -125,19 +123,4 @@ func (n *stepsFooter) printHints(e *cli.Env) {
 	if n.totals.count > 0 {
 		e.Note("  → to see a step's details and which commands apply to it, run: %s", hint.New("get", "EFFECT"))
 	}
-}
-
-// ExplainUnknownFilter adds the next step to the refusal of a node that is too old for a filter.
-func ExplainUnknownFilter(err error) error {
-	var refusal *wire.Error
-	if errors.As(err, &refusal) && refusal.Code == wire.InvalidRequest && slices.Contains([]string{"not_done", "dropped"}, refusal.Field) {
-		return clierr.Hint(err, "the node is too old to list the steps that are not done; upgrade it to version 0.5.0 or later")
-	}
-	if refusal != nil && refusal.Code == wire.InvalidRequest && refusal.Field == "absent" {
-		return clierr.Hint(err, "the node is too old for --absent; upgrade it to version 0.10.0 or later")
-	}
-	if isUnknownFieldMember(err) {
-		return clierr.Hint(err, "the node is too old for --field and --show-field; upgrade it to version 0.7.0 or later, or let an auditor add --as-of 0s")
-	}
-	return err
 }

@@ -70,16 +70,8 @@ func (c *ListCmd) remedyFor(e *cli.Env, o wire.Omission, r wire.ListRequest) str
 	return "; to find them by an exposed field, run: " + e.Suggest(addFlag(hint.New("list", "--field NAME=VALUE"), "as-of", c.AsOf))
 }
 
-// fieldSupport tells whether --field would work for the caller.
-type fieldSupport struct{ isOldNode, isForbidden bool }
-
-func probeFieldSupport(ctx context.Context, l *client.Client) fieldSupport {
-	page, err := l.List(ctx, wire.ListRequest{State: string(wire.StateDispatched), Limit: 1, ShowFields: &[]string{}})
-	return fieldSupport{isOldNode: isUnknownFieldMember(err), isForbidden: slices.Contains(page.MayOmit, wire.OmitsFields)}
-}
-
-// describeOldNode stands in for the omissions that a node before version 0.7.0 does not report.
-func describeOldNode(e *cli.Env) string {
-	return "this node is too old to tell whether the list omits effects that have been collected, or that the policy hides from " +
-		"you; to find a collected effect, run: " + e.Suggest(hint.New("get", "--run-id RUN --step STEP"))
+// areFieldsForbidden reports whether the policy keeps the caller from using --field.
+func areFieldsForbidden(ctx context.Context, l *client.Client) bool {
+	page, _ := l.List(ctx, wire.ListRequest{State: string(wire.StateDispatched), Limit: 1, ShowFields: &[]string{}})
+	return slices.Contains(page.MayOmit, wire.OmitsFields)
 }

@@ -143,7 +143,7 @@ func (c *RevokeCmd) revokeSelected(ctx context.Context, e *cli.Env, l *client.Cl
 	kind := cmp.Or(c.State, "dropped")
 	steps, err := view.ListNotDone(ctx, l, c.buildListRequest())
 	if err != nil {
-		return ExplainUnknownFilter(err)
+		return err
 	}
 	if len(steps) == 0 {
 		e.NoteUnknownOperation(l, c.Operation)

@@ -31,13 +31,13 @@ type RecoverCmd struct {
 	cli.DataDirFlag
 	Config       string `placeholder:"DIR" type:"path" help:"Directory that contains the operations, policy, secrets and settings (default: the data directory)."`
 	Anchor       string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor (default: the one that the node used last)."`
-	Backup       string `placeholder:"DIR" type:"location" xor:"from" aliases:"from-backup" help:"Restore from a backup created by \"nats backup stream\"."`
-	Export       string `placeholder:"FILE" type:"location" xor:"from" aliases:"from-export" help:"Restore from a file written by \"effectd export\", or from the directory or s3:// URL of a continuous backup."`
+	Backup       string `placeholder:"DIR" type:"location" xor:"from" help:"Restore from a backup created by \"nats backup stream\"."`
+	Export       string `placeholder:"FILE" type:"location" xor:"from" help:"Restore from a file written by \"effectd export\", or from the directory or s3:// URL of a continuous backup."`
 	From         string `placeholder:"URL" type:"location" xor:"from" help:"Restore a whole ledger into an empty data directory or a spare, from the directory or s3:// URL of a continuous backup. Without --spare, requires --accept-loss, and the root key in EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE."`
-	Mirror       string `placeholder:"URL" xor:"from" aliases:"from-nats" help:"Restore from a NATS server that has a copy of the log, such as a mirror. Requires --mirror-nkey."`
+	Mirror       string `placeholder:"URL" xor:"from" help:"Restore from a NATS server that has a copy of the log, such as a mirror. Requires --mirror-nkey."`
 	Fork         string `enum:",keep,retire" default:"" placeholder:"keep|retire" help:"After another copy of the ledger has taken the backup, keep this copy and record the other's sends as already sent, or retire this copy."`
-	MirrorNKey   string `name:"mirror-nkey" placeholder:"FILE" type:"existingfile" aliases:"from-nkey" help:"File with the nkey seed for the --mirror server."`
-	MirrorStream string `placeholder:"NAME" default:"EFFECTS" aliases:"from-stream" help:"Stream on the --mirror server that contains the copy (default: ${default})."`
+	MirrorNKey   string `name:"mirror-nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed for the --mirror server."`
+	MirrorStream string `placeholder:"NAME" default:"EFFECTS" help:"Stream on the --mirror server that contains the copy (default: ${default})."`
 	NATS         string `name:"nats" placeholder:"URL" help:"External NATS server to restore the log to. If you do not specify a source, the command uses the log that is already on this server. Separate several URLs with commas. Requires --nkey or --creds."`
 	NKey         string `name:"nkey" placeholder:"FILE" type:"existingfile" help:"File with the nkey seed that the ledger uses to connect to the --nats server."`
 	AcceptLoss   bool   `name:"accept-loss" help:"Recover even if entries are missing or the anchor is lost. No effects are sent until you run \"effectd ledger confirm-place\"."`

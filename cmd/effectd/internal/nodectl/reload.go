@@ -21,6 +21,8 @@ import (
 // ReloadTimeout is how long to wait for a running node to reload its configuration files.
 const ReloadTimeout = 30 * time.Second
 
+var errOldNode = errors.New("the running node is too old for this program; stop it, and start it with this version")
+
 // RequestChange makes the running node apply r and whatever else commands have queued, without
 // loading other edits of the files. It returns the node's status, in which Refused describes this
 // request, or connect.ErrNotRunning if no node is running.
@@ -28,8 +30,8 @@ func RequestChange(e *cli.Env, h *home.Home, r home.Request) (node nodefile.Info
 	if node, err = connect.Node(h); errors.Is(err, connect.ErrNotRunning) {
 		return node, err
 	}
-	if err == nil && !node.TakesRequests { // A node of an earlier version can only reload.
-		return Reload(e, h, func(nodefile.Info) bool { return true })
+	if err == nil && !node.TakesRequests {
+		return node, errOldNode
 	}
 	id, err := h.QueueRequest(r)
 	if err != nil {
@@ -101,7 +103,7 @@ func awaitNode(e *cli.Env, h *home.Home, sig syscall.Signal, isDone func(signale
 // SignalRequests tells the running node to apply what commands have queued. It does not wait.
 func SignalRequests(e *cli.Env, h *home.Home, node nodefile.Info) error {
 	if !node.TakesRequests {
-		return signalLockHolder(e, h, node, cli.ReloadSignal)
+		return errOldNode
 	}
 	return signalLockHolder(e, h, node, cli.RequestSignal)
 }

@@ -93,9 +93,6 @@ func MarkEarlierAttempt(x *wire.Effect) string {
 	case x.ReplacedBy != "":
 		mark = ", replaced"
 	}
-	if x.Fate == "" {
-		return mark
-	}
 	return mark + " (step " + strings.ReplaceAll(string(x.Fate), "_", " ") + ")"
 }
 
