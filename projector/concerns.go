@@ -279,7 +279,7 @@ func (x *concernCounter) chargeOf(id events.EffectID) events.Amounts {
 	if e == nil {
 		return nil
 	}
-	charge := maps.Clone(x.state.View(e, e.UpdatedAt).CurrentCost())
+	charge := maps.Clone(x.state.View(e, e.UpdatedAt).Charged)
 	delete(charge, aggregate.UnitEffects)
 	return charge
 }

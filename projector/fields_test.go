@@ -223,7 +223,7 @@ func TestFieldsFindCollectedEffects(t *testing.T) {
 	const byField = `{"fields":{"account":"a1"},"show_fields":["amount"]}`
 	wantListed(t, q, operator, byField, paid)
 	x := listPage(t, q, operator, byField).Items[0]
-	if !x.Collected || x.Resource != "account/a1" || x.CurrentCost()["usd_cents"] != 5 || string(x.Fields["amount"]) != "5" {
+	if !x.Collected || x.Resource != "account/a1" || x.Charged["usd_cents"] != 5 || string(x.Fields["amount"]) != "5" {
 		t.Errorf("item = %s, want the collected payment of 5 cents to account/a1", events.CanonicalOf(x))
 	}
 	wantOmissions(t, q, operator, byField)

@@ -120,8 +120,7 @@ func (d *summaryDecoder) decodeItems(b []byte) error {
 		b = rest
 	}
 	if x.State == wire.StateSettled {
-		// Without an advice, CurrentCost would take x for the reply of an older node, and copy the cost.
-		x.Cost, x.Charged, x.Advice = cost, cost, wire.AdviceWait
+		x.Cost, x.Charged = cost, cost
 	} else {
 		x.MaxCost = cost
 	}

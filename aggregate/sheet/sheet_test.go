@@ -62,7 +62,7 @@ func TestEffectsExportHasColumnsPerUnit(t *testing.T) {
 	reservation := []events.ReservationLine{{TaskID: "a", Unit: "effects", Amount: 1}, {TaskID: "a", Unit: "yen", Amount: 9}, {TaskID: "top", Unit: "yen", Amount: 9}}
 	add(&wire.Effect{EffectID: "E1", Position: events.Position{Seq: 12, Index: 10}, UpdatedAt: events.InstantOf(time.Unix(1, 0)), State: wire.StateUnknown, Unknown: &wire.Unknown{Reason: events.ReasonTimeout}, TaskID: "a", Reservation: reservation})
 	add(&wire.Effect{EffectID: "E2", State: wire.StateSettled, Outcome: events.OutcomeSucceeded, TaskID: "a", Resource: "=1+1", Reservation: reservation,
-		Cost: events.Amounts{"calls": 1}, Contradicted: []events.Contradicted{{Cost: events.Amounts{"calls": 2}}},
+		Cost: events.Amounts{"calls": 1}, Charged: events.Amounts{"calls": 7}, Contradicted: []events.Contradicted{{Cost: events.Amounts{"calls": 2}}},
 		Completion: &wire.Completion{Outcome: events.OutcomeFailed, ProviderRef: "job", Cost: events.Amounts{"calls": 4}}})
 	add(&wire.Effect{EffectID: "E3", State: wire.StateSettled, Advice: wire.AdviceAskOperator, TokenID: "t1", Cost: events.Amounts{"calls": 5}, Charged: events.Amounts{"calls": 1},
 		Contradicted:       []events.Contradicted{{Differs: []events.Difference{events.DiffersInCost}}, {Differs: []events.Difference{events.DiffersInProviderRef}}},
@@ -99,9 +99,9 @@ func listEffects(all []*wire.Effect) func(func(*wire.Effect) error) error {
 
 func TestEffectsExportHasApproversAndDecimals(t *testing.T) {
 	got := exportEffects(t, Effects{Units: words.Units{"yen": {Code: "JPY"}}, Zone: time.FixedZone("", 3600)},
-		&wire.Effect{Tenant: "main", State: wire.StateSettled, MaxCost: events.Amounts{"usd_cents": 140000}, Cost: events.Amounts{"usd_cents": 123456, "calls": 1}, Evidence: &events.Evidence{Reference: "=po_1"},
+		&wire.Effect{Tenant: "main", State: wire.StateSettled, MaxCost: events.Amounts{"usd_cents": 140000}, Charged: events.Amounts{"usd_cents": 123456, "calls": 1}, Evidence: &events.Evidence{Reference: "=po_1"},
 			Permit: &wire.Permit{Approver: "main/bob", Approvals: &[]events.Actor{"main/ann", "main/bob"}}},
-		&wire.Effect{State: wire.StateSettled, Cost: events.Amounts{"eur_cents": 5, "yen": 700}})
+		&wire.Effect{State: wire.StateSettled, Charged: events.Amounts{"eur_cents": 5, "yen": 700}})
 	for i, want := range []string{
 		"approvers,evidence_reference,created_local,currency,amount_spent,amount_held,amount_requested,currency_2,amount_spent_2,amount_held_2,amount_requested_2,key_sent,sent_at,settled_at,corrected_at,fate,unchanged_since",
 		`"ann bob","'=po_1",1970-01-01 01:00:00,"USD",1234.56,0.00,1400.00,,,,,,,,,,`,
@@ -135,7 +135,7 @@ func TestEffectsExportHasKeyAndTimes(t *testing.T) {
 // and the byte order mark (invariants S3 and S5).
 func TestLargeExportIsStreamed(t *testing.T) {
 	all := slices.Repeat([]*wire.Effect{{State: wire.StateSettled, Resource: "a"}}, maxKeptBytes/rowOverhead)
-	all = append(all, &wire.Effect{State: wire.StateSettled, Resource: "é", Cost: events.Amounts{"usd_cents": 1}})
+	all = append(all, &wire.Effect{State: wire.StateSettled, Resource: "é", Charged: events.Amounts{"usd_cents": 1}})
 	var out strings.Builder
 	writtenBeforeEnd := 0
 	err := Effects{}.Write(&out, func(add func(*wire.Effect) error) error {

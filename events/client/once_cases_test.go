@@ -30,7 +30,6 @@ var onceCases []byte
 // Each case makes one call with the top-level `call`, for a function that returns a string. The
 // client must send exactly the requests in `ledger`, all with the same `claim` of 64 hexadecimal
 // digits. Every `effect.begin` must have the header `Effectd-Process`, with the value `PID@HOST`.
-// A grant without `alive_after_ms` is from a node of version 0.6.0.
 //
 // A case has these members:
 //

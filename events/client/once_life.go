@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"os"
 	"regexp"
 	"sync"
@@ -27,15 +26,9 @@ var processName = sync.OnceValue(func() string {
 	return events.Process{Host: host[:min(len(host), maxHostName)], PID: int64(os.Getpid())}.String()
 })
 
-// acceptsSigns reports whether the node that has granted e accepts signs of life and a report's `ending`.
-func acceptsSigns(e *wire.Effect) bool { return e.AliveAfterMS > 0 }
-
 // startSigns schedules the signs of life of a granted call. A call that ends before the first sign is
 // due costs only a timer.
 func (o *onceCall) startSigns(ctx context.Context) (stop func()) {
-	if !acceptsSigns(o.effect) {
-		return func() {}
-	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	sign, ended := wire.FinishRequest{EffectID: o.effect.EffectID, Claim: o.request.Claim, Outcome: wire.FinishRunning}, make(chan struct{})
 	timer := time.AfterFunc(time.Duration(o.effect.AliveAfterMS)*time.Millisecond, func() {
@@ -50,17 +43,14 @@ func (o *onceCall) startSigns(ctx context.Context) (stop func()) {
 	}
 }
 
-// sendSigns sends a sign of life until ctx is done, or until an older node has taken over.
+// sendSigns sends a sign of life until ctx is done.
 func (c *Client) sendSigns(ctx context.Context, sign []byte) {
 	ticker := time.NewTicker(wire.AliveInterval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
 		sending, cancel := context.WithTimeout(ctx, signTimeout)
-		_, err := c.sendForEffect(sending, wire.EffectFinish, sign, 0)
+		_, _ = c.sendForEffect(sending, wire.EffectFinish, sign, 0) // the next sign makes up for a lost one
 		cancel()
-		if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.InvalidRequest {
-			return
-		}
 		select {
 		case <-ctx.Done():
 		case <-ticker.C:

@@ -148,9 +148,6 @@ func endingOf(ctx context.Context, err error, scope *onceScope) events.Ending {
 // report records the outcome of a granted call, and warns if that fails.
 func (o *onceCall) report(ctx context.Context, r wire.FinishRequest) {
 	r.Claim = o.request.Claim
-	if !acceptsSigns(o.effect) {
-		r.Ending = ""
-	}
 	id := o.effect.EffectID
 	switch err := o.finish(ctx, r); {
 	case err != nil && r.Outcome == wire.FinishUnknown:

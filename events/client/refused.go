@@ -118,7 +118,8 @@ func newRefusedResult(e *wire.Error) Refused {
 	if e.Effect == nil || e.Code == wire.BindingMismatch || e.Request != nil {
 		return r
 	}
-	r.Advice, r.Fate = addFallbacks(e.Effect).Advice, e.Effect.Fate
+	e.Effect.Advice = e.Effect.AdviceOrFallback()
+	r.Advice, r.Fate = e.Effect.Advice, e.Effect.Fate
 	isUnadmitted := e.Effect.State == wire.StatePrepared || e.Effect.State == wire.StatePermitted
 	r.Again = r.Advice == wire.AdviceRetry || r.Advice == wire.AdviceRepeat || r.Advice == wire.AdviceWait && isUnadmitted
 	if !r.Again || !isUnadmitted { // otherwise the code has the more specific remedy

@@ -16,10 +16,10 @@ func TestRefusalAdviceNeverCausesDuplicateEffect(t *testing.T) {
 	onlyForNewActions := regexp.MustCompile(`only for actions that have not|Do not use another run for|If this is a new action`)
 	for code := range wire.Codes() {
 		for _, e := range []*wire.Effect{
-			{State: wire.StateAdmitted},
-			{State: wire.StateDispatched},
+			{State: wire.StateAdmitted, Advice: wire.AdviceWait},
+			{State: wire.StateDispatched, Advice: wire.AdviceWait},
 			{State: wire.StateUnknown},
-			{State: wire.StateSettled, Outcome: events.OutcomeSucceeded},
+			{State: wire.StateSettled, Outcome: events.OutcomeSucceeded, Advice: wire.AdviceDone},
 			{State: wire.StateSettled, Outcome: events.OutcomePartial},
 		} {
 			if code == wire.BindingMismatch { // the effect belongs to another request
@@ -37,7 +37,7 @@ func TestRefusalAdviceNeverCausesDuplicateEffect(t *testing.T) {
 			t.Errorf("%s does not mention earlier requests: %s", code, r.Next)
 		}
 	}
-	if r := newRefusedResult(&wire.Error{Code: wire.BudgetExceeded, Effect: &wire.Effect{State: wire.StatePermitted}}); !r.Again || !strings.Contains(r.Next, "same step") {
+	if r := newRefusedResult(&wire.Error{Code: wire.BudgetExceeded, Effect: &wire.Effect{State: wire.StatePermitted, Advice: wire.AdviceRepeat}}); !r.Again || !strings.Contains(r.Next, "same step") {
 		t.Errorf("%+v", r)
 	}
 }

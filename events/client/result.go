@@ -15,8 +15,7 @@ import (
 // [Waiting], [Unknown], [Refused] and [Underway]. String returns a human-readable summary.
 //
 // Each result has an Advice field with the ledger's advice on what to do next, and Next puts that
-// advice into words. For an older node, the client fills in [wire.Effect.AdviceOrFallback].
-// Fate tells what has become of the step as a whole. It is empty if the node is older than 0.7.0.
+// advice into words. Fate tells what has become of the step as a whole.
 //
 //sumtype:decl
 type Result interface {
@@ -146,7 +145,7 @@ func (r Settled) String() string {
 	if r.ProviderRef != "" {
 		text += ", reference " + r.ProviderRef
 	}
-	cost := r.CurrentCost()
+	cost := r.Charged
 	for i, unit := range slices.Sorted(maps.Keys(cost)) {
 		if i == 0 {
 			text += ", cost"
@@ -194,7 +193,8 @@ func (r Refused) String() string {
 
 // resultFromEffect returns the result for the current state of e.
 func resultFromEffect(e *wire.Effect) Result {
-	switch addFallbacks(e).State {
+	e.Advice = e.AdviceOrFallback()
+	switch e.State {
 	case wire.StateSettled:
 		return Settled{*e}
 	case wire.StateUnknown:
@@ -214,12 +214,6 @@ func resultFromEffect(e *wire.Effect) Result {
 	return Underway{*e}
 }
 
-// addFallbacks fills in the members that an older node does not report, and returns e.
-func addFallbacks(e *wire.Effect) *wire.Effect {
-	e.Charged, e.Advice = e.CurrentCost(), e.AdviceOrFallback()
-	return e
-}
-
 // refusalFromEffect returns an error that explains why e was refused. If the effect's record has
 // been collected, the ledger does not have the reason, so the error has only a generic message.
 func refusalFromEffect(e *wire.Effect) *wire.Error {
@@ -236,7 +230,7 @@ func newWaitingResult(e *wire.Effect) Waiting {
 }
 
 // describeApprovers returns a human-readable description of who can approve e. It falls back to a
-// general description if the ledger is running an older version that does not list the approvers.
+// general description if the reply does not list the approvers.
 func describeApprovers(e *wire.Effect) string {
 	if e.Permit != nil && e.Permit.Approvers != nil {
 		names := make([]string, len(*e.Permit.Approvers))
@@ -256,7 +250,7 @@ func describeApprovers(e *wire.Effect) string {
 }
 
 // countMissingApprovals returns the number of approvals that a pending permit still needs. It
-// returns 0 for older ledgers, which do not report it.
+// returns 0 if the reply does not list the approvals.
 func countMissingApprovals(p *wire.Permit) int {
 	if p.Approvals == nil {
 		return 0

@@ -20,7 +20,7 @@ func formatEffectReply(id int, members string) string {
 }
 
 const (
-	rateLimitedFields = `"state":"settled","outcome":"no_effect","retryable":true`
+	rateLimitedFields = `"state":"settled","outcome":"no_effect","advice":"retry","retryable":true`
 	succeededFields   = `"state":"settled","outcome":"succeeded"`
 )
 
@@ -48,7 +48,7 @@ func TestDoRetriesWithBackoff(t *testing.T) {
 		{name: "returns if retry_after_ms passes the deadline", retry: true, verbs: "submit", result: "E1",
 			replies: []string{formatEffectReply(1, rateLimitedFields+`,"retry_after_ms":61000`)}},
 		{name: "retries an expired attempt", retry: true, verbs: "submit submit", result: "E2",
-			replies: []string{formatRefusalReply("expired", formatEffectReply(1, `"state":"refused","reason":"expired","retryable":true`)), formatEffectReply(2, succeededFields)}},
+			replies: []string{formatRefusalReply("expired", formatEffectReply(1, `"state":"refused","reason":"expired","advice":"retry","retryable":true`)), formatEffectReply(2, succeededFields)}},
 		{name: "never retries an unknown outcome", retry: true, verbs: "submit", result: "E1", replies: []string{formatEffectReply(1, `"state":"unknown"`)}},
 		{name: "never retries a refused request", retry: true, verbs: "submit", result: "E1",
 			replies: []string{formatRefusalReply("binding_mismatch", formatEffectReply(1, rateLimitedFields))}},

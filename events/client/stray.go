@@ -14,7 +14,7 @@ import (
 
 // This file recognizes a reply that is about another request (invariant C10).
 
-// requestIDHeader has a random value, which a node since 0.8.0 copies to its HTTP response.
+// requestIDHeader has a random value, which the node copies to its HTTP response.
 const requestIDHeader = "Effectd-Request-Id"
 
 var errStrayReply = fmt.Errorf("%w: the reply is about another request; check any proxy", ErrNoAnswer)

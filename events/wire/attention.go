@@ -30,7 +30,7 @@ const (
 	AttentionQueued       AttentionCause = "queued"  // a queued request has not been decided
 )
 
-// AttentionRequest is the request of `ledger.attention`. Versions before 0.9.0 reject both members.
+// AttentionRequest is the request of `ledger.attention`.
 type AttentionRequest struct {
 	// Held requests a page of [Attention.Holds] instead of the items.
 	Held   bool   `json:"held,omitzero"`
@@ -53,7 +53,7 @@ type Attention struct {
 	Cursor string `json:"cursor,omitzero"`
 	// Restricted is set if more work needs attention, which the policy hides from the caller.
 	Restricted bool `json:"restricted,omitzero"`
-	// MayOmit has the other reasons why Items may be incomplete. Versions before 0.7.0 omit it.
+	// MayOmit has the other reasons why Items may be incomplete.
 	MayOmit  []Omission      `json:"may_omit,omitempty"`
 	Position events.Position `json:"position"`
 }
@@ -75,8 +75,7 @@ type AttentionItem struct {
 	Remedy    string         `json:"remedy,omitzero"` // a command that an operator can run as it is
 	// Through is the time of the newest denial, if the cause is [AttentionDenied].
 	Through events.Instant `json:"through,omitzero"`
-	// Summary, Details and Choices are the parts of Message, which also has the risks of the choices. Versions
-	// before 0.8.0 omit them.
+	// Summary, Details and Choices are the parts of Message, which also has the risks of the choices.
 	Summary string            `json:"summary,omitzero"`
 	Details []string          `json:"details,omitempty"`
 	Choices []AttentionChoice `json:"choices,omitempty"`
@@ -122,7 +121,6 @@ type RetryRequest struct {
 	// TaskID is another task for the new attempt, which the producer must hold. It requires Replace.
 	TaskID events.TaskID `json:"task_id,omitzero"`
 	// UnchangedSince is as in [SettleRequest], but the ledger's own retries do not count as changes.
-	// Versions before 0.7.0 reject it.
 	UnchangedSince string `json:"unchanged_since,omitzero"`
 }
 

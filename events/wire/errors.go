@@ -278,11 +278,6 @@ func (e *Error) Error() string {
 // NewError returns an error with a code and a message.
 func NewError(code Code, message string) *Error { return &Error{Code: code, Message: message} }
 
-// Errorf is equivalent to [NewError].
-//
-// Deprecated: use [NewError]. Despite its name, Errorf does not format the message.
-func Errorf(code Code, message string) *Error { return NewError(code, message) }
-
 // FieldError returns an error for one field of the request.
 func FieldError(code Code, field, message string) *Error {
 	return &Error{Code: code, Field: field, Message: message}

@@ -90,7 +90,7 @@ func (f *EffectFilter) matchesNotDone(n *NotDone) bool {
 // comparedCost returns the amounts of x that MinCost is compared with.
 func (f *EffectFilter) comparedCost(x *Effect) events.Amounts {
 	if x.State == StateSettled && !f.SelectsNotDone() && x.Attention == nil {
-		return x.CurrentCost()
+		return x.Charged
 	}
 	return x.MaxCost
 }

@@ -2,15 +2,13 @@ package wire
 
 import (
 	"cmp"
-	"maps"
 	"strings"
 
 	"github.com/effectd/effectd/events"
 )
 
-// This file puts the ledger's advice and verdict into words, and derives the members that an older node
-// does not report. The TypeScript and Python clients have the same rules, and the shared client cases
-// test all three.
+// This file puts the ledger's advice and verdict into words. The TypeScript and Python clients have the
+// same rules, and the shared client cases test all three.
 
 const noOtherStep = "do not submit the action under another step"
 
@@ -43,62 +41,20 @@ var meaningByPrerequisite = map[Prerequisite]string{
 func (a Advice) Meaning() string { return meaningByAdvice[a] }
 
 // AdviceOrFallback returns the ledger's advice, or [AdviceAskOperator] if this version does not
-// define it. If the node is too old to give advice, it returns the most cautious advice that the
-// effect's state allows. That is never [AdviceNewStep], which only the ledger can prove to be safe.
+// define it.
 func (e *Effect) AdviceOrFallback() Advice {
-	outcome := e.Outcome
-	if e.Completion != nil {
-		outcome = e.Completion.Outcome
-	}
-	isCollected := e.Operation == "" // the reply then omits the cost
-	switch {
-	case e.Advice.Meaning() != "":
-		return e.Advice
-	case e.Advice != "", e.StepInDoubt, len(e.Contradicted) > 0, e.Reason == events.ReasonContradicted:
+	if e.Advice.Meaning() == "" {
 		return AdviceAskOperator
-	case outcome == events.OutcomeSucceeded && e.Means == events.MeansAccepted && e.Completion == nil:
-		return AdviceAccepted
-	case outcome == events.OutcomeSucceeded:
-		return AdviceDone
-	case e.State == StatePrepared, e.State == StateAdmitted, e.State == StateDispatched:
-		return AdviceWait
-	case e.State == StatePermitted:
-		return AdviceRepeat
-	case e.Retryable:
-		return AdviceRetry
-	case e.State == StateRefused, outcome == events.OutcomeNoEffect, outcome == events.OutcomeFailed && !isCollected && !e.HasCost():
-		return AdviceStop
 	}
-	return AdviceAskOperator
+	return e.Advice
 }
 
-// CurrentCost returns the cost that is charged now. For an older node, which reports neither
-// Charged nor Advice, it adds the costs of the completion and of any contradictions to Cost.
-func (e *Effect) CurrentCost() events.Amounts {
-	if e.Advice != "" {
-		return e.Charged
-	}
-	total := maps.Clone(e.Cost)
-	add := func(cost events.Amounts) {
-		for unit, n := range cost {
-			if total == nil {
-				total = events.Amounts{}
-			}
-			total[unit] += n
-		}
-	}
-	if e.Completion != nil {
-		add(e.Completion.Cost)
-	}
-	for _, c := range e.Contradicted {
-		add(c.Cost)
-	}
-	return total
-}
+// CurrentCost returns Charged.
+func (e *Effect) CurrentCost() events.Amounts { return e.Charged }
 
 // HasCost reports whether anything is charged now, apart from the built-in unit that counts effects.
 func (e *Effect) HasCost() bool {
-	for unit, n := range e.CurrentCost() {
+	for unit, n := range e.Charged {
 		if unit != "effects" && n > 0 {
 			return true
 		}

@@ -45,7 +45,7 @@ func (x *Effect) CheckOmittedCost(outcome events.Outcome, stated events.Amounts)
 	if outcome == events.OutcomeNoEffect || !x.IsSettleable() {
 		return nil
 	}
-	charged := x.CurrentCost()
+	charged := x.Charged
 	for _, c := range x.Corrections {
 		for _, unit := range slices.Sorted(maps.Keys(c.Cost)) {
 			if _, isStated := stated[unit]; !isStated && charged[unit] == 0 && x.MaxCost[unit] > 0 {

@@ -17,8 +17,7 @@ type Mismatch struct {
 	// Reverts is set with Superseded if the request has `replaces`, and the request that it names was not
 	// replaced with its payload. It is then a correction back to that payload, and not a late copy.
 	Reverts bool `json:"reverts,omitzero"`
-	// Withdrawn is set with Superseded if the request is a correction that was withdrawn. Versions before
-	// 0.8.0 omit it and KeysUsedUp.
+	// Withdrawn is set with Superseded if the request is a correction that was withdrawn.
 	Withdrawn bool `json:"withdrawn,omitzero"`
 	// KeysUsedUp is set if a call cannot be replaced, because its step has no idempotency key left.
 	KeysUsedUp bool `json:"keys_used_up,omitzero"`

@@ -41,9 +41,9 @@ const (
 type Effect struct {
 	EffectID events.EffectID `json:"effect_id"`
 	State    State           `json:"state"`
-	// Advice tells the caller what to do next. Versions before 0.4.0 omit it.
+	// Advice tells the caller what to do next.
 	Advice Advice `json:"advice,omitzero"`
-	// Fate is that of the step, while State and Outcome describe this attempt. Versions before 0.7.0 omit it.
+	// Fate is that of the step, while State and Outcome describe this attempt.
 	Fate Fate `json:"fate,omitzero"`
 	// Verdict is absent if the step has a single attempt that is done, or is underway without any trouble.
 	Verdict   *StepVerdict         `json:"verdict,omitzero"`
@@ -79,8 +79,7 @@ type Effect struct {
 	ShortArguments string `json:"short_arguments,omitzero"`
 	// Fields has those exposed fields that [ListRequest.ShowFields] names. It is set only in lists.
 	Fields map[string]events.Raw `json:"fields,omitempty"`
-	// Collected is set if the effect has been collected, so that most other members are absent. Versions
-	// before 0.7.0 omit it.
+	// Collected is set if the effect has been collected, so that most other members are absent.
 	Collected bool `json:"collected,omitzero"`
 	// ByCaller is set if the effect's operation has the kind "caller", so that its producer performs it.
 	ByCaller bool `json:"by_caller,omitzero"`
@@ -95,10 +94,9 @@ type Effect struct {
 	// Alive is set in the reply to `effect.begin` while the function of one of the key's attempts sends signs
 	// of life, or while a new leader still listens for them. The caller must wait.
 	Alive bool `json:"alive,omitzero"`
-	// AliveAfterMS is set with Granted. After that time, the producer sends signs of life. Versions before 0.7.0
-	// omit it, and refuse those signs and [FinishRequest.Ending].
+	// AliveAfterMS is set with Granted. After that time, the producer sends signs of life.
 	AliveAfterMS int64 `json:"alive_after_ms,omitzero"`
-	// Check is set in the reply to `effect.begin` for an unknown call. Versions before 0.7.0 omit it.
+	// Check is set in the reply to `effect.begin` for an unknown call.
 	Check *CallCheck `json:"check,omitzero"`
 	// AlreadySent is true if the effect ended as a duplicate because the ledger's owner had recorded one
 	// of its keys as already sent. It is also set for a call with such a key that is unknown or not done.
@@ -158,8 +156,7 @@ type Effect struct {
 	Undone bool `json:"undone,omitzero"`
 	// StepEnded is set if a revocation, a withdrawal or a correction has ruled out a retry of the attempt.
 	StepEnded *StepEnded `json:"step_ended,omitzero"`
-	// NotDone is set if this is the latest attempt of a step that is not done. Versions before 0.5.0
-	// omit it.
+	// NotDone is set if this is the latest attempt of a step that is not done.
 	NotDone *NotDone `json:"not_done,omitzero"`
 	// Attention is set in a list of the effects that need attention.
 	Attention *Concern `json:"attention,omitzero"`
@@ -209,7 +206,7 @@ type Effect struct {
 	Unapplied        *Unapplied      `json:"unapplied,omitzero"`
 	AdmitError       *AdmitError     `json:"admit_error,omitzero"`
 	CreatedAt        events.Instant  `json:"created_at,omitzero"`
-	SentAt           events.Instant  `json:"sent_at,omitzero"` // the time of the claim; versions before 0.5.0 omit it
+	SentAt           events.Instant  `json:"sent_at,omitzero"` // the time of the claim
 	UpdatedAt        events.Instant  `json:"updated_at,omitzero"`
 	ExpiresAt        events.Instant  `json:"expires_at,omitzero"`
 	IdempotencyUntil events.Instant  `json:"idempotency_until,omitzero"`
@@ -377,7 +374,7 @@ type List[T any] struct {
 	Items    []T             `json:"items"`
 	Cursor   string          `json:"cursor,omitzero"`
 	Position events.Position `json:"position"`
-	// MayOmit has the reasons why a list of effects or denials may be incomplete. Versions before 0.7.0 omit it.
+	// MayOmit has the reasons why a list of effects or denials may be incomplete.
 	MayOmit []Omission `json:"may_omit,omitempty"`
 }
 
@@ -405,7 +402,7 @@ type HistoryItem struct {
 	Redacted bool `json:"redacted,omitzero"`
 	// Policy explains a `prepared` event that needed an approval, an approval under a later revision,
 	// and a denial by the policy. Waits explains the time after an `admitted` event. Unexplained is
-	// set if the node could not determine them. Versions before 0.7.0 omit all three.
+	// set if the node could not determine them.
 	Policy      *Ruling `json:"policy,omitzero"`
 	Waits       []Wait  `json:"waits,omitempty"`
 	Unexplained bool    `json:"unexplained,omitzero"`
@@ -424,8 +421,7 @@ type Operation struct {
 	Retired     bool                 `json:"retired,omitzero"`
 	Input       events.Raw           `json:"input,omitzero"`
 	Units       []events.Unit        `json:"units"`
-	// Exposes lists the payload fields that policy, approvers and a business key can read. Versions
-	// before 0.4.0 omit it.
+	// Exposes lists the payload fields that policy, approvers and a business key can read.
 	Exposes []string `json:"exposes,omitzero"`
 	// Cost contains the contract's maximum-cost expression for each unit.
 	Cost     map[events.Unit]string `json:"cost,omitempty"`
@@ -516,7 +512,7 @@ type Pending struct {
 	ExpiresAt     events.Instant               `json:"expires_at"`
 	Statement     string                       `json:"statement"`
 	DenyStatement string                       `json:"deny_statement"`
-	// ShortReason is Reason without the parts that other fields describe. Nodes before 0.8.0 omit it.
+	// ShortReason is Reason without the parts that other fields describe.
 	ShortReason *string `json:"short_reason,omitzero"`
 
 	// Approvals, Needed and Quorums have the same meaning as the corresponding fields of [Permit].

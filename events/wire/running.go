@@ -2,15 +2,13 @@ package wire
 
 import (
 	"strconv"
-
-	"github.com/effectd/effectd/events"
 )
 
 // DescribeRunning returns a predicate such as "may still be running in process 4242 on web-3" for a call
 // that has not reported its end, and otherwise "".
 func (e *Effect) DescribeRunning() string {
 	switch {
-	case !e.MayBeRunning && !e.isUnreportedOnOlderNode():
+	case !e.MayBeRunning:
 		return ""
 	case e.Process == nil:
 		return "may still be running"
@@ -28,15 +26,4 @@ func (e *Effect) RunningWarning() string {
 		text += " (as stated by its producer)"
 	}
 	return "its function " + text + ", so nobody may settle it as not done before its process has ended"
-}
-
-// isUnreportedOnOlderNode stands in for MayBeRunning, which a node before 0.7.0 omits together with Fate.
-func (e *Effect) isUnreportedOnOlderNode() bool {
-	switch {
-	case !e.ByCaller, e.Fate != "":
-		return false
-	case e.Unknown != nil:
-		return e.Unknown.Reason != events.ReasonReported
-	}
-	return e.State == StateDispatched
 }

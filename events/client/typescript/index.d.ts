@@ -202,9 +202,9 @@ export type Fate = "done" | "accepted" | "underway" | "unknown" | "not_done" | "
 
 /** The members that tell the caller what to do next. */
 export interface Advised {
-  /** The ledger's advice. For an older node, it is the most cautious advice that the state allows. */
+  /** The ledger's advice. */
   advice: Advice;
-  /** Absent if the node is older than 0.7.0, or the request is still in the queue. */
+  /** Absent if the request is still in the queue. */
   fate?: Fate;
   /** The advice in words. */
   next: string;
@@ -262,7 +262,7 @@ export interface Refused {
   again: boolean;
   /** The ledger's advice for the effect. Absent if this request has no effect, unless `request` has advice. */
   advice?: Advice;
-  /** The fate of the effect's step. Absent if this request has no effect, or the node is older than 0.7.0. */
+  /** The fate of the effect's step. Absent if this request has no effect. */
   fate?: Fate;
   /** Human-readable advice on what to do next. */
   next: string;

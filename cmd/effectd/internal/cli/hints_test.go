@@ -15,14 +15,14 @@ func TestHintsNeverSuggestDuplicatingAnEffect(t *testing.T) {
 	t.Parallel()
 	for code := range wire.Codes() {
 		for _, x := range []wire.Effect{
-			{State: wire.StateAdmitted},
-			{State: wire.StateDispatched},
+			{State: wire.StateAdmitted, Advice: wire.AdviceWait},
+			{State: wire.StateDispatched, Advice: wire.AdviceWait},
 			{State: wire.StateUnknown},
-			{State: wire.StateSettled, Outcome: events.OutcomeSucceeded},
+			{State: wire.StateSettled, Outcome: events.OutcomeSucceeded, Advice: wire.AdviceDone},
 			{State: wire.StateSettled, Outcome: events.OutcomePartial},
 			{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Operation: "charge", StepInDoubt: true},
 			{State: wire.StateRefused, Reason: events.ReasonExpired, Operation: "charge", StepInDoubt: true},
-			{State: wire.StateRefused}, // collected
+			{State: wire.StateRefused, Advice: wire.AdviceStop}, // collected
 		} {
 			x.EffectID, x.TaskID = "E", "shop"
 			says := subject{env: new(Env)}.adviceForRefusal(&wire.Error{Code: code, Effect: &x})
@@ -50,9 +50,9 @@ func TestHintDependsOnAttemptOutcome(t *testing.T) {
 	t.Parallel()
 	retry := &wire.StepVerdict{Remedies: []wire.Remedy{{Who: events.RoleProducer, Verb: wire.EffectSubmit, Retry: true}}}
 	for want, x := range map[string]wire.Effect{
-		"--retry --run-id r --step 'a#1'": {State: wire.StateRefused, Retryable: true, CausalID: "a#1#2", RetryNumber: 2},
-		"--retry --run-id r --step 'a#2'": {State: wire.StateRefused, Retryable: true, CausalID: "a#2", Verdict: retry},
-		"wait 1.5 s":                      {State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Retryable: true, RetryAfterMS: 1500, Verdict: retry},
+		"--retry --run-id r --step 'a#1'": {State: wire.StateRefused, Advice: wire.AdviceRetry, Retryable: true, CausalID: "a#1#2", RetryNumber: 2},
+		"--retry --run-id r --step 'a#2'": {State: wire.StateRefused, Advice: wire.AdviceRetry, Retryable: true, CausalID: "a#2", Verdict: retry},
+		"wait 1.5 s":                      {State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Advice: wire.AdviceRetry, Retryable: true, RetryAfterMS: 1500, Verdict: retry},
 		"effectd get LATER":               {State: wire.StateRefused, LatestAttempt: "LATER"},
 		"may have happened":               {State: wire.StateRefused, Reason: events.ReasonContradicted},
 	} {

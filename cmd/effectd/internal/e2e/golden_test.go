@@ -42,13 +42,14 @@ func newGoldenEffect() *wire.Effect {
 		Outcome:     events.OutcomeSucceeded, Means: events.MeansCompleted, Reason: events.ReasonClassified, ProviderRef: "ch_1",
 		Evidence: &events.Evidence{Source: "adapter", Status: 201, Rule: "outcomes[0]"},
 		Cost:     events.Amounts{"usd_cents": 1150},
+		Charged:  events.Amounts{"usd_cents": 1150},
 		Position: events.Position{Seq: 14}, CreatedAt: goldenInstant(-10 * time.Second), UpdatedAt: goldenInstant(-9800 * time.Millisecond), ExpiresAt: goldenInstant(10 * time.Minute),
 	}
 }
 
 func newUnknownGoldenEffect() *wire.Effect {
 	x := newGoldenEffect()
-	x.State, x.Outcome, x.Means, x.Reason, x.Evidence, x.Cost, x.ProviderRef = wire.StateUnknown, "", "", "", nil, nil, ""
+	x.State, x.Outcome, x.Means, x.Reason, x.Evidence, x.Cost, x.Charged, x.ProviderRef = wire.StateUnknown, "", "", "", nil, nil, nil, ""
 	x.Unknown = &wire.Unknown{Reason: events.ReasonResponseLost, Since: goldenInstant(-time.Second), Evidence: &events.Evidence{Source: "adapter", Detail: "the connection ended"}}
 	x.Attempts = []wire.Attempt{{Method: events.MethodQuery, Result: events.AttemptInconclusive, Deadline: goldenInstant(0)}, {Method: events.MethodQuery, Deadline: goldenInstant(29 * time.Second)}}
 	x.Acknowledged = &wire.Acknowledged{By: "main/operator", Reason: "seen\x1b[31m", At: goldenInstant(0)}

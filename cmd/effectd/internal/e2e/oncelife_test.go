@@ -131,7 +131,8 @@ func TestOwedCallRunsAfterARestore(t *testing.T) {
 	once(data, "owed").want(t, 0).wantStdout(t, "ran")
 }
 
-func TestOnceWorksWithTheReleasedNode(t *testing.T) {
+// A node that rejects signs of life and a report's ending still records the call, which runs once.
+func TestOnceIsSafeWithAnOldNode(t *testing.T) {
 	tiertest.Soak(t)
 	t.Parallel()
 	released, data := release6.build(t), filepath.Join(t.TempDir(), "data")
@@ -147,8 +148,9 @@ func TestOnceWorksWithTheReleasedNode(t *testing.T) {
 		return err
 	}
 	call()
-	if err := call(); !errors.Is(err, client.ErrOutcomeUnknown) || !strings.Contains(err.Error(), "older than 0.7.0") {
-		t.Errorf("error = %v, want an unknown outcome that names the node's version", err)
+	if err := call(); !errors.Is(err, client.ErrOutcomeUnknown) || !strings.Contains(err.Error(), "upgrade it") {
+		t.Errorf("error = %v, want an unknown outcome that asks for an upgrade", err)
 	}
-	effectd(t, "get", string(x.EffectID), "--data", data).want(t, 3).wantStdout(t, "boom", "1152921504606846976")
+	runChildProgram(t, released, "get", string(x.EffectID), "--data", data).want(t, 3).wantStdout(t, "unknown", "1152921504606846976")
+	effectd(t, "get", string(x.EffectID), "--data", data).want(t, 1).wantStderr(t, "effectd/0.6.0", "upgrade the node")
 }

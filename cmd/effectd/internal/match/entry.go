@@ -61,7 +61,7 @@ type Entry struct {
 // NewEntry summarizes an effect.
 func NewEntry(x *wire.Effect, o *Options) *Entry {
 	e := &Entry{Review: Review{x.EffectID, x.Position, x.UpdatedAt}, Run: x.RunID, Step: string(x.CausalID), At: SentAt(x),
-		requested: x.MaxCost[o.Unit], standing: standingOf(x, o.Unit), Amount: x.CurrentCost()[o.Unit], isAlreadySent: x.AlreadySent}
+		requested: x.MaxCost[o.Unit], standing: standingOf(x, o.Unit), Amount: x.Charged[o.Unit], isAlreadySent: x.AlreadySent}
 	e.maxCost, e.businessKey = fmt.Sprint(x.MaxCost), x.BusinessKey
 	e.restoredAt = o.lastRestore(e.At)
 	e.wasSent, e.canBeSent = x.SentAt != 0, x.LatestAttempt == "" && canBeSent(x)
@@ -173,12 +173,12 @@ func settledStanding(x *wire.Effect, unit events.Unit) standing {
 	}
 	hasCost, isFree := x.HasCost(), words.IsFree(x.MaxCost)
 	if x.MaxCost[unit] > 0 {
-		hasCost = x.CurrentCost()[unit] > 0
+		hasCost = x.Charged[unit] > 0
 	}
 	isRevised := len(x.Contradicted)+len(x.Corrections) > 0
 	hasHappened := outcome == events.OutcomeSucceeded || outcome == events.OutcomePartial
 	switch {
-	case hasCost && outcome == events.OutcomeFailed && !isRevised && x.CurrentCost()[unit] == x.MaxCost[unit]:
+	case hasCost && outcome == events.OutcomeFailed && !isRevised && x.Charged[unit] == x.MaxCost[unit]:
 		return failedInFull
 	case hasCost, hasHappened && isFree && !x.Undone:
 		return charged

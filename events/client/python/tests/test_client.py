@@ -25,6 +25,7 @@ def error(code, status, **members):
 
 
 def retryable(effect_id, **members):
+    members = {"advice": "retry", **members}
     return {"reply": effect(effect_id=effect_id, outcome="no_effect", retryable=True, **members)}
 
 

@@ -24,7 +24,8 @@ class Handler(BaseHTTPRequestHandler):
     def do_POST(self):
         self.rfile.read(int(self.headers["Content-Length"]))
         self.server.requests.append((self.path, self.connection))
-        body = json.dumps({"effect_id": "e", "state": "dispatched", "granted": True}).encode()
+        grant = {"effect_id": "e", "state": "dispatched", "granted": True}
+        body = json.dumps({**grant, "alive_after_ms": 3_600_000}).encode()
         self.send_response(200)
         self.send_header("Content-Length", str(len(body)))
         ids = self.server.stray_ids or [self.headers["Effectd-Request-Id"]]

@@ -31,40 +31,13 @@ const prerequisites = {
 };
 
 /**
- * Returns the ledger's advice, or `ask_operator` if this version does not define it. If the node is
- * too old to give advice, it returns the most cautious advice that the state allows. That is never
- * `new_step`, which only the ledger can prove to be safe.
+ * Returns the ledger's advice, or `ask_operator` if this version does not define it.
  *
  * @param {Effect} effect
  * @returns {Advice}
  */
-function adviceOf(effect) {
-  const { advice, state, completion } = effect;
-  if (advice) return Object.hasOwn(meanings, advice) ? advice : "ask_operator";
-  if (effect.step_in_doubt || effect.contradicted?.length || effect.reason === "contradicted") return "ask_operator";
-  const { outcome } = completion ?? effect;
-  if (outcome === "succeeded") return effect.means === "accepted" && !completion ? "accepted" : "done";
-  if (state === "prepared" || state === "admitted" || state === "dispatched") return "wait";
-  if (state === "permitted") return "repeat";
-  if (effect.retryable) return "retry";
-  // A collected effect has neither an operation nor a cost.
-  const free = effect.operation && Object.entries(chargedOf(effect)).every(([unit, n]) => unit === "effects" || n === 0);
-  return state === "refused" || outcome === "no_effect" || (outcome === "failed" && free) ? "stop" : "ask_operator";
-}
-
-/**
- * Returns the cost that is charged now. An older node reports only its parts.
- *
- * @param {Effect} effect
- * @returns {import("../wire.js").Amounts}
- */
-function chargedOf(effect) {
-  if (effect.advice) return effect.charged ?? {};
-  const total = new Map();
-  for (const part of [effect, effect.completion, ...(effect.contradicted ?? [])]) {
-    for (const [unit, n] of Object.entries(part?.cost ?? {})) total.set(unit, (total.get(unit) ?? 0) + n);
-  }
-  return Object.fromEntries(total);
+function adviceOf({ advice }) {
+  return advice && Object.hasOwn(meanings, advice) ? advice : "ask_operator";
 }
 
 /**
@@ -115,4 +88,4 @@ function describe(advice, { effect_id, fate, verdict, replaceable, not_replaceab
   return not_replaceable ? `${meanings[advice]}; the effect cannot be replaced, because ${not_replaceable}` : meanings[advice];
 }
 
-module.exports = { advise, chargedOf, meanings };
+module.exports = { advise, meanings };

@@ -1,6 +1,6 @@
 "use strict";
 
-const { advise, chargedOf, meanings } = require("./advice.cjs");
+const { advise, meanings } = require("./advice.cjs");
 
 /** @typedef {import("../index.js").Result} Result */
 
@@ -54,7 +54,7 @@ function resultOf(effect) {
         reason: effect.reason,
         providerRef: effect.provider_ref,
         cost: effect.cost ?? {},
-        charged: chargedOf(effect),
+        charged: effect.charged ?? {},
         contradicted: effect.contradicted ?? [],
         corrections: effect.corrections ?? [],
         ...advised,

@@ -158,7 +158,7 @@ test("an abort does not hide a success", async (t) => {
 });
 
 test("a stalled process does not use an expired grant", async (t) => {
-  const grant = { granted: true, sent_at: "2020-01-01T00:00:00Z", deadline: "2020-01-01T00:10:00Z" };
+  const grant = { granted: true, alive_after_ms: 3_600_000, sent_at: "2020-01-01T00:00:00Z", deadline: "2020-01-01T00:10:00Z" };
   const { call, reports } = await setUp(t, ({ key }) => {
     if (key === "stalled") t.mock.method(performance, "now", () => 1e9);
     return key && { reply: { effect_id: key, ...grant } };
@@ -408,7 +408,7 @@ test("EFFECTD_NODE_WAIT also limits connecting", async (t) => {
 test("EFFECTD_NODE_WAIT shortens neither an unanswered claim nor a report", async (t) => {
   setNodeWait(t, "0");
   const away = new Unreachable("away");
-  const answers = [new NoAnswer("lost"), away, away, { granted: true }, away, away, {}];
+  const answers = [new NoAnswer("lost"), away, away, { granted: true, alive_after_ms: 3_600_000 }, away, away, {}];
   const call = () => (answers[0] instanceof Error ? Promise.reject(answers.shift()) : answers.shift());
   assert.equal(await once("pay", 1, {}, () => "paid", { connect: { call } }), "paid");
   assert.deepEqual(answers, []);

@@ -3,7 +3,6 @@
 Only the ledger decides whether a retry or a new step is safe (invariant P3).
 """
 
-from collections import Counter
 from typing import Any, Literal, TypeAlias
 
 Advice: TypeAlias = Literal[
@@ -137,46 +136,9 @@ NEXT: dict[str | None, str] = {
 
 
 def advice_of(effect: dict[str, Any]) -> Advice:
-    """Return the ledger's advice, or else the most cautious advice that the state allows.
-
-    The fallback is for a node that is too old to give advice. It is never "new_step", which only
-    the ledger can prove to be safe. Advice that this version does not define is "ask_operator".
-    """
-    if "advice" in effect:
-        advice: Advice = effect["advice"]
-        return advice if advice in MEANINGS else "ask_operator"
-    if (
-        effect.get("step_in_doubt")
-        or effect.get("contradicted")
-        or effect.get("reason") == "contradicted"
-    ):
-        return "ask_operator"
-    outcome = effect.get("completion", effect).get("outcome")
-    if outcome == "succeeded":
-        is_running = effect.get("means") == "accepted" and "completion" not in effect
-        return "accepted" if is_running else "done"
-    if effect["state"] in ("prepared", "admitted", "dispatched"):
-        return "wait"
-    if effect["state"] == "permitted":
-        return "repeat"
-    if effect.get("retryable"):
-        return "retry"
-    is_free = "operation" in effect and not any(  # a collected effect has no operation or cost
-        n for unit, n in charged_of(effect).items() if unit != "effects"
-    )
-    if effect["state"] == "refused" or outcome == "no_effect" or (outcome == "failed" and is_free):
-        return "stop"
-    return "ask_operator"
-
-
-def charged_of(effect: dict[str, Any]) -> dict[str, int]:
-    """Return the cost that is charged now. An older node reports only its parts."""
-    if "advice" in effect:
-        return dict(effect.get("charged", {}))
-    total: Counter[str] = Counter()
-    for part in (effect, effect.get("completion", {}), *effect.get("contradicted", [])):
-        total.update(part.get("cost", {}))
-    return dict(total)
+    """Return the ledger's advice, or "ask_operator" if this version does not define it."""
+    advice: Advice = effect.get("advice", "ask_operator")
+    return advice if advice in MEANINGS else "ask_operator"
 
 
 def has_unapplied_correction(effect: dict[str, Any]) -> bool:

@@ -116,7 +116,6 @@ def amend(body: dict[str, Any], revision: int | None, deadline: Deadline) -> Cal
     """Amend a task. If `revision` is None, read the task first to get its current revision."""
     if revision is None:
         task = yield from call("task.get", {"task_id": body["task_id"]}, deadline)
-        # Older ledgers do not report a revision, and they refuse the amendment.
         revision = task.get("revision")
     return (yield from call("task.amend", {**body, "revision": revision}, deadline))
 

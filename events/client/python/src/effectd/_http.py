@@ -28,7 +28,7 @@ Each request needs its own connection. Requests beyond this limit are queued.
 """
 
 REQUEST_ID = "Effectd-Request-Id"
-"""A header with a random value, which a node since 0.8.0 copies to its response."""
+"""A header with a random value, which the node copies to its response."""
 
 TLS_CA = "EFFECTD_TLS_CA"
 """A variable that names a file of further CA certificates, which are trusted only for the node."""

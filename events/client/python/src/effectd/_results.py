@@ -11,7 +11,6 @@ from ._advice import (
     Fate,
     advice_of,
     advise,
-    charged_of,
     has_unapplied_correction,
     next_of,
     replacement_advice,
@@ -32,7 +31,7 @@ class _Advised:
 
     @property
     def fate(self) -> Fate | None:
-        """What has become of the step as a whole. None if it is queued, or before node 0.7.0."""
+        """What has become of the step as a whole. None if it is queued."""
         return self.effect.get("fate")
 
     @property
@@ -75,7 +74,7 @@ class Settled(_Advised):
     @property
     def charged(self) -> dict[str, int]:
         """The cost that is charged now, after any completion, contradiction or correction."""
-        return charged_of(self.effect)
+        return dict(self.effect.get("charged", {}))
 
     @property
     def contradicted(self) -> list[dict[str, Any]]:
@@ -187,7 +186,7 @@ class Refused:
     advice: Advice | None = None
     """The ledger's advice for the effect. None if there is none, and `request` has no advice."""
     fate: Fate | None = None
-    """The fate of the effect's step. None if this request has no effect, or before node 0.7.0."""
+    """The fate of the effect's step. None if this request has no effect."""
 
     @property
     def request(self) -> dict[str, Any] | None:

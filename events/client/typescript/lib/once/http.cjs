@@ -19,7 +19,7 @@ const maxBodyBytes = 2 << 20;
 /** The time to connect for a request that has spent its own in waiting for a slot, in milliseconds. */
 const connectGrace = 250;
 
-/** It has a random value, which a node since 0.8.0 copies to its response. */
+/** It has a random value, which the node copies to its response. */
 const requestIdHeader = "effectd-request-id";
 
 /**

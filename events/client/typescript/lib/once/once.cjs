@@ -168,10 +168,9 @@ function wasInterrupted({ options, scope, watch }, error) {
  * @param {unknown} error
  */
 function reportError(call, grant, { outcome, doubt }, error) {
-  const needsEnding = outcome === "unknown" && grant.alive_after_ms; // an older node rejects the member
   const ending = call.scope.isAbandoned ? "abandoned" : "complete";
   const text = reportedText(error, call.watch.hasSent, describeStatus(error, call.watch)) + (doubt ? `; the outcome is unknown, because ${doubt}` : "");
-  return report(call, grant, outcome, { error: text, ...(needsEnding && { ending }) });
+  return report(call, grant, outcome, { error: text, ...(outcome === "unknown" && { ending }) });
 }
 
 /**

@@ -13,17 +13,13 @@ const timeout = 2000;
  * @param {import("./once.cjs").Call} call
  * @param {import("../../wire.js").Effect} grant
  */
-function sendSigns({ link, request }, { effect_id, alive_after_ms }) {
-  if (!alive_after_ms) return () => {}; // the node is older than 0.7.0
-  const stop = () => clearTimer(timer);
+function sendSigns({ link, request }, { effect_id, alive_after_ms = 0 }) {
   const send = () => {
     timer = setTimer(send, interval).unref();
-    link.call("effect.finish", { effect_id, claim: request.claim, outcome: "running" }, { timeout }).catch((error) => {
-      if (error.code === "invalid_request") stop();
-    });
+    link.call("effect.finish", { effect_id, claim: request.claim, outcome: "running" }, { timeout }).catch(() => {});
   };
   let timer = setTimer(send, alive_after_ms).unref();
-  return stop;
+  return () => clearTimer(timer);
 }
 
 module.exports = { sendSigns };

@@ -278,10 +278,7 @@ class Call:
             if not isinstance(reply, dict) or not is_granted(reply):
                 return
             self._effect = reply
-        members = {"claim": self._secret, **self._outcome}
-        if "alive_after_ms" not in self._effect:  # a node before 0.7.0 rejects unknown members
-            members.pop("ending", None)
-        reply = self._finish(members, deadline)
+        reply = self._finish({"claim": self._secret, **self._outcome}, deadline)
         self._is_reported = True
         outcome = self._outcome["outcome"]
         if not isinstance(reply, dict):
@@ -349,7 +346,9 @@ class Call:
         return finding
 
     def _settle_not_found(self) -> None:
-        terms = self._effect.get("check") or {"obstacle": "the node is older than 0.7.0"}
+        terms = self._effect.get("check") or {
+            "obstacle": "the node has not offered that; upgrade it to 0.10.0 or later"
+        }
         if "obstacle" in terms:
             detail = f"check returned NotFound, which does not count because {terms['obstacle']}"
             raise self.unknown(detail, can_pass="wait_ms" in terms)

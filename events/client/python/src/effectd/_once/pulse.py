@@ -13,7 +13,6 @@ from contextlib import suppress
 from typing import Any
 
 from .._deadline import monotonic
-from .._errors import Refusal
 from .node import Node
 
 # All durations are in seconds.
@@ -33,11 +32,9 @@ class Pulse:
         self.due = math.inf
 
     def start(self, grant: dict[str, Any]) -> None:
-        """Send signs once the call is slow, unless the node is too old or `stop` came first."""
-        if "alive_after_ms" not in grant:
-            return
+        """Send signs once the call is slow, unless `stop` came first."""
         self._body["effect_id"] = grant["effect_id"]
-        self.due = monotonic() + grant["alive_after_ms"] / 1000
+        self.due = monotonic() + grant.get("alive_after_ms", 0) / 1000
         with suppress(RuntimeError):  # no thread can start while the interpreter shuts down
             self._watcher = _get_watcher(os.getpid())
             self._watcher.add(self)
@@ -52,9 +49,7 @@ class Pulse:
         while not self._is_stopped and os.getpid() == self._pid:  # a greenlet survives a fork
             next_at = monotonic() + INTERVAL
             with suppress(Exception):
-                reply = self._node.send("effect.finish", self._body, SIGN_TIME)
-                if isinstance(reply, Refusal) and reply.code == "invalid_request":
-                    return  # an older node has taken over
+                self._node.send("effect.finish", self._body, SIGN_TIME)
             timer.wait(next_at - monotonic())
 
 
