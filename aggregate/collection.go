@@ -405,13 +405,6 @@ func (s *State) endCollectedStep(id events.EffectID) {
 // the one that was recorded most recently.
 type RecordArchived struct{ Segment events.Archived }
 
-// ArchiveUnsupported returns the error that is reported when archiving is requested for a log whose
-// format is older than 3.
-func ArchiveUnsupported() *wire.Error {
-	return wire.NewError(wire.Unsupported, "archiving requires log format 3; once every node is running this version, run "+
-		"effectd ledger upgrade")
-}
-
 func (c RecordArchived) decide(tx *draft) *wire.Error {
 	s, newest := c.Segment, tx.s.head.Archived
 	switch {

@@ -487,12 +487,6 @@ func (s *State) Bearer(sha256 events.Digest, at events.Instant) (events.User, *w
 	return u, nil
 }
 
-// TokensUnsupported returns the error for using bearer tokens with a log older than format 3.
-func TokensUnsupported() *wire.Error {
-	return wire.NewError(wire.Unsupported, "tokens require log format 3; once every node is running this version, run "+
-		"effectd ledger upgrade")
-}
-
 func (c AddToken) decide(tx *draft) *wire.Error {
 	u, known := tx.s.User(c.Token.User)
 	existing, taken := tx.s.Token(c.Token.ID)

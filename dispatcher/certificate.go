@@ -18,11 +18,11 @@ type certificateError string
 
 func (e certificateError) Error() string { return string(e) }
 
-// CheckCertificateWithCA returns an error if the client certificate in a secret, or an issuer that it needs, is not
+// CheckCertificate returns an error if the client certificate in a secret, or an issuer that it needs, is not
 // valid at the given time. The adapters send nothing then, because a server such as nginx rejects the certificate
 // only with a status, which does not prove that nothing happened. An issuer is not needed if the certificate verifies
 // without it, to a root in the secret, in the PEM text `ca` or of the system.
-func CheckCertificateWithCA(secret, value, ca string, now time.Time) error {
+func CheckCertificate(secret, value, ca string, now time.Time) error {
 	return newBundle(value, ca, nil).check(secret, now)
 }
 

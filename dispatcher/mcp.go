@@ -32,9 +32,6 @@ func NewMCP(http HTTP) MCP {
 // Close stops the servers that the adapter has started, and deletes its HTTP sessions.
 func (m MCP) Close() { m.pool.Close() }
 
-// Restart does nothing.
-func (m MCP) Restart([]events.OperationName) {}
-
 // errWrapped ends a wrapped call that its operation's retirement has not ended. Such a call relied on
 // an order of sending that no longer exists.
 var errWrapped = errors.New("wrapped tools are no longer called; run effectd unwrap FILE, and then effectd guard FILE --write")

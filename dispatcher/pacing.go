@@ -30,16 +30,14 @@ func (d *Dispatcher) pacingOf(name events.OperationName, version int64) schedule
 	}
 	of := state.PacingOf(o.Contract)
 	p := scheduler.Pacing{Settings: scheduler.Settings{IsPaced: of.IsPaced, Interval: scheduler.SendInterval(of.Rate), WaitsForService: of.WaitsForService,
-		ServiceID: serviceIDOf(state, version)}}
+		ServiceID: scheduler.ServiceID(version)}}
 	if r := of.PerResource; r != nil {
 		p.PerResource = scheduler.ResourceLimits{IsSet: true, Interval: scheduler.SendInterval(r.Rate), Slots: r.Concurrency}
 	}
 	if of.HoldAfter > 0 {
 		p.Hold = d.holdOf(state, name, version)
 	}
-	if state.Format() >= 6 { // an earlier state does not show the resumes
-		p.HoldAfter = int(of.HoldAfter)
-	}
+	p.HoldAfter = int(of.HoldAfter)
 	p.AwaitsRestore = p.IsPaced && d.awaitsRestore() // also without a hold, to keep the order across versions
 	return p
 }
@@ -198,12 +196,4 @@ func (d *Dispatcher) ledgerTime(wall time.Time) events.Instant {
 		return at
 	}
 	return events.InstantOf(wall)
-}
-
-// serviceIDOf returns the same ID for all versions before log format 7, in which they share their hold.
-func serviceIDOf(s *aggregate.State, version int64) scheduler.ServiceID {
-	if s.Format() < 7 {
-		return 0
-	}
-	return scheduler.ServiceID(version)
 }

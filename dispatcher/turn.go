@@ -27,7 +27,7 @@ func (d *Dispatcher) AwaitTurn(ctx context.Context, c *operation.Contract, deadl
 	if !isPaced {
 		return nil
 	}
-	return d.scheduler.AwaitTurn(ctx, c.Name, serviceIDOf(d.ledger.State(), c.Version), interval, deadline)
+	return d.scheduler.AwaitTurn(ctx, c.Name, scheduler.ServiceID(c.Version), interval, deadline)
 }
 
 // AwaitSend keeps a request that was held up after its turn from leaving together with another one.
@@ -41,7 +41,7 @@ func (d *Dispatcher) AwaitSend(ctx context.Context, c *operation.Contract) {
 // resubmission has asked. It does nothing unless the operation is paced.
 func (d *Dispatcher) Delay(c *operation.Contract, delay time.Duration) {
 	if _, isPaced := d.turnPacing(c); isPaced {
-		d.delaySends(c.Name, serviceIDOf(d.ledger.State(), c.Version), delay)
+		d.delaySends(c.Name, scheduler.ServiceID(c.Version), delay)
 	}
 }
 

@@ -211,7 +211,6 @@ func (n *Node) newRuleSyncer(consumers *provision.Registry) *rulesync.Syncer {
 	if d.Options.Dev != nil { // the assistant loads the files, and an invalid one does not stop the node
 		cfg.KeepRules = true
 	}
-	cfg.RestartServers = func(operations []events.OperationName) { n.sending.tools.Restart(operations) }
 	if !n.connections.IsShared() {
 		cfg.Server = n.connections.Server
 	}

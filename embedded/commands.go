@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/internal/archiver"
 	"github.com/effectd/effectd/embedded/internal/keyring"
 	"github.com/effectd/effectd/embedded/internal/listener"
 	"github.com/effectd/effectd/embedded/internal/store"
@@ -19,10 +18,6 @@ var ErrAPIListen = listener.ErrAPIListen
 
 // ReplicaRepairHint returns the hint that is shown when a server's replica of the log is damaged.
 func ReplicaRepairHint() string { return store.ReplicaRepairHint }
-
-// ArchivingStopped is the prefix of the error message that archive.run returns when an archiving
-// step has failed.
-const ArchivingStopped = archiver.Stopped
 
 // IsArchiveForgotten reports whether the owner of a data directory has given up archived entries with
 // [offline.ForgetMark]. It returns false if the directory cannot be read.

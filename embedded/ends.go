@@ -161,7 +161,7 @@ func (w *endWatch) isSpareIssuer(issuer monitor.Certificate, chain string) bool 
 				continue
 			}
 			isChecked[t] = true
-			if dispatcher.CheckCertificateWithCA(t.Cert, chain, readCA(w.peekSecret, t, ""), at) != nil {
+			if dispatcher.CheckCertificate(t.Cert, chain, readCA(w.peekSecret, t, ""), at) != nil {
 				return false
 			}
 		}

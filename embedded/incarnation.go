@@ -35,8 +35,6 @@ type incarnation struct {
 	marks      *safeguard.Guard
 	logger     *slog.Logger
 	olderNodes func(context.Context) []string
-
-	keepsFormat bool // only an operator upgrades the log format
 }
 
 // Open implements [leadership.Opener]. It leaves the limits unchanged, and switches a log that this
@@ -44,16 +42,6 @@ type incarnation struct {
 func (inc *incarnation) Open(ctx context.Context, l *ledger.Ledger, c aggregate.OpenLedger) error {
 	c.Limits, c.Upgrade = l.State().Head().Limits, c.Upgrade || !l.State().IsWritable()
 	return inc.open(ctx, l, c)
-}
-
-// reopenWithLimits changes the limits by reopening the ledger, because a format 1 log records
-// limits only when the ledger is opened.
-func (inc *incarnation) reopenWithLimits(ctx context.Context, limits events.Limits) error {
-	l := inc.ledger.Writer()
-	if l == nil {
-		return leadership.StandbyError()
-	}
-	return inc.open(ctx, l, aggregate.OpenLedger{Limits: limits})
 }
 
 func (inc *incarnation) open(ctx context.Context, l *ledger.Ledger, c aggregate.OpenLedger) error {

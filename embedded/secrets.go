@@ -41,7 +41,7 @@ func (s *sender) describeInvalidCertificate(c *operation.Contract) string {
 	for _, t := range c.ClientCertificates() {
 		value, _ := s.secret(t.Cert)
 		ca := readCA(s.secret, t, "")
-		if err := dispatcher.CheckCertificateWithCA(t.Cert, value, ca, time.Now()); err != nil {
+		if err := dispatcher.CheckCertificate(t.Cert, value, ca, time.Now()); err != nil {
 			return err.Error()
 		}
 	}
@@ -61,7 +61,7 @@ func hideExpiredPrevious(read func(string) (string, bool), state func() *aggrega
 		uses := listCertificateUses(state(), current)
 		isUsable := func(t operation.TLS) bool {
 			ca := readCA(read, t, strings.TrimPrefix(name, current))
-			return dispatcher.CheckCertificateWithCA(name, value, ca, time.Now()) == nil
+			return dispatcher.CheckCertificate(name, value, ca, time.Now()) == nil
 		}
 		if len(uses) > 0 && !slices.ContainsFunc(uses, isUsable) {
 			return "", false

@@ -40,7 +40,6 @@ const dispatchConsumer = "dispatch"
 // sender sends admitted effects to their services, and queries the services for the outcomes. It
 // implements [leadership.Dispatcher].
 type sender struct {
-	tools      dispatcher.MCP
 	ledger     *leadership.Authority
 	store      *store.Store
 	capacity   *capacity.Meter
@@ -72,7 +71,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 		budget = time.Duration(d.Config.ShutdownBudget)
 	}
 	s := &sender{ledger: n.ledger, store: n.store, capacity: n.capacity, secret: secret, logger: n.logger, enabled: make(chan struct{})}
-	s.tools, s.gate = outside.tools, &correction.Gate{Ledger: n.ledger}
+	s.gate = &correction.Gate{Ledger: n.ledger}
 	s.effects = dispatcher.New(dispatcher.Config{
 		Self: n.self, Now: time.Now, Entropy: rand.Reader, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
 		Adapters: outside.adapters, Last: n.ledger.HasWriter, Held: s.claimsBlockedReason, ShutdownBudget: budget,
@@ -191,7 +190,7 @@ type checkedDeliveries struct {
 }
 
 // Next implements [eventlog.Deliveries].
-func (d checkedDeliveries) Next(ctx context.Context) (eventlog.Delivery, error) {
+func (d checkedDeliveries) Next(ctx context.Context) (events.Stored, error) {
 	entry, err := d.Deliveries.Next(ctx)
 	if errors.Is(err, eventlog.ErrUntrusted) {
 		d.ledger.Fail(err)
@@ -233,7 +232,6 @@ func (s *sender) endOrphanedClaims(ctx context.Context) error {
 // serviceAdapters contains the adapter for each kind of effect.
 type serviceAdapters struct {
 	dispatcher.HTTP
-	tools    dispatcher.MCP
 	adapters map[string]dispatcher.Adapter
 }
 
@@ -242,9 +240,9 @@ func newServiceAdapters(d *site.Directory, conns *site.Connections) serviceAdapt
 	out.adapters = map[string]dispatcher.Adapter{operation.KindHTTP: out.HTTP, operation.KindFile: dispatcher.File{Now: time.Now},
 		operation.KindNATS: dispatcher.NATS{Now: time.Now, Connect: conns.Dispatch, Listener: &natscall.Listener{}},
 		operation.KindExec: newExecAdapter(d)}
-	out.tools = dispatcher.NewMCP(out.HTTP)
-	d.OnRelease(func(context.Context) error { out.tools.Close(); return nil })
-	out.adapters[operation.KindMCP] = out.tools
+	tools := dispatcher.NewMCP(out.HTTP)
+	d.OnRelease(func(context.Context) error { tools.Close(); return nil })
+	out.adapters[operation.KindMCP] = tools
 	maps.Copy(out.adapters, d.Options.Private.Adapters)
 	return out
 }

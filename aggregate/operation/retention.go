@@ -13,9 +13,6 @@ const (
 	maxResponseRetention    = 365 * 24 * time.Hour
 	maxStoredResponseSize   = 16 << 10 // bytes
 	maxReturnedResponseSize = 1 << 20  // bytes
-	// maxWrappedResponseSize is the most that fits in a 2 MiB message as base64, with its headers. A
-	// tool often returns an image twice: as content and as structured content.
-	maxWrappedResponseSize = 1440 << 10
 )
 
 func (c *compiler) parseResponseRetention(out *Contract, s section) {
@@ -35,8 +32,6 @@ func (c *compiler) parseResponseRetention(out *Contract, s section) {
 // if the outcome is unknown. A result of zero means that the response is not stored at all.
 func (c *Contract) ResponseLimit(outcome events.Outcome) int {
 	switch {
-	case c.Wrapped != nil:
-		return maxWrappedResponseSize
 	case c.ReturnResponse:
 		return maxReturnedResponseSize
 	case c.ResponseKeep == 0, outcome == events.OutcomeSucceeded:

@@ -15,7 +15,7 @@ import (
 // The caller may modify the result.
 func Charged(x *wire.Effect) events.Amounts {
 	total := events.Amounts{}
-	maps.Copy(total, x.CurrentCost())
+	maps.Copy(total, x.Charged)
 	delete(total, aggregate.UnitEffects)
 	return total
 }
@@ -97,15 +97,6 @@ func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Am
 		f.Key = "stays held until a cost correction releases it"
 	default:
 		f.Key = keyReleased
-	}
-	return f
-}
-
-// InFormat adjusts the forecast of a settlement to the ledger's log format. Before format 4, the
-// result of a job returns nothing that was charged for it.
-func (f Forecast) InFormat(format int) Forecast {
-	if format < 4 && !IsFree(f.Before) {
-		f.After = f.Before
 	}
 	return f
 }

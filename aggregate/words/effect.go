@@ -13,13 +13,7 @@ import (
 // DuringHold explains what happens to the effects that wait because of `hold_after`.
 const DuringHold = "one effect at a time is sent to test the service, and the others follow as soon as it works"
 
-// AfterFailingSends is the advice appended to the report about an operation whose sends keep
-// failing.
-const AfterFailingSends = "the service may already have recovered, but this report remains until a send succeeds or an hour " +
-	"has passed since the last send; once the service is working, use effectd submit --retry for the steps " +
-	"that ended as no_effect, and resolve the unknown effects with effectd reconcile --all"
-
-// WhileFailing replaces [AfterFailingSends] from log format 6 on.
+// WhileFailing is the advice appended to the report about an operation whose sends keep failing.
 const WhileFailing = "the service may already have recovered, but this report remains until a send succeeds or an hour " +
 	"has passed since the last send; effectd attention shows the work that the node cannot finish"
 

@@ -248,7 +248,7 @@ func explainHold(by wire.HeldBy) string {
 func displayCost(x *wire.Effect) events.Amounts {
 	switch {
 	case x.State == wire.StateSettled:
-		return x.CurrentCost()
+		return x.Charged
 	case len(x.Reservation) > 0:
 		return words.OwnLines(x.TaskID, x.Reservation)
 	}

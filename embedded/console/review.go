@@ -53,7 +53,7 @@ const reviewedField = "reviewed"
 // checkUnchanged refuses a form if this node has a later event of the effect than the form's page had.
 // The user must be allowed to see the effect.
 func (v *userRequest) checkUnchanged(id events.EffectID) *wire.Error {
-	reviewed, _ := events.ParsePosition(v.r.PostForm.Get(reviewedField)) // forms before 0.4.0 have none
+	reviewed, _ := events.ParsePosition(v.r.PostForm.Get(reviewedField)) // zero if the form has none
 	return v.state().CheckUnchanged(id, reviewed)
 }
 

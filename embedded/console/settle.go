@@ -1,7 +1,6 @@
 package console
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -48,34 +47,6 @@ func (v *userRequest) handleSettle() {
 	default:
 		v.showPage("settle", page{Title: "Record the outcome", Here: "/effects", Body: v.reviewSettlement(x, r)})
 	}
-}
-
-// handleOneStepSettlement handles the form that versions before 0.4.0 posted to /act. It records a
-// success at once, which charges what was reserved. Any other outcome is reviewed first, because the
-// form did not tell what it costs.
-func (v *userRequest) handleOneStepSettlement() {
-	form := v.r.PostForm
-	if len(form["effect"]) != 1 {
-		v.renderRefusal(wire.NewError(wire.InvalidRequest, "an outcome is recorded for one effect at a time, on the effect's page"))
-		return
-	}
-	v.r.SetPathValue("id", form.Get("effect"))
-	maps.DeleteFunc(form, func(name string, _ []string) bool {
-		return !slices.Contains([]string{"outcome", "source", "reference", "who"}, name)
-	})
-	if form.Get("outcome") == string(events.OutcomeSucceeded) {
-		form.Set("sure", "1")
-	}
-	v.handleSettle()
-}
-
-// handleNoEffect handles the form that versions before 0.4.0 posted to record that nothing happened.
-func (v *userRequest) handleNoEffect() {
-	v.r.PostForm.Set("outcome", string(events.OutcomeNoEffect))
-	if parseWebAuthn(v.r).Signature != "" {
-		v.r.PostForm.Set("sure", "1")
-	}
-	v.handleSettle()
 }
 
 // ChargesFullFailure reports whether the effect is recorded as not having succeeded, at a cost that

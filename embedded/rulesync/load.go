@@ -162,26 +162,14 @@ func (s *Syncer) loadProposal(ctx context.Context, p proposal, files sources) (e
 	return s.authorize(ctx)
 }
 
-// loadLimits applies the limits in effectd.yaml. If the log uses format 1, only the leader can
-// change the limits.
+// loadLimits applies the limits in effectd.yaml.
 func (s *Syncer) loadLimits(ctx context.Context, p proposal, file source) error {
 	before, limits := s.cfg.Ledger.State().Head().Limits, p.limits
-	switch {
-	case s.cfg.Ledger.State().Format() >= 2:
-		if err := s.submit(ctx, aggregate.ChangeLimits{Limits: limits, Replaces: file.revision, ConfigRevision: p.revision, Attribution: p.stated.about(p.limitsEdit)}); err != nil {
-			return err
-		}
-	case s.cfg.Ledger.HasWriter():
-		if err := s.cfg.ReopenWithLimits(ctx, limits); err != nil {
-			return err
-		}
-	default:
-		s.cfg.Logger.Warn("the limits were not changed; wait until this node is the leader or the ledger has been upgraded, "+
-			"then run effectd policy apply", "file", file.file)
-		return nil
+	if err := s.submit(ctx, aggregate.ChangeLimits{Limits: limits, Replaces: file.revision, ConfigRevision: p.revision, Attribution: p.stated.about(p.limitsEdit)}); err != nil {
+		return err
 	}
 	s.changes.kinds = append(s.changes.kinds, "limits")
-	s.changes.add("limits revision %d", max(s.cfg.Ledger.State().Head().LimitsRevision, 1))
+	s.changes.add("limits revision %d", s.cfg.Ledger.State().Head().LimitsRevision)
 	s.changes.collection = warnAboutCollection(before, limits)
 	if s.changes.collection != "" {
 		s.cfg.Logger.Warn(s.changes.collection, "file", file.file)

@@ -80,7 +80,7 @@ func (s *Syncer) selectUser(logged, file []events.User, r home.Request) ([]event
 	isNamed := func(u events.User) bool { return nameOf(u) == r.User }
 	i, j := slices.IndexFunc(logged, isNamed), slices.IndexFunc(file, isNamed)
 	if i < 0 || j < 0 || !isSameOrRotatedKey(basis.Rotated, file[j].PublicKey, logged[i].PublicKey) ||
-		s.cfg.Ledger.State().Format() >= 2 && file[j].Identity() != logged[i].Identity() {
+		file[j].Identity() != logged[i].Identity() {
 		return nil, fmt.Errorf("the log does not have %s with the key that this file had; undo that edit, or apply it first: effectd policy apply", r.User)
 	}
 	users := slices.Clone(logged)

@@ -41,11 +41,6 @@ type Config struct {
 	Secret func(name string) (string, bool)
 	// ReloadTLS reloads the node's certificate.
 	ReloadTLS func() error
-	// ReopenWithLimits reopens the ledger with new limits, which is the only way to change limits
-	// in a format 1 log. It is called only on the leader.
-	ReopenWithLimits func(context.Context, events.Limits) error
-	// RestartServers is not used.
-	RestartServers func([]events.OperationName)
 	// FinishPolicyCheck ends the waiting effects that the policy in the log does not allow. It is called
 	// before a node that starts as the leader replaces that policy.
 	FinishPolicyCheck func(context.Context) error

@@ -173,15 +173,9 @@ func (c *Client) RunGet(ctx context.Context, r wire.RunRequest) (wire.Run, error
 
 // Operations lists all registered contracts, fetching every page.
 func (c *Client) Operations(ctx context.Context) (wire.List[wire.Operation], error) {
-	return c.WrappedOperations(ctx, "")
-}
-
-// WrappedOperations is like [Client.Operations], but lists only the tools of one wrapped MCP server,
-// with their definitions. An empty name selects all contracts.
-func (c *Client) WrappedOperations(ctx context.Context, server string) (wire.List[wire.Operation], error) {
 	var all wire.List[wire.Operation]
 	for {
-		page, err := Call[wire.OperationListRequest, wire.List[wire.Operation]](ctx, c, wire.OperationList, wire.OperationListRequest{Cursor: all.Cursor, Server: server})
+		page, err := Call[wire.OperationListRequest, wire.List[wire.Operation]](ctx, c, wire.OperationList, wire.OperationListRequest{Cursor: all.Cursor})
 		if err != nil {
 			return wire.List[wire.Operation]{}, err
 		}

@@ -3,8 +3,6 @@ package wire
 import (
 	"cmp"
 	"strings"
-
-	"github.com/effectd/effectd/events"
 )
 
 // This file puts the ledger's advice and verdict into words. The TypeScript and Python clients have the
@@ -48,9 +46,6 @@ func (e *Effect) AdviceOrFallback() Advice {
 	}
 	return e.Advice
 }
-
-// CurrentCost returns Charged.
-func (e *Effect) CurrentCost() events.Amounts { return e.Charged }
 
 // HasCost reports whether anything is charged now, apart from the built-in unit that counts effects.
 func (e *Effect) HasCost() bool {

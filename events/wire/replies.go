@@ -445,14 +445,10 @@ type Operation struct {
 	Wrapped *Wrapped `json:"wrapped,omitzero"`
 }
 
-// Wrapped describes a tool of a wrapped MCP server.
+// Wrapped describes a tool that `effectd wrap` has imported, up to version 0.10.0.
 type Wrapped struct {
 	Server string `json:"server"`
 	Tool   string `json:"tool"`
-	// Instructions and Definition are those of the contract's `wrapped` section. They are present
-	// only if the request named the server.
-	Instructions string `json:"instructions,omitzero"`
-	Definition   string `json:"definition,omitzero"`
 }
 
 // Unique describes an operation's business key, which identifies duplicate requests.

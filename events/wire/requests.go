@@ -228,8 +228,6 @@ type (
 	OperationListRequest struct {
 		Limit  int64  `json:"limit,omitzero"`
 		Cursor string `json:"cursor,omitzero"`
-		// Server selects the tools of one wrapped MCP server, with their definitions.
-		Server string `json:"server,omitzero"`
 	}
 	// EmptyRequest is a request with no fields.
 	EmptyRequest struct{}

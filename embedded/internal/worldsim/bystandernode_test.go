@@ -84,7 +84,7 @@ func (n *shopNode) listHolds(ctx context.Context, name events.OperationName) (*a
 }
 
 func (s *shop) startDispatcher(n *shopNode) {
-	deliveries := must(s.site.log.Deliveries(n.sending.ctx, string(n.self.Incarnation), s.ledger.State().Seq()+1))
+	deliveries := s.site.log.Follow(string(n.self.Incarnation), s.ledger.State().Seq()+1)
 	n.sending.Go(func() {
 		defer deliveries.Stop()
 		_ = n.dispatcher.Run(n.sending.ctx, deliveries)

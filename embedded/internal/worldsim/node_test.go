@@ -90,7 +90,7 @@ func (w *world) startNode(state *aggregate.State, first func()) {
 	for _, id := range n.ledger.State().Orphans() {
 		w.command(aggregate.Orphaned{EffectID: id})
 	}
-	deliveries := must(w.site.log.Deliveries(n.ctx, string(n.self.Incarnation), n.ledger.State().Seq()+1))
+	deliveries := w.site.log.Follow(string(n.self.Incarnation), n.ledger.State().Seq()+1)
 	n.running.Go(func() {
 		defer deliveries.Stop()
 		_ = d.Run(n.ctx, deliveries)

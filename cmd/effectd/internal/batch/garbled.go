@@ -147,7 +147,7 @@ func (g *garblings) describe(r *row) (doubt string, other *attempt) {
 		return "", nil
 	}
 	return fmt.Sprintf("seems to be the existing step %q in %s, which was read in the wrong encoding, and %s",
-		a.step, a.describePlace(), predicateOf(a.fate, a.advice)), a
+		a.step, a.describePlace(), predicateOf(a.fate)), a
 }
 
 // checkCharacters refuses a cell that has lost a character before effectd read the file.

@@ -64,7 +64,7 @@ func planCorrection(ctx context.Context, l *client.Client, r wire.PrepareRequest
 
 func (t *terms) newHolder(x *wire.Effect) *Holder {
 	a := t.newAttempt(x)
-	return &Holder{Latest: x, Step: a.step, Fate: predicateOf(a.fate, a.advice), CanBeWithdrawn: a.isUnderway() && a.isReplaceable,
+	return &Holder{Latest: x, Step: a.step, Fate: predicateOf(a.fate), CanBeWithdrawn: a.isUnderway() && a.isReplaceable,
 		AllowsDuplicate: t.Unique != nil && t.Unique.Duplicate != "refuse"}
 }
 

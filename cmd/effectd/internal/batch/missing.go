@@ -59,7 +59,7 @@ func (c *comparison) nameMissingSteps() {
 }
 
 func (c *comparison) describeMissing(a *attempt, likeness string) MissingStep {
-	text := "the step " + predicateOf(a.fate, a.advice)
+	text := "the step " + predicateOf(a.fate)
 	if len(a.cost) > 0 {
 		text += ", with " + c.formatCost(a.cost) + likeness
 	}

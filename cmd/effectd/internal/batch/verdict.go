@@ -14,10 +14,8 @@ import (
 const runAgain = "run the command again"
 
 // predicateOf returns the ledger's words for a fate, so that they can follow "the step".
-func predicateOf(fate wire.Fate, advice wire.Advice) string {
+func predicateOf(fate wire.Fate) string {
 	switch text := words.Fate(&wire.Effect{Fate: fate}); fate {
-	case "": // a node before 0.7.0
-		return "has the advice " + string(advice)
 	case wire.FateUnknown:
 		return text
 	default:
@@ -29,7 +27,7 @@ func (a *attempt) predicate() string {
 	if a.obstacle != "" {
 		return "cannot be replaced, because " + a.obstacle
 	}
-	return predicateOf(a.fate, a.advice)
+	return predicateOf(a.fate)
 }
 
 // nextStep describes how the row of x continues. It prefers the remedies of the producer, who has the file.
@@ -97,7 +95,7 @@ func (r Return) Describe(units words.Units) string {
 	case x.State == wire.StateAdmitted:
 		current += " will be paid or sent"
 	default:
-		current += " " + predicateOf(x.Fate, x.AdviceOrFallback())
+		current += " " + predicateOf(x.Fate)
 	}
 	return "a correction has superseded these values, and --replace never goes back; " + current + r.describeWayBack()
 }

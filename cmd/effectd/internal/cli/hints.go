@@ -55,7 +55,7 @@ func (e *Env) PrintErrorWithHint(err error, refusal *wire.Error) {
 	// probably mistyped, and creating a new ledger there would hide the mistake.
 	if next == clierr.SpecifyDirectory && !e.HasDataFlag() {
 		if dir := e.findStateLedger(); dir != "" {
-			next = "to use the ledger of effectd guard or effectd wrap, pass --data " + hint.Quote(dir) + "; for another ledger, " + next
+			next = "to use the ledger of effectd guard, pass --data " + hint.Quote(dir) + "; for another ledger, " + next
 		} else if dev.IsClone(DefaultDataDir) { // its ledger may be elsewhere, and a second one would run every key again
 			next = DefaultDataDir + " has only rules; " + next + ", or start a ledger for development: " + e.Suggest(hint.New("dev", ""))
 		} else {

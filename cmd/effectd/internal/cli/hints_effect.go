@@ -251,8 +251,6 @@ func (e *Env) stopDetail(x *wire.Effect) string {
 		return "; another effect may have replaced it; to list the effects with its business key, run: " + e.Suggest(hint.New("list", "--search %s", x.BusinessKey))
 	case x.Reason == events.ReasonPolicyDenied:
 		return "; " + e.adviceForDenial()
-	case x.Advice == "":
-		return "; the node is too old to give advice, so this is the most cautious advice"
 	}
 	return "; to see what happened to the effect, run: " + e.Suggest(hint.New("history", "%s", x.EffectID))
 }

@@ -8,11 +8,9 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/client"
-	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -52,7 +50,7 @@ func (s subject) adviceForRefusal(refusal *wire.Error) string {
 	case x == nil:
 		return s.adviceForCode(refusal.Code)
 	}
-	if IsStoredRefusal(refusal) && x.Advice != "" {
+	if IsStoredRefusal(refusal) {
 		first := *x // the node's message already says whether this is a repeat
 		first.Repeat, x = false, &first
 	}
@@ -124,7 +122,7 @@ func (s subject) adviceForError(refusal *wire.Error) string {
 	case errors.Is(err, home.ErrUsersInConfig):
 		return `see "Users in a configuration directory" in docs/operations/users.md`
 	}
-	cause := cmp.Or(refusal.DueTo, causeOfOlderError(refusal.Message))
+	cause := refusal.DueTo
 	if cause == wire.CauseArchive {
 		return "fix the cause and run the command again; see docs/operations/capacity.md#archiving"
 	}
@@ -158,17 +156,6 @@ func (s subject) adviceForError(refusal *wire.Error) string {
 		return clierr.StartNewer
 	}
 	return s.adviceForRefusal(refusal)
-}
-
-// causeOfOlderError derives the cause from the message of a node before 0.8.0.
-func causeOfOlderError(message string) wire.Cause {
-	switch {
-	case strings.Contains(message, eventlog.ErrArchive.Error()), strings.HasPrefix(message, embedded.ArchivingStopped):
-		return wire.CauseArchive
-	case eventlog.SaysNewer(message):
-		return wire.CauseNewer
-	}
-	return ""
 }
 
 func isRunRefusal(code wire.Code) bool {

@@ -299,7 +299,7 @@ func inspect(ctx context.Context, o embedded.Options, log eventlog.Log, damage e
 	return nil
 }
 
-// diagnoseVerdict reports why a node does not write. A node of an earlier release gives only a reason.
+// diagnoseVerdict reports why a node does not write.
 func diagnoseVerdict(v trust.Verdict) Diagnosis {
 	d := newFaultDiagnosis("ledger", "NOT TRUSTED: "+v.Reason, cmp.Or(strings.Join(v.Choices(), "\n"), "the node will not write or send anything; see docs/operations/recovery.md"))
 	if v.Cause == wire.CauseNewer {

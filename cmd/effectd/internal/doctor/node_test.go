@@ -46,7 +46,7 @@ func TestBlockedFeedProducesWarning(t *testing.T) {
 // find them.
 func TestFailingSendsSuggestAttention(t *testing.T) {
 	t.Parallel()
-	d := diagnoseLedgerProblem("charge: why; "+words.WhileFailing, "")
+	d := diagnoseLedgerProblem("charge: why; "+words.WhileFailing, words.WhileFailing)
 	if d.Verdict != Fault || d.Says != "charge: why" || !strings.Contains(d.Do, "effectd attention") || strings.Contains(d.Do, "automatically") {
 		t.Errorf("%+v", d)
 	}

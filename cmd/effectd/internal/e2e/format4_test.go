@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -73,10 +72,8 @@ func checkFormat4Ledger(t *testing.T, dir string) {
 		readJSON(t, filepath.Join(dir, file), &was)
 		return was
 	}
-	var report audit.Report
-	readJSON(t, filepath.Join(dir, "verify.json"), &report)
 	for _, source := range [][]string{nil, {"--export", "log.jsonl.zst"}, {"--export", "backup/log.jsonl"}, {"--head", "witness"}} {
-		do(append([]string{"verify"}, source...)...).want(t, 0).wantStdout(t, string(report.Digest), "Every rule holds.")
+		wantSavedAudit(t, dir, source...)
 	}
 
 	node := withRootKey(format4RootKey).serve(t, filepath.Join(dir, "ledger"), "--api", "127.0.0.1:0")

@@ -62,9 +62,7 @@ func (r release) extract(t *testing.T) string {
 // build builds the release, and returns the path of its binary.
 func (r release) build(t *testing.T) string {
 	t.Helper()
-	dir := r.extract(t)
-	file := filepath.Join(dir, "effectd-"+r.version)
-	return testkit.Build(t, dir+"/cmd/effectd", file)
+	return testkit.BuildOnce(t, "effectd-"+r.version, func(file string) { testkit.Build(t, r.extract(t)+"/cmd/effectd", file) })
 }
 
 const upgradeChargeContract = `

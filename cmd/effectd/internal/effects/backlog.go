@@ -75,10 +75,10 @@ type backlogStep struct {
 	isRequested bool
 	dismissal   *wire.Dismissal
 
-	task            events.TaskID
-	verdict         *wire.StepVerdict // nil if the step is routine
-	hasFate, isCall bool
-	remark          string // about the result
+	task    events.TaskID
+	verdict *wire.StepVerdict // nil if the step is routine
+	isCall  bool
+	remark  string // about the result
 
 	spelling   spelling.Step
 	hasEnded   bool
@@ -88,7 +88,7 @@ type backlogStep struct {
 func newBacklogStep(x *wire.Effect, read events.Position) *backlogStep {
 	return &backlogStep{EffectID: x.EffectID, RunID: x.RunID, Step: cli.OriginalCausalID(x), operation: x.Operation, concern: concernOf(x),
 		cost: x.MaxCost, reviewed: cmp.Or(x.Position, read), dismissal: x.Dismissed, key: x.BusinessKey,
-		task: x.TaskID, verdict: x.Verdict, hasFate: x.Fate != "", isCall: x.ByCaller,
+		task: x.TaskID, verdict: x.Verdict, isCall: x.ByCaller,
 		spelling: spelling.StepOf(x), hasEnded: x.State.Terminal()}
 }
 

@@ -69,7 +69,7 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 	if len(r.Cost) == 0 { // the other flags alone confirm the current cost
 		r.Cost = events.Amounts{}
 		for unit := range x.MaxCost {
-			r.Cost[unit] = x.CurrentCost()[unit]
+			r.Cost[unit] = x.Charged[unit]
 		}
 		delete(r.Cost, aggregate.UnitEffects)
 	}

@@ -111,10 +111,7 @@ func (c *RetryCmd) findObstacle(s *backlogStep) string {
 
 // retry requests one step, and keeps what the operator should know about the result.
 func (c *RetryCmd) retry(ctx context.Context, l *client.Client, s *backlogStep) error {
-	r := wire.RetryRequest{EffectID: s.EffectID, Replace: c.Replace, TaskID: events.TaskID(c.ToTask)}
-	if s.hasFate { // an older node rejects the member
-		r.UnchangedSince = s.reviewed.String()
-	}
+	r := wire.RetryRequest{EffectID: s.EffectID, Replace: c.Replace, TaskID: events.TaskID(c.ToTask), UnchangedSince: s.reviewed.String()}
 	x, err := client.Call[wire.RetryRequest, wire.Effect](ctx, l, wire.EffectRetry, r)
 	if err != nil {
 		return err

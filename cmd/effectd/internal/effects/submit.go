@@ -100,7 +100,6 @@ type SubmitCmd struct {
 	rowFlags `group:"rows"`
 	Payload  string `arg:"" optional:"" placeholder:"JSON|@FILE|-" help:"Payload for the operation: JSON, @FILE, or - for standard input. Required without --from."`
 
-	format       int  // of the log; see [SubmitCmd.checkReplaceSupport]
 	hasSubmitted bool // a request may have reached the ledger
 	isMisnamed   bool // see [SubmitCmd.checkStepName]
 }

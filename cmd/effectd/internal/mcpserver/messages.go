@@ -109,7 +109,7 @@ func describeSettled(x *wire.Effect) (what string) {
 	if x.ProviderRef != "" {
 		what += " Reference: " + x.ProviderRef + "."
 	}
-	if cost := x.CurrentCost(); len(cost) > 0 {
+	if cost := x.Charged; len(cost) > 0 {
 		what += " The effect cost " + formatAmounts(cost) + "."
 	}
 	if len(x.Corrections) > 0 {

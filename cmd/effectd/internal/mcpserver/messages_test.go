@@ -107,7 +107,7 @@ func TestResultMessagesMatchEffectState(t *testing.T) {
 // A retryable attempt is reported under the step name that the agent chose, along with instructions
 // for retrying it.
 func TestRetryableAttemptIncludesRetryAdvice(t *testing.T) {
-	r := describeEffect(&wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, CausalID: "pay#2#2", RetryNumber: 2, Retryable: true, RetryAfterMS: 1500})
+	r := describeEffect(&wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, CausalID: "pay#2#2", RetryNumber: 2, Advice: wire.AdviceRetry, Retryable: true, RetryAfterMS: 1500})
 	if r.Step != "pay#2" || !r.Retryable || !strings.Contains(r.Next, "wait 2s") || !strings.Contains(r.Next, `"retry": true`) {
 		t.Errorf("%+v", r)
 	}

@@ -133,7 +133,7 @@ func describeEffect(x *wire.Effect) Result {
 	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: baseStepName(x), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
 		Resource: x.Resource, Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
 	r.Refusal, r.DuplicateOf, r.Replaceable = x.Refusal, x.DuplicateOf, x.Replaceable
-	r.Advice, r.Fate, r.Next, r.Charged = x.AdviceOrFallback(), x.Fate, describeAdvice(x), x.CurrentCost()
+	r.Advice, r.Fate, r.Next, r.Charged = x.AdviceOrFallback(), x.Fate, describeAdvice(x), x.Charged
 	for _, c := range x.Contradicted {
 		r.Contradicted = append(r.Contradicted, Contradiction{Outcome: c.Outcome})
 	}

@@ -51,7 +51,7 @@ func (f *nodeFlags) options(e *cli.Env, log *slog.Logger, p *cli.Progress) (embe
 type ServeCmd struct {
 	nodeFlags
 	Listen  string `default:"127.0.0.1:4222" env:"EFFECTD_LISTEN" placeholder:"HOST:PORT" help:"Address of the embedded NATS server. Port 0 picks a free port (default: ${default})."`
-	Console string `placeholder:"HOST:PORT|off" help:"Address of the web console, the HTTP API, /livez, /readyz and /metrics (default: 127.0.0.1:8222 or the address that effectd wrap has recorded, or a free port if that is in use)."`
+	Console string `placeholder:"HOST:PORT|off" help:"Address of the web console, the HTTP API, /livez, /readyz and /metrics (default: 127.0.0.1:8222 or the address that effectd guard has recorded, or a free port if that is in use)."`
 	API     string `name:"api" placeholder:"HOST:PORT" help:"Additional address that serves only the HTTP API, webhooks, /livez and /readyz. A non-loopback address requires \"tls\" or \"api.url\" in effectd.yaml."`
 	Metrics string `placeholder:"HOST:PORT" help:"Additional address for /livez, /readyz and /metrics. Remote clients need the token in keys/metrics.token to read /metrics."`
 	Watch   bool   `help:"Apply the files in the configuration directory whenever \"revision\" in effectd.yaml is higher than the last revision that was applied."`

@@ -493,7 +493,7 @@
         - cmd/effectd/internal/e2e.TestPlainNATSProducerDropsNoPayment (soak)
 
     - guarantee: A queued request that reuses a step for another action is reported as denied beside the step's effect
-      code: [embedded/requestbeside.go, events/client/stepcall.go]
+      code: [embedded/internal/queue/newest.go, events/client/stepcall.go]
       tests:
         - embedded/internal/effecttest.TestGetReportsDeniedRequestBesideEffect (system)
         - events/client.TestEarlierEffectIsNotTheResultOfAQueuedRequest
@@ -566,7 +566,7 @@
 
     - guarantee: >-
         A retry of a backlog leaves a step that its producer has tried to correct, or has requested again in another run
-      code: [embedded/retrycheck.go, projector/repeatedwork.go]
+      code: [aggregate/ledger/correction/guard.go, projector/repeatedwork.go]
       tests: [cmd/effectd/internal/e2e.TestRetryLeavesWorkThatItsProducerHasTakenUp]
 
     - guarantee: >-
@@ -816,14 +816,14 @@
         - aggregate/ledger/intake.TestCorrectionsOfOneStepAreReadBeforeTheFirstIsDecided
 
     - guarantee: A new leader reads the queued corrections before it sends
-      code: [embedded/correctiongate.go, embedded/correctionhold.go, aggregate/ledger/intake/allstops.go]
+      code: [aggregate/ledger/correction/gate.go, aggregate/ledger/correction/reader.go, aggregate/ledger/intake/allstops.go]
       tests:
         - embedded/internal/recoverytest.TestCorrectionInQueueThatIsOffHoldsOnlyItsProducer
         - embedded/internal/effecttest.TestStartReadsQueuedCorrectionsFirst
         - embedded/internal/clustertest.TestSuccessorReadsQueuedCorrectionsFirst
 
     - guarantee: A pause holds a correction, and a resume first reads those in the queue
-      code: [aggregate/replacement.go, aggregate/ledger/intake/stops.go, embedded/retrycheck.go]
+      code: [aggregate/replacement.go, aggregate/ledger/intake/stops.go, aggregate/ledger/correction/guard.go]
       tests:
         - aggregate.TestPauseHoldsACorrection
         - embedded/internal/effecttest.TestResumeFirstReadsTheQueuedCorrections
@@ -905,7 +905,7 @@
         - dispatcher.TestFusedCallWaitsForTheConsumer
         - dispatcher.TestCallsStayUnclaimedWhileClaimsAreHeld
         - dispatcher.TestStopGrantsAFusedCall
-        - cmd/effectd/internal/e2e.TestRelease9TakesOverAFusedCall (system)
+        - cmd/effectd/internal/e2e.TestRelease10TakesOverAFusedCall (system)
 
     - guarantee: Only a call's own producer admits it
       code: [aggregate/request.go]
@@ -1263,7 +1263,7 @@
         - embedded/internal/effecttest.TestInvalidQueuedRequestDoesNotBlockQueue
 
     - guarantee: A queue that has been full, or is off, is reported, also after a restart
-      code: [aggregate/ledger/intake/overflow.go, embedded/queuehealth.go]
+      code: [aggregate/ledger/intake/overflow.go, embedded/internal/queue/health.go]
       tests:
         - aggregate/ledger/intake.TestOverflowIsRecordedAtARemoval
         - embedded/internal/recoverytest.TestFullQueueIsReportedAfterARestart
@@ -1620,13 +1620,13 @@
 - section: The HTTP API
   guarantees:
     - guarantee: For every role, each verb returns the same result or refusal over HTTP as it does over NATS
-      code: [embedded/api.go, embedded/requests.go]
+      code: [embedded/internal/api/http.go, embedded/internal/api/requests.go]
       tests:
         - embedded/internal/effecttest.TestHTTPMatchesNATS
         - cmd/effectd/internal/e2e.TestCommandsOverHTTP
 
     - guarantee: A revoked token gets no further reply from any node, even to a request that is waiting
-      code: [aggregate/user.go, embedded/api.go, embedded/api_forward.go]
+      code: [aggregate/user.go, embedded/internal/api/http.go, embedded/internal/api/http_forward.go]
       tests:
         - aggregate.TestTokenIsValidUntilRevokedOrExpired
         - embedded/internal/effecttest.TestTokenSurvivesRestartUntilRevoked
@@ -1684,13 +1684,13 @@
     - guarantee: >-
         The ledger detects a log that was damaged, truncated, replaced or written to by another program, and then stops
         writing and sending
-      code: [projector/anchor/, embedded/store.go, events/eventlog/check.go, embedded/trust/]
+      code: [projector/anchor/, embedded/internal/store/, events/eventlog/check.go, embedded/trust/]
       tests:
         - embedded/internal/recoverytest.TestNodeDetectsStorageDamage (system)
         - embedded/internal/recoverytest.TestDamagedLogMakesRunningNodeUntrusted (system)
         - aggregate/audit.TestAuditDetectsTampering
         - embedded/trust.TestEveryCombinationOfEvidence
-        - embedded.TestLogMustMatchAnchor
+        - embedded/internal/store.TestLogMustMatchAnchor
         - cmd/effectd/internal/e2e.TestTruncatedLogIsDetected
 
     - guarantee: A log that is behind its backup, its archive or another node is not trusted
@@ -1856,7 +1856,7 @@
         - cmd/effectd/internal/e2e.TestWitnessDetectsDiskRollback
 
     - guarantee: A node whose files are deleted while it runs detects that its writes are lost, and stops
-      code: [embedded/store.go]
+      code: [embedded/internal/store/]
       tests: [embedded/internal/recoverytest.TestRemovedDirectoryStopsWrites]
 
     - guarantee: >-
@@ -1866,7 +1866,7 @@
       tests: [embedded/internal/recoverytest.TestLogRecordsStoreKind]
 
     - guarantee: A full disk or log stops new effects. Admitted effects can still be settled
-      code: [embedded/capacity.go, aggregate/ledger/capacity.go]
+      code: [embedded/internal/capacity/, aggregate/ledger/capacity.go]
       tests:
         - embedded/internal/recoverytest.TestNodeRecoversFromFullDisk (system)
         - embedded/internal/recoverytest.TestResponsesSurviveFullDisk (system)
@@ -1958,9 +1958,8 @@
         - cmd/effectd/internal/e2e.TestFormat4WrappedServerIsUnwrapped
         - cmd/effectd/internal/e2e.TestUnwrapRestoresEveryKindOfFile
         - cmd/effectd/internal/e2e.TestUpgradeRetiresWrappedOperations
-        - aggregate.TestFormat3StaysReadable
-        - aggregate.TestFormat4StaysReadable
-        - aggregate.TestFormat5StaysReadable
+        - aggregate.TestRecordedLogs
+        - aggregate.TestOldFormatTakesOnlyItsUpgrade
         - cmd/effectd/internal/e2e.TestFormat5LedgerOpensUnchanged
         - cmd/effectd/internal/e2e.TestFormat5BackupRestores
         - cmd/effectd/internal/e2e.TestFormat8LedgerOpensUnchanged
@@ -1971,16 +1970,16 @@
         - cmd/effectd/internal/e2e.TestRelease10BackupRestores
         - cmd/effectd/internal/e2e.TestRelease10SpareRestores
         - cmd/effectd/internal/e2e.TestRollingUpgradeFromLastRelease (system)
-        - cmd/effectd/internal/e2e.TestRollingUpgrade (soak)
+        - cmd/effectd/internal/e2e.TestEveryReleaseTakesNewWork (system)
+        - cmd/effectd/internal/e2e.TestNewNodeWaitsBesideOlderNode (system)
+        - cmd/effectd/internal/e2e.TestSwitchKeepsWorkOfKilledOlderNode (system)
 
-    - guarantee: Versions 0.8.0 to 0.10.0 verify, serve and restore what this version has written
+    - guarantee: Version 0.10.0 verifies, serves and restores what this version has written
       code: [events/event.go]
       tests:
-        - cmd/effectd/internal/e2e.TestWayBackToRelease8 (system)
-        - cmd/effectd/internal/e2e.TestWayBackToRelease9 (system)
         - cmd/effectd/internal/e2e.TestWayBackToRelease10 (system)
         - aggregate.TestFormat8StaysReadable
-        - aggregate.TestReleasedFormatsKeepDecisionsAndDigests
+        - aggregate.TestReleasedFormatKeepsItsDecisions
 
     - guarantee: >-
         An old ledger announces each expiry in time, raises no other warning, and is restored with every live result

@@ -1039,7 +1039,7 @@ paid invoice is listed as not done:
 
 retry overtakes a denied correction:
   guarantee: A retry of a backlog leaves a step
-  file: embedded/retrycheck.go
+  file: aggregate/ledger/correction/guard.go
   old: "case newest.Denial != nil &&"
   new: "case false &&"
   test: cmd/effectd/internal/e2e.TestRetryLeavesWorkThatItsProducerHasTakenUp
@@ -1233,8 +1233,8 @@ copy of an applied correction stops the step:
 return is not recorded:
   guarantee: A return to the stopped payload
   file: aggregate/replacement.go
-  old: "case c.NoRevert, !e.isStopped():"
-  new: "case true:"
+  old: "return !c.NoRevert && e.isStopped()"
+  new: "return false"
   test: aggregate.TestWaitingReturnWins
 
 overtaken correction stops its successor:
@@ -1310,8 +1310,8 @@ earlier waiting correction wins:
 pause refuses a direct correction:
   guarantee: A pause holds a correction
   file: aggregate/replacement.go
-  old: "c.Queued != 0 || tx.s.Format() >= formatWithStops"
-  new: "c.Queued != 0"
+  old: "c.ignoresPause = true"
+  new: "c.ignoresPause = c.Queued != 0"
   test: aggregate.TestPauseHoldsACorrection
 
 waiting queue is not read ahead:
@@ -1323,14 +1323,14 @@ waiting queue is not read ahead:
 
 new leader sends before it reads the queue:
   guarantee: A new leader reads the queued corrections
-  file: embedded/correctionhold.go
-  old: "hold.queues = n.queue.intake.TryAllStops(ctx, restored, failures)"
+  file: aggregate/ledger/correction/reader.go
+  old: "hold.queues = r.Queue.TryAllStops(ctx, restored, failures)"
   new: "_ = restored"
   test: embedded/internal/effecttest.TestStartReadsQueuedCorrectionsFirst
 
 unread correction holds nothing:
   guarantee: A new leader reads the queued corrections
-  file: embedded/correctionhold.go
+  file: aggregate/ledger/correction/reader.go
   old: "return !isFresh && h.queues.Has(producerOf(e))"
   new: "return isFresh && false"
   test: embedded/internal/recoverytest.TestCorrectionInQueueThatIsOffHoldsOnlyItsProducer
@@ -1955,8 +1955,8 @@ full quota denies the work of a whole task:
 paused task stops the queue:
   guarantee: Work is not refused, lost or held
   file: aggregate/pause.go
-  old: "op.Contract.KeepTrying && s.Format() >= formatWithQueueDuringPause"
-  new: "op.Contract.KeepTrying && false"
+  old: "; op.Contract.KeepTrying {"
+  new: "; op.Contract.KeepTrying && false {"
   test: aggregate.TestNarrowPauseHoldsAQueuedRequest
 
 paused copy stops the queue:
@@ -2147,9 +2147,9 @@ fork replaces an intact log:
 
 restored ledger derives another key:
   guarantee: A copy of a ledger writes and sends nothing
-  file: aggregate/request_binding.go
-  old: if s.Format() < formatWithKeysFromSteps {
-  new: if true {
+  file: aggregate/request.go
+  old: "p.Context.RunID, p.Context.CausalID, 0)"
+  new: "p.Context.RunID, events.CausalID(b.EffectID), 0)"
   test: aggregate.TestIdempotencyKeyIsStableAcrossRestores
 
 # Marks, the anchor and the place
@@ -2201,7 +2201,7 @@ anchor of another store is accepted:
   file: embedded/trust/anchor.go
   old: "err = ErrStreamRecreated"
   new: "err = nil"
-  test: embedded.TestLogMustMatchAnchor
+  test: embedded/internal/store.TestLogMustMatchAnchor
 
 old evidence reaches the replacement:
   guarantee: A repeated `settle --step` or `correct --step` does not reach a later attempt
