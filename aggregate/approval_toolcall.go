@@ -3,6 +3,8 @@ package aggregate
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"reflect"
 	"regexp"
 	"slices"
@@ -10,9 +12,6 @@ import (
 	"sync"
 	"time"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"

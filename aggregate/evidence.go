@@ -2,10 +2,9 @@ package aggregate
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"maps"
 	"slices"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
 )

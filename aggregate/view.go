@@ -3,12 +3,11 @@ package aggregate
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/jsontext"
 	"iter"
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"

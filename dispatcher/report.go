@@ -2,11 +2,10 @@ package dispatcher
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/dispatcher/spool"

@@ -1,13 +1,12 @@
 package embedded
 
 import (
+	"encoding/json/v2"
 	"maps"
 	"os"
 	"path/filepath"
 	"sync"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"

@@ -2,14 +2,13 @@ package embedded
 
 import (
 	"context"
+	"encoding/json/v2"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/dispatcher"

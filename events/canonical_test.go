@@ -1,12 +1,12 @@
 package events
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"strconv"
 	"strings"
 	"testing"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"pgregory.net/rapid"
 )
 

@@ -3,11 +3,10 @@ package events
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json/jsontext"
 	"reflect"
 	"sync"
 	"unsafe"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Decoding log records is as expensive as encoding them, so every type that has a specialized

@@ -3,14 +3,13 @@ package events
 import (
 	"cmp"
 	"encoding"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"reflect"
 	"slices"
 	"strconv"
 	"sync"
 	"unsafe"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // The ledger spends half of its time encoding records, so each record type has a specialized

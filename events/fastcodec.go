@@ -1,12 +1,11 @@
 package events
 
 import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"reflect"
 	"sync"
 	"unsafe"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // A Codec encodes and decodes values of type T. It behaves like the JSON library, writing members

@@ -2,12 +2,12 @@ package events_test
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"reflect"
 	"slices"
 	"testing"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"pgregory.net/rapid"
 
 	"github.com/effectd/effectd/aggregate"

@@ -1,9 +1,8 @@
 package events
 
 import (
+	"encoding/json/v2"
 	"fmt"
-
-	"github.com/go-json-experiment/json"
 )
 
 // Newer checks whether the JSON object in body was written by a newer version of effectd. It

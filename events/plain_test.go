@@ -2,11 +2,10 @@ package events
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Whatever byte of a request is changed, added or removed, the shortcut declines or agrees with the library.

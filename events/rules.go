@@ -1,6 +1,6 @@
 package events
 
-import "github.com/go-json-experiment/json/jsontext"
+import "encoding/json/jsontext"
 
 // This file defines the events that create the ledger and change its rules.
 

@@ -2,10 +2,9 @@ package events
 
 import (
 	"encoding/binary"
+	"encoding/json/jsontext"
 	"math/bits"
 	"unsafe"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // appendJSONString appends s to dst as a quoted JSON string, replacing any invalid UTF-8 with

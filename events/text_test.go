@@ -2,10 +2,9 @@ package events
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // The test places every possible byte value at every offset in a string. In each case, appendText

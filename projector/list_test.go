@@ -2,6 +2,7 @@ package projector
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,7 +14,6 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/go-json-experiment/json"
 	"pgregory.net/rapid"
 )
 

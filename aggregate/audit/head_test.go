@@ -1,12 +1,11 @@
 package audit_test
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/rehearsal"

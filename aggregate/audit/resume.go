@@ -2,13 +2,12 @@ package audit
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"

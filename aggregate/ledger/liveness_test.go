@@ -2,13 +2,12 @@ package ledger
 
 import (
 	"context"
+	"encoding/json/v2"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"

@@ -2,6 +2,7 @@ package operation
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"encoding/xml"
 	"errors"
 	"io"
@@ -10,8 +11,6 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // This file recognizes a body that was cut or padded by its content. The framing cannot show that,

@@ -2,9 +2,8 @@ package operation
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // A JSON object or array is recognized as cut wherever it is truncated, and never while it is whole.

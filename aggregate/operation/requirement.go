@@ -1,9 +1,8 @@
 package operation
 
 import (
+	"encoding/json/v2"
 	"slices"
-
-	"github.com/go-json-experiment/json"
 
 	"cel.dev/cel-go/common/types"
 

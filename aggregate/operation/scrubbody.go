@@ -2,11 +2,10 @@ package operation
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // scrubBody is like [Scrubber.Text], but keeps valid JSON valid. Plain replacement breaks it if a

@@ -1,12 +1,12 @@
 package policy
 
 import (
+	"encoding/json/v2"
 	"strconv"
 	"strings"
 	"unicode"
 
 	"github.com/cedar-policy/cedar-go/types"
-	"github.com/go-json-experiment/json"
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/effectd/effectd/events"

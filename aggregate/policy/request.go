@@ -1,8 +1,8 @@
 package policy
 
 import (
+	"encoding/json/v2"
 	"github.com/cedar-policy/cedar-go/types"
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
 )

@@ -3,11 +3,11 @@ package policy
 import (
 	"cmp"
 	"encoding/base64"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"slices"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nkeys"
 
 	"github.com/effectd/effectd/events"

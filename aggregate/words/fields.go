@@ -3,10 +3,9 @@ package words
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/jsontext"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/events"
 )

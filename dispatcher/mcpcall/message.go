@@ -2,11 +2,10 @@ package mcpcall
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"fmt"
 	"strconv"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/dispatcher/internal/sent"
 	"github.com/effectd/effectd/events"

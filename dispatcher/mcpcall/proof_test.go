@@ -2,6 +2,7 @@ package mcpcall
 
 import (
 	"context"
+	"encoding/json/v2"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -9,8 +10,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/dispatcher/prooftest"
 	"github.com/effectd/effectd/events/base/wait"

@@ -3,6 +3,7 @@ package mcpcall
 import (
 	"bufio"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
@@ -10,8 +11,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/dispatcher/httpcall"
 	"github.com/effectd/effectd/dispatcher/prooftest"

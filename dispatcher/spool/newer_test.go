@@ -1,11 +1,10 @@
 package spool
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
 )

@@ -3,12 +3,12 @@ package spool
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
 )

@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"html"
 	"maps"
@@ -11,8 +12,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/rehearsal"

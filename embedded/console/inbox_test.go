@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"html"
 	"maps"
@@ -10,8 +11,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"

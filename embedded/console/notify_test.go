@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"io"
 	"net/http"
@@ -9,8 +10,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"

@@ -2,6 +2,7 @@ package console_test
 
 import (
 	"crypto/tls"
+	"encoding/json/v2"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -12,8 +13,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/embedded/home"

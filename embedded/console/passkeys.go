@@ -2,12 +2,11 @@ package console
 
 import (
 	"context"
+	"encoding/json/v2"
 	"net"
 	"net/http"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"

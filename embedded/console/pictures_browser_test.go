@@ -5,6 +5,7 @@ package console_test
 import (
 	"bufio"
 	"cmp"
+	"encoding/json/v2"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,7 +14,6 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
-	"github.com/go-json-experiment/json"
 )
 
 func takeScreenshots(t *testing.T, dir string) {

@@ -1,12 +1,11 @@
 package console
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events/base/atomicfile"
 )

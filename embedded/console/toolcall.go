@@ -1,11 +1,10 @@
 package console
 
 import (
+	"encoding/json/v2"
 	"html/template"
 	"regexp"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/words"

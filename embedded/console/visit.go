@@ -1,11 +1,10 @@
 package console
 
 import (
+	"encoding/json/v2"
 	"net/http"
 	"sync"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"

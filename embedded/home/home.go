@@ -2,12 +2,11 @@ package home
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"

@@ -3,13 +3,12 @@ package natsserver
 import (
 	"bufio"
 	"encoding/base64"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"net"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json"
 )
 
 // Frames is an in-process connection for high-volume publishing. It accepts messages that are

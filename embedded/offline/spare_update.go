@@ -2,12 +2,11 @@ package offline
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/embedded/home"

@@ -1,13 +1,13 @@
 package archive
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 
-	"github.com/go-json-experiment/json"
 	"github.com/klauspost/compress/s2"
 	natsarchive "github.com/nats-io/nats-server/v2/server/archive"
 

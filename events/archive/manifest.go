@@ -1,12 +1,11 @@
 package archive
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"iter"
 	"os"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/checkpoint"

@@ -1,11 +1,10 @@
 package client
 
 import (
+	"encoding/json/v2"
 	"os"
 	"path/filepath"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 )
 
 // tellEnclosingCommands removes the marker file of each `effectd once` inside which this process runs, so

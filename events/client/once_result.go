@@ -3,11 +3,10 @@ package client
 import (
 	"bytes"
 	"encoding"
+	jsonv1 "encoding/json"
+	"encoding/json/v2"
 	"fmt"
 	"reflect"
-
-	"github.com/go-json-experiment/json"
-	jsonv1 "github.com/go-json-experiment/json/v1"
 
 	"github.com/effectd/effectd/events"
 )

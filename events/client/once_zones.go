@@ -2,12 +2,11 @@ package client
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/go-json-experiment/json"
 )
 
 // listZones returns UTC, the local zone, and a zone for each offset that is in use.

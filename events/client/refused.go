@@ -2,12 +2,11 @@ package client
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"

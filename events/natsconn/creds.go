@@ -3,12 +3,11 @@ package natsconn
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 )
 
 // ErrNoJWT is returned when a credentials file does not exist or does not contain a JWT for the

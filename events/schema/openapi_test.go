@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"encoding/json/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -8,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"

@@ -2,13 +2,13 @@ package wire
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"reflect"
 	"strings"
 
 	"github.com/effectd/effectd/events"
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Decode strictly decodes and validates a request body. An empty body is treated as {}, and a null

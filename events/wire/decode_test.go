@@ -1,12 +1,12 @@
 package wire
 
 import (
+	"encoding/json/v2"
 	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/effectd/effectd/events"
-	"github.com/go-json-experiment/json"
 )
 
 const submitBodyPrefix = `{"task_id":"t","operation":"charge","payload":{"b":1,"a":[]},"run_id":"r","causal_id":"c"`

@@ -2,11 +2,11 @@ package intake
 
 import (
 	"context"
+	"encoding/json/v2"
 	"maps"
 	"sync"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"

@@ -3,9 +3,9 @@ package intake
 import (
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"strings"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 

@@ -12,8 +12,8 @@ package api
 
 import (
 	"context"
+	"encoding/json/v2"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go/jetstream"
 	"go.opentelemetry.io/otel/trace"
 

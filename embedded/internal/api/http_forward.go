@@ -2,11 +2,11 @@ package api
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/embedded/internal/httpapi"

@@ -1,6 +1,7 @@
 package attention
 
 import (
+	"encoding/json/v2"
 	"flag"
 	"os"
 	"regexp"
@@ -8,8 +9,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger/intake"

@@ -3,14 +3,13 @@ package backupstore
 import (
 	"bytes"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"regexp"
 	"slices"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/atomicfile"

@@ -2,14 +2,13 @@ package backupstore
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/objectstore"

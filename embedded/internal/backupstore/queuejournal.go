@@ -2,11 +2,10 @@ package backupstore
 
 import (
 	"context"
+	"encoding/json/v2"
 	"fmt"
 	"os"
 	"slices"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded/internal/queuediff"
 	"github.com/effectd/effectd/events"

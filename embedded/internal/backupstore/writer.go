@@ -2,14 +2,13 @@ package backupstore
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded/internal/queuediff"
 	"github.com/effectd/effectd/events"

@@ -1,6 +1,7 @@
 package devmode
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 	"math"
@@ -8,8 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
 )

@@ -3,13 +3,12 @@ package devmode
 import (
 	"bytes"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"

@@ -2,6 +2,7 @@ package effecttest
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"fmt"
 	"html"
 	"io"
@@ -14,8 +15,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/aggregate/rehearsal"

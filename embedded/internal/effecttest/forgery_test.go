@@ -2,13 +2,12 @@ package effecttest
 
 import (
 	"encoding/base64"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/embedded/home"

@@ -1,12 +1,11 @@
 package effecttest
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/events/client"

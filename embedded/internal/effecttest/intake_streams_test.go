@@ -1,11 +1,11 @@
 package effecttest
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"strings"
 	"testing"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 

@@ -1,6 +1,7 @@
 package effecttest
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"net"
 	"os"
@@ -10,7 +11,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/go-json-experiment/json"
 	"go.uber.org/goleak"
 
 	"github.com/effectd/effectd/embedded"

@@ -3,6 +3,7 @@ package effecttest
 import (
 	"bytes"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"os"
 	"os/exec"
@@ -12,7 +13,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/embedded/internal/testnode"

@@ -1,6 +1,7 @@
 package effecttest
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"io"
 	"net/http"
@@ -8,8 +9,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/events"

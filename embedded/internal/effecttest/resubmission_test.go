@@ -1,6 +1,7 @@
 package effecttest
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 	"net/http"
@@ -11,8 +12,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/testnode"

@@ -1,12 +1,12 @@
 package effecttest
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/effectd/effectd/embedded/internal/testnode"

@@ -1,6 +1,7 @@
 package effecttest
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
@@ -8,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nkeys"
 
 	"github.com/effectd/effectd/embedded/home"

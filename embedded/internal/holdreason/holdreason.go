@@ -4,12 +4,12 @@ package holdreason
 
 import (
 	"context"
+	"encoding/json/v2"
 	"log/slog"
 	"maps"
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/aggregate"

@@ -2,6 +2,7 @@ package keyring
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
@@ -9,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nkeys"
 
 	"github.com/effectd/effectd/embedded/home"

@@ -2,10 +2,10 @@ package marks
 
 import (
 	"context"
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/events"

@@ -3,14 +3,13 @@ package notify
 import (
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"maps"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/home"

@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"encoding/json/v2"
 	"io"
 	"mime"
 	"net/http"
@@ -9,8 +10,6 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded/home"
 )

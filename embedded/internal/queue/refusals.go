@@ -1,12 +1,11 @@
 package queue
 
 import (
+	"encoding/json/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/monitor"

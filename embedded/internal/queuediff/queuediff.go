@@ -4,12 +4,12 @@ package queuediff
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate/ledger/intake"

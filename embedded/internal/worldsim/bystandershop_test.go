@@ -2,6 +2,7 @@ package worldsim
 
 import (
 	"context"
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 	"runtime"
@@ -12,7 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"

@@ -3,6 +3,7 @@ package endpoint
 import (
 	"bytes"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"log/slog"
 	"runtime"
@@ -14,7 +15,6 @@ import (
 
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/micro"

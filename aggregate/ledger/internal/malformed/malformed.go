@@ -2,8 +2,8 @@
 package malformed
 
 import (
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"

@@ -3,11 +3,10 @@ package auditor
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/v2"
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/replay"

@@ -2,13 +2,13 @@ package auditor
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"sync/atomic"
 
-	"github.com/go-json-experiment/json"
 	"github.com/gofrs/flock"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"

@@ -1,10 +1,9 @@
 package batch
 
 import (
+	"encoding/json/v2"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 )
 
 // maxSchemaVisits ends the walk of a recursive schema.

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"net/http"
 	"os"
@@ -9,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"go.uber.org/goleak"
 
 	"github.com/effectd/effectd/events"

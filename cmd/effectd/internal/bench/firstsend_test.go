@@ -2,13 +2,12 @@ package bench
 
 import (
 	"bufio"
+	"encoding/json/v2"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"

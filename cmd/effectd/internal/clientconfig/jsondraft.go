@@ -2,9 +2,9 @@ package clientconfig
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"slices"
 
-	"github.com/go-json-experiment/json"
 	"github.com/tailscale/hujson"
 )
 

@@ -2,9 +2,9 @@ package clientconfig
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"slices"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"github.com/tailscale/hujson"
 )
 

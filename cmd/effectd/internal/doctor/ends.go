@@ -1,10 +1,9 @@
 package doctor
 
 import (
+	"encoding/json/v2"
 	"os"
 	"path/filepath"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"

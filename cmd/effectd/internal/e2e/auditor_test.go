@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -11,7 +12,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/go-json-experiment/json"
 	"github.com/nats-io/nats.go"
 
 	"github.com/effectd/effectd/embedded/home"

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"io"
 	"maps"
@@ -13,8 +14,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/pgbouncertest"
 	"github.com/effectd/effectd/events"

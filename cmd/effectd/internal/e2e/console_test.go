@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json/v2"
 	"io"
 	"net/http"
 	"net/http/cookiejar"
@@ -8,8 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/node"
 	"github.com/effectd/effectd/embedded"

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	"github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/node"

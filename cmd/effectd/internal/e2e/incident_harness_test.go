@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"net/http"
 	"path/filepath"
@@ -9,8 +10,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"

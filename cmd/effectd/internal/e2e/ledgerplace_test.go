@@ -1,14 +1,13 @@
 package e2e
 
 import (
+	"encoding/json/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/payments"

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"encoding/json/v2"
 	"io"
 	"net"
 	"net/http"
@@ -14,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-json-experiment/json"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/mcpserver"

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"net/http"
 	"os"
 	"os/exec"
@@ -10,8 +11,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/events"

@@ -1,13 +1,12 @@
 package e2e
 
 import (
+	"encoding/json/v2"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/cmd/effectd/internal/owner"

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 	"os"
@@ -13,8 +14,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/tiertest"

@@ -1,14 +1,13 @@
 package e2e
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events/testkit"

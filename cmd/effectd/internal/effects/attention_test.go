@@ -2,14 +2,13 @@ package effects
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"flag"
 	"os"
 	"strings"
 	"testing"
 	"time"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/events/wire"

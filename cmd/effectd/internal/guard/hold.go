@@ -1,10 +1,10 @@
 package guard
 
 import (
+	"encoding/json/jsontext"
 	"strconv"
 	"time"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/mod/semver"
 )
 

@@ -2,11 +2,10 @@ package guard
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/events/wire"
 )

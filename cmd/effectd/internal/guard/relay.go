@@ -3,12 +3,11 @@ package guard
 import (
 	"bytes"
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/upstream"
 )

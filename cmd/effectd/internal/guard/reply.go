@@ -2,12 +2,11 @@ package guard
 
 import (
 	"cmp"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"

@@ -2,10 +2,10 @@ package importer
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 
-	"github.com/go-json-experiment/json"
 	"go.yaml.in/yaml/v3"
 )
 

@@ -1,14 +1,13 @@
 package importer
 
 import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"fmt"
 	"net/url"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/dispatcher/mcpcall"

@@ -1,9 +1,8 @@
 package importer
 
 import (
+	"encoding/json/jsontext"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/dispatcher/mcpcall"

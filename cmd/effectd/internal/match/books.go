@@ -2,9 +2,8 @@ package match
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"slices"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"

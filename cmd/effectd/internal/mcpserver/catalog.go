@@ -2,13 +2,13 @@ package mcpserver
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"maps"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/go-json-experiment/json/jsontext"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/effectd/effectd/events"

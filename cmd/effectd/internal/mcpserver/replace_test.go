@@ -2,12 +2,12 @@ package mcpserver
 
 import (
 	"context"
+	"encoding/json/v2"
 	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
 
-	"github.com/go-json-experiment/json"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/effectd/effectd/events"

@@ -1,7 +1,7 @@
 package mcpserver
 
 import (
-	"github.com/go-json-experiment/json"
+	"encoding/json/v2"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"

@@ -2,9 +2,8 @@ package mcpserver
 
 import (
 	"encoding/base64"
+	"encoding/json/jsontext"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/events/wire"
 )

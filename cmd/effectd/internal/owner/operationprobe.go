@@ -2,12 +2,11 @@ package owner
 
 import (
 	"context"
+	"encoding/json/v2"
 	"fmt"
 	"os"
 	"path/filepath"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"

@@ -2,9 +2,8 @@ package owner
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"io"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/embedded/home"

@@ -2,12 +2,11 @@ package probe
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"fmt"
 	"math"
 	"net/http"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
 )

@@ -1,6 +1,8 @@
 package servicetest
 
 import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 	"net/url"
@@ -10,9 +12,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/cmd/effectd/internal/probe"

@@ -3,12 +3,11 @@
 package servicetest
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"net/http"
 	"sync"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 )
 
 const (

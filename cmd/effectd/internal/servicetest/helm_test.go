@@ -4,6 +4,7 @@ package servicetest
 
 import (
 	"encoding/base64"
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 	"os"
@@ -13,7 +14,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/go-json-experiment/json"
 	"github.com/goccy/go-yaml"
 
 	"github.com/effectd/effectd/events/testkit/tiertest"

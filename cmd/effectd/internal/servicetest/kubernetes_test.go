@@ -4,14 +4,13 @@ package servicetest
 
 import (
 	"encoding/base64"
+	"encoding/json/v2"
 	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/tiertest"

@@ -4,6 +4,7 @@ package servicetest
 
 import (
 	"context"
+	"encoding/json/v2"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,8 +14,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/tiertest"

@@ -3,6 +3,7 @@
 package servicetest
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -13,8 +14,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/testkit/tiertest"

@@ -4,6 +4,7 @@ package servicetest
 
 import (
 	"encoding/csv"
+	"encoding/json/v2"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -13,8 +14,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/go-json-experiment/json"
 )
 
 // This file has the world outside the ledger: the suppliers, their bills, and the bank's record.

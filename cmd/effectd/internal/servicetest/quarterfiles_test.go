@@ -3,6 +3,7 @@
 package servicetest
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,8 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events/testkit/tiertest"

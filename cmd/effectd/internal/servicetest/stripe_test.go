@@ -3,6 +3,8 @@
 package servicetest
 
 import (
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"fmt"
 	"net/http"
 	"os"
@@ -10,9 +12,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/tiertest"

@@ -2,13 +2,12 @@ package wrap
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
 	"github.com/effectd/effectd/embedded/home"

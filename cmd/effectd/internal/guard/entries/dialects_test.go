@@ -1,11 +1,10 @@
 package entries
 
 import (
+	"encoding/json/jsontext"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/clientconfig"
 	"github.com/effectd/effectd/cmd/effectd/internal/guard"

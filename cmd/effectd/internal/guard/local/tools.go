@@ -2,12 +2,11 @@ package local
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/atomicfile"

@@ -4,8 +4,7 @@ package upstream
 
 import (
 	"context"
-
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 )
 
 // A Server exchanges JSON-RPC messages with an MCP server. It never sends a message twice. Its
