@@ -1003,7 +1003,6 @@ export interface OperationList {
 export interface OperationListRequest {
   limit?: number;
   cursor?: string;
-  server?: string;
 }
 
 export interface OtherRequest {
@@ -1629,8 +1628,6 @@ export interface WebAuthn {
 export interface Wrapped {
   server: string;
   tool: string;
-  instructions?: string;
-  definition?: string;
 }
 
 /** Like T, but the optional members listed in K are required. */
