@@ -161,12 +161,18 @@ func (sc *stepCall) nextRequest(timeoutMS int64) (wire.Verb, any) {
 	return wire.EffectGet, &get
 }
 
+// errNoCharge replaces a result whose empty Charged would be a wrong amount.
+var errNoCharge = errors.New("the node is too old to report what is charged; upgrade it to 0.10.0 or later")
+
 // interpretReply converts a reply or an error into the call's result. It returns nil, nil if the
 // request should be resent.
 func (sc *stepCall) interpretReply(e *wire.Effect, err error) (Result, error) {
 	var refusal *wire.Error
 	sc.lastErr = nil
 	switch {
+	case err == nil && e.Advice == "" && (len(e.Cost) > 0 || e.Completion != nil):
+		sc.maybeProcessed = true
+		return nil, sc.classifyFailure(errNoCharge)
 	case err == nil:
 		return sc.handleEffect(e), nil
 	case errors.Is(err, nats.ErrMaxPayload):

@@ -145,6 +145,8 @@ class StepCall {
   /** @param {import("../wire.js").Effect} effect */
   #handleEffect(effect) {
     this.#served = true;
+    // An empty `charged` would be a wrong amount.
+    if (!effect.advice && (effect.cost || effect.completion)) this.#fail(new Error("the node is too old to report what is charged; upgrade it to 0.10.0 or later"));
     // The effect of an earlier request is not the result of the newest one.
     const { request } = effect;
     if (request?.code) return refusedBy({ code: request.code, message: request.message ?? "", field: request.field, effect, request });

@@ -200,6 +200,10 @@ class _StepCall:
     def _handle_effect(self, effect: dict[str, Any]) -> Result | None:
         """Return the result for an effect, or None if the call should keep waiting."""
         self.maybe_processed = True
+        if "advice" not in effect and (effect.get("cost") or "completion" in effect):
+            # An empty `charged` would be a wrong amount.
+            old = "the node is too old to report what is charged; upgrade it to 0.10.0 or later"
+            raise self._failure(NoAnswer(old))
         # The effect of an earlier request is not the result of the newest one.
         match effect.get("request"):
             case {"state": "denied"}:
