@@ -96,14 +96,14 @@ func (r *unwrapReport) print(p *cli.Page) {
 		printList(p, "These calls are unknown, and may have been performed. Check each one before the agent repeats it:", describeCalls(r.Unknown))
 		p.Line("While a node runs, effectd get EFFECT" + data + " shows how to settle one.")
 	}
-	printList(p, "These calls have not been sent, and this version cancels them when its node starts. If an earlier version's node is running, "+
-		"it can still send them, so run effectd stop"+data+":", describeCalls(r.Waiting))
+	printList(p, "These calls have not been sent. This version cancels them when its node starts, as it does for the guard command below. "+
+		"An earlier version's node can still send them, so decide them with that version first, or run effectd stop"+data+":", describeCalls(r.Waiting))
 	printList(p, "These calls were waiting, and will never be sent:", describeCalls(r.Canceled))
 	printList(p, "These rules stop applying to the servers' tools, even under guard:", r.Rules)
 	printList(p, "These files are still wrapped:", r.StillWrapped)
 	p.Line("")
 	p.Line("The ledger keeps its log, and copies of the servers' secrets. Results are no longer scrubbed of those secrets.")
-	p.Line("Writes need no approval, and are not logged, unless you guard the file: " + formatGuardCommand(r.File, r.Data))
+	p.Line("While the file is not guarded, writes need no approval, and are not logged. To guard it, run: " + formatGuardCommand(r.File, r.Data))
 	p.Line("Then restart your MCP client, and start a new chat. In an earlier chat, a repeated step would be performed again.")
 }
 

@@ -99,6 +99,9 @@ func (n Node) start(ctx context.Context, h *home.Home) error {
 		if _, err = node.Stop(ctx); err == nil {
 			_, err = node.Start(ctx)
 		}
+		if err == nil {
+			n.Warn("note: replaced the running node of %s with this version", status.Program)
+		}
 		return err
 	case !status.Trusted:
 		return fmt.Errorf("the node is not writing: %s; run %s", status.Reason, n.command("doctor"))
