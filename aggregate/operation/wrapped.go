@@ -11,7 +11,7 @@ func (c *compiler) parseWrappedSection(out *Contract, n *node) {
 		return
 	}
 	if c.proposed {
-		c.errorf(n, "wrap was removed, so this file cannot be registered; delete it, and to keep using the tool, "+
+		c.errorf(n, "wrap was removed, so this file cannot be registered; delete it and any policy that names it; to keep using the tool, "+
 			"run effectd unwrap FILE and then effectd guard FILE --write, where FILE is your MCP client's configuration")
 		return
 	}

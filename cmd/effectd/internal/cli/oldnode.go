@@ -26,7 +26,7 @@ const versionTimeout = 2 * time.Second
 // upgradeCommands work with a node of any release, because its upgrade needs them.
 var upgradeCommands = []string{"ledger status", "ledger upgrade"}
 
-// refuseOldNode returns an error if the commands do not support the node.
+// refuseOldNode returns an error if the commands do not support one of the nodes.
 func (e *Env) refuseOldNode(who connect.Identity, l *client.Client) error {
 	if e.Command != nil && slices.Contains(upgradeCommands, e.Command.Path()) || isServedByThisRelease(who) {
 		return nil
@@ -37,9 +37,12 @@ func (e *Env) refuseOldNode(who connect.Identity, l *client.Client) error {
 	if err != nil {
 		return nil //nolint:nilerr // a command may wait for a node, or queue a request without one
 	}
-	if version := "v" + strings.TrimPrefix(status.Program, "effectd/"); semver.IsValid(version) && semver.Compare(version, "v"+oldestRelease) < 0 {
-		return clierr.Hint(wire.NewError(wire.Unsupported, fmt.Sprintf("the node runs %s, but this program needs %s or later, so nothing was done",
-			status.Program, oldestRelease)), "upgrade the node, or run the command with the node's own version")
+	// Any node of a cluster may answer the command's requests.
+	for _, node := range append(status.Nodes, wire.NodeStatus{Program: status.Program}) {
+		if version := "v" + strings.TrimPrefix(node.Program, "effectd/"); semver.IsValid(version) && semver.Compare(version, "v"+oldestRelease) < 0 {
+			return clierr.Hint(wire.NewError(wire.Unsupported, fmt.Sprintf("a node runs %s, but this program needs %s or later, so nothing was done",
+				node.Program, oldestRelease)), "upgrade the node, or run the command with the node's own version")
+		}
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -14,14 +15,17 @@ import (
 
 func TestCommandsRefuseAnOldNodeBeforeTheySend(t *testing.T) {
 	t.Parallel()
-	for program, isRefused := range map[string]bool{"effectd/0.3.0": true, "effectd/0.9.0": true, "effectd/0.10.0": false, site.Program: false} {
-		t.Run(program, func(t *testing.T) {
+	for nodes, isRefused := range map[[2]string]bool{{"effectd/0.3.0"}: true, {"effectd/0.9.0"}: true, {site.Program, "effectd/0.9.0"}: true,
+		{"effectd/0.10.0"}: false, {site.Program}: false, {site.Program, "effectd/0.10.0"}: false} {
+		answering, other := nodes[0], nodes[1]
+		program := cmp.Or(other, answering)
+		t.Run(answering+" "+other, func(t *testing.T) {
 			var submissions atomic.Int64
 			api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				w.Header().Set("Content-Type", "application/json")
 				switch wire.Verb(strings.TrimPrefix(r.URL.Path, wire.HTTPPrefix)) {
 				case wire.LedgerStatus:
-					fmt.Fprintf(w, `{"program": %q, "format": 8, "trusted": true, "clock_trusted": true}`, program)
+					fmt.Fprintf(w, `{"program": %q, "format": 8, "trusted": true, "clock_trusted": true, "nodes": [{"program": %q}]}`, answering, other)
 				case wire.EffectSubmit:
 					submissions.Add(1)
 					fmt.Fprint(w, `{"effect_id": "01KD2Y5Q3A0000000000000001", "state": "settled", "outcome": "succeeded", "advice": "done"}`)
@@ -45,4 +49,15 @@ func TestCommandsRefuseAnOldNodeBeforeTheySend(t *testing.T) {
 			command.run(t, "ledger", "upgrade").want(t, 0)
 		})
 	}
+}
+
+func TestUpgradeFailsIfTheLeaderKeepsAnOldFormat(t *testing.T) {
+	t.Parallel()
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"format": 7}`)
+	}))
+	defer api.Close()
+	command := invocation{dir: t.TempDir(), env: map[string]string{"EFFECTD_URL": api.URL, "EFFECTD_TOKEN": "effectd.main.operator." + strings.Repeat("a", 43)}}
+	command.run(t, "ledger", "upgrade").want(t, 1).wantStderr(t, "format 7", "stop all nodes")
 }

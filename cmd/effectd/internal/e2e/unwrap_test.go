@@ -228,3 +228,28 @@ func TestPrintedCommandsLeadFromWrapToGuard(t *testing.T) {
 	w.do(t, "list").wantStdout(t, "first", "lost")
 	wantAllRetired(t, w.ledger, 14)
 }
+
+// The earlier node would send the approved call after a resume, and a guard the same step again.
+func TestGuardRefusesANodeThatCanSendWrappedCalls(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	w := unpackWrapped(t)
+	t.Cleanup(func() { exec.Command(testProgram(), "stop", "--data", w.ledger).Run() })
+	old := startChildProcess(t, exec.Command(release10.build(t), serveArgs(w.ledger, nil)...)).wantReady(t)
+	w.do(t, "unwrap", w.file).want(t, 0)
+	unwrapped := readFile(t, w.file)
+	guard := func() (string, error) {
+		cmd := exec.Command(testProgram(), "guard", w.file, "--data", w.ledger, "--write")
+		cmd.Env = []string{"HOME=" + w.env["HOME"], "PATH=" + os.Getenv("PATH")}
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+	if out, err := guard(); err == nil || !strings.Contains(out, "effectd stop --data "+w.ledger) || readFile(t, w.file) != unwrapped {
+		t.Fatalf("guard = %v, %s, want a refusal that names effectd stop, and an unchanged file", err, out)
+	}
+	stopNode(t, old)
+	if out, err := guard(); err != nil {
+		t.Fatalf("after the stop, guard = %v, %s, want success", err, out)
+	}
+	wantAllRetired(t, w.ledger, 14)
+}

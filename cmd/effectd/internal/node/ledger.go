@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
@@ -200,6 +201,10 @@ func (c *ledgerUpgradeCmd) Run(e *cli.Env) error {
 		r, err := client.Call[wire.EmptyRequest, wire.UpgradeReply](ctx, l, wire.LedgerUpgrade, wire.EmptyRequest{})
 		if err != nil {
 			return cli.MarkOutcomeUnknown(err)
+		}
+		if r.Format < events.OldestWrittenLogFormat {
+			return clierr.Hint(fmt.Errorf("the log is in format %d, the newest that the leader's version writes, but this version needs format %d",
+				r.Format, events.OldestWrittenLogFormat), "stop all nodes and start this version, or repeat the command once every node runs 0.8.0 to 0.10.0")
 		}
 		e.Show(r, func(p *cli.Page) { p.Field("log format", words.Number(int64(r.Format))) })
 		return nil

@@ -107,8 +107,21 @@ func (n Node) start(ctx context.Context, h *home.Home) error {
 		return fmt.Errorf("the node is not writing: %s; run %s", status.Reason, n.command("doctor"))
 	case status.Format < events.OldestWrittenLogFormat:
 		return fmt.Errorf("the running node is %s, and its log is too old for guarded calls; when its work is done, run %s", status.Program, n.command("stop"))
+	case isOlder:
+		return n.asOperator(func(c *client.Client) error { return n.refuseWrappedTools(ctx, c, status.Program) })
 	}
 	return nil
+}
+
+// refuseWrappedTools returns an error if a node of an earlier version can still send a wrapped call.
+// A guard does not know that call's step, and would perform it again.
+func (n Node) refuseWrappedTools(ctx context.Context, c *client.Client, program string) error {
+	all, err := c.Operations(ctx)
+	if err == nil && slices.ContainsFunc(all.Items, func(o wire.Operation) bool { return o.Wrapped != nil && !o.Retired }) {
+		return fmt.Errorf("the running node is %s, and can still send the calls of wrapped tools, which a guard would repeat; "+
+			"run %s, and then try again", program, n.command("stop"))
+	}
+	return err
 }
 
 func (n Node) command(words string) string {
