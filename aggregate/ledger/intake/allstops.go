@@ -92,9 +92,6 @@ func (i *Intake) logRestoredStops(ctx context.Context, restored []archive.Messag
 
 // logQueuedStops logs the stops of some principals' queues. A failure in one queue does not affect the others.
 func (i *Intake) logQueuedStops(ctx context.Context, listingTimeout time.Duration, includes func(aggregate.Caller) bool) (unread UnreadQueues) {
-	if !i.canLogStops() {
-		return unread
-	}
 	listed, err := i.listWholeQueue(ctx, listingTimeout)
 	if err != nil {
 		return UnreadQueues{Err: fmt.Errorf("list the requests in the stream %s: %w", wire.RequestStream, err), IsAll: true}

@@ -110,17 +110,17 @@ func (x *denialIndex) findIndexed(ctx context.Context, step stepKey) (*wire.Deni
 	return d, nil
 }
 
-// isDecided reports whether a request, or a later one for the same step, has been denied. The
-// sequence number of a restored request must be passed as 0, because it is from another stream.
-func (x *denialIndex) isDecided(ctx context.Context, c aggregate.Caller, body []byte, at events.Instant, seq uint64) (bool, error) {
+// isDecided reports whether a restored request, or a later one for the same step, has been denied. It
+// does not compare sequence numbers, because that of the request is from another stream.
+func (x *denialIndex) isDecided(ctx context.Context, c aggregate.Caller, body []byte, at events.Instant) (bool, error) {
 	if err := x.tail.catchUp(ctx); err != nil {
 		return false, err
 	}
 	run, step := malformed.Step(body)
-	return x.hasDenied(ctx, newStepKey(c, run, step), at, seq)
+	return x.hasDenied(ctx, newStepKey(c, run, step), at, 0)
 }
 
-// hasDenied is like [denialIndex.isDecided], but does not look for new denials.
+// hasDenied is like [denialIndex.isDecided] for any request, but does not look for new denials.
 func (x *denialIndex) hasDenied(ctx context.Context, step stepKey, at events.Instant, seq uint64) (bool, error) {
 	d, err := x.findIndexed(ctx, step)
 	return d != nil && d.QueuedAt >= at && d.RequestSeq >= seq, err

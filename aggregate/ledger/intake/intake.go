@@ -11,15 +11,24 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog/beside"
 	"github.com/effectd/effectd/events/wire"
 )
 
+// An acceptor is the part of [ledger.Endpoints] to which the intake submits requests.
+type acceptor interface {
+	AcceptInOrder(ctx context.Context, c aggregate.Caller, requests []ledger.QueuedRequest) (accepted int, refusal *wire.Error)
+	Supersede(ctx context.Context, c aggregate.Caller, r ledger.QueuedRequest) *wire.Error
+	Protects(o events.OperationName) bool
+	State() *aggregate.State
+}
+
 // Intake processes requests from the work queue. Only one Run may be active at a time.
 type Intake struct {
 	js      jetstream.JetStream
-	ledger  batchAcceptor
+	ledger  acceptor
 	denials *Denials
 	log     *slog.Logger
 	stream  *beside.Availability
@@ -29,11 +38,8 @@ type Intake struct {
 
 	indexes *indexes
 
-	stops       superseder    // nil if the ledger is not one
 	stopCursors *sync.Map     // aggregate.Caller → *stopCursor, while the principal has a worker
 	stalls      chan struct{} // see [Intake.AwaitStall]
-
-	states stateSource // nil if the ledger is not one
 }
 
 // maxConcurrentCalls limits the concurrent API calls of all workers, because the server's API queue
@@ -44,9 +50,7 @@ const maxConcurrentCalls = 2 * maxBatchRequests
 // exist or is misconfigured, processing is disabled, and [Intake.Off] reports why.
 func New(ctx context.Context, js jetstream.JetStream, c Config, l acceptor, d *Denials, log *slog.Logger) *Intake {
 	reader := &streamReader{js: js, calls: make(chan struct{}, maxConcurrentCalls)}
-	stops, _ := l.(superseder)
-	states, _ := l.(stateSource)
-	i := &Intake{js: js, ledger: inBatches(l), stops: stops, stopCursors: &sync.Map{}, states: states, denials: d, log: log, config: c,
+	i := &Intake{js: js, ledger: l, stopCursors: &sync.Map{}, denials: d, log: log, config: c,
 		calls: make(chan struct{}, maxConcurrentCalls), stalls: make(chan struct{}, 1),
 		indexes: &indexes{reader: reader, denials: newDenialIndex(reader)}}
 	if d.Off() == "" { // Attach may raise the limits of a full queue (invariant I15)

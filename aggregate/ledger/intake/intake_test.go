@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -19,6 +20,7 @@ import (
 // recordingLedger is a fake ledger that accepts every request. Requests from the tenant "stuck"
 // block until `release` is closed.
 type recordingLedger struct {
+	acceptor
 	release chan struct{}
 
 	mu       sync.Mutex
@@ -27,18 +29,18 @@ type recordingLedger struct {
 
 func (r *recordingLedger) Protects(events.OperationName) bool { return false }
 
-func (r *recordingLedger) Accept(ctx context.Context, c aggregate.Caller, request wire.SubmitRequest, _ events.Instant) *wire.Error {
+func (r *recordingLedger) AcceptInOrder(ctx context.Context, c aggregate.Caller, requests []ledger.QueuedRequest) (int, *wire.Error) {
 	if c.Tenant == "stuck" {
 		select {
 		case <-r.release:
 		case <-ctx.Done():
-			return wire.NewError(wire.LedgerUnavailable, "stopped")
+			return 0, wire.NewError(wire.LedgerUnavailable, "stopped")
 		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.accepted[c] = append(r.accepted[c], *request.CausalID)
-	return nil
+	r.accepted[c] = append(r.accepted[c], *requests[0].Request.CausalID)
+	return 1, nil
 }
 
 func enqueue(t *testing.T, js jetstream.JetStream, c aggregate.Caller, step events.CausalID) {
@@ -97,9 +99,9 @@ type stoppingLedger struct {
 	stop context.CancelFunc
 }
 
-func (s *stoppingLedger) Accept(context.Context, aggregate.Caller, wire.SubmitRequest, events.Instant) *wire.Error {
+func (s *stoppingLedger) AcceptInOrder(context.Context, aggregate.Caller, []ledger.QueuedRequest) (int, *wire.Error) {
 	s.stop()
-	return nil
+	return 1, nil
 }
 
 // A decided request is removed even if the node is stopping, so that the request is not decided

@@ -6,18 +6,12 @@ import (
 	"math"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // This file keeps one child task from stopping its producer's queue at a full quota (invariant
 // I17).
-
-// A stateSource is an acceptor whose state can be read, like [ledger.Endpoints].
-type stateSource interface{ State() *aggregate.State }
-
-var _ stateSource = (*ledger.Endpoints)(nil)
 
 // A task's requests can be denied only while it fills at least 1/quotaShares of the quota.
 const quotaShares = 10
@@ -32,17 +26,15 @@ type search struct {
 // denies it, and otherwise the ledger's. After a long search, it reports instead that the ledger
 // must be asked again, because the task may have room by now.
 func (w *worker) applyQuotaRule(ctx context.Context, refusal *wire.Error) (_ *wire.Error, isOutdated bool) {
-	if refusal.Code != wire.QuotaExceeded || refusal.Shortfall == nil || w.states == nil {
+	if refusal.Code != wire.QuotaExceeded || refusal.Shortfall == nil {
 		return refusal, false
 	}
 	// The later corrections must not wait for thousands of denials (invariant I14). After an error,
 	// the next call continues where this one stopped.
-	if w.canLogStops() {
-		_, _ = w.logStops(ctx, math.MaxUint64, batchesPerReadAhead)
-	}
+	_, _ = w.logStops(ctx, math.MaxUint64, batchesPerReadAhead)
 	task := refusal.Shortfall.TaskID
 	isFound, read := w.findOtherTask(ctx, task)
-	if !isFound || !fillsQuota(w.states.State().Reading(), w.caller, task) {
+	if !isFound || !fillsQuota(w.ledger.State().Reading(), w.caller, task) {
 		return refusal, false
 	}
 	return newQuotaDenial(refusal.Shortfall), read > maxBatchRequests
@@ -95,7 +87,7 @@ func (w *worker) findOtherTask(ctx context.Context, task events.TaskID) (isFound
 	// The subtasks share the task's limits, and a request for an unknown task is going to be
 	// denied.
 	isOther := func(id events.TaskID) bool {
-		s := w.states.State().Reading()
+		s := w.ledger.State().Reading()
 		other := s.Task(w.caller.Tenant, id)
 		return other != nil && !s.Under(other, task) && s.Unread() == nil
 	}

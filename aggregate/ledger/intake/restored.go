@@ -5,7 +5,6 @@ import (
 	"math"
 	"sync"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
@@ -17,7 +16,7 @@ import (
 )
 
 // AddRestored makes [Intake.Find] report a request that was saved outside the queue as queued,
-// until it is decided or [Intake.ClearRestored] is called. Requests must be added in order.
+// until it is decided. Requests must be added in order.
 func (i *Intake) AddRestored(m archive.Message) {
 	if c, ok := callerFromSubject(m.Subject); ok {
 		run, step := malformed.Step(m.Data)
@@ -25,23 +24,10 @@ func (i *Intake) AddRestored(m archive.Message) {
 	}
 }
 
-// ClearRestored records that every restored request has been decided.
-func (i *Intake) ClearRestored() { i.indexes.restored.Clear() }
-
 func (x *indexes) findRestored(q Query) (queued events.Instant, found bool) {
 	v, _ := x.restored.Load(q.key())
 	queued, found = v.(events.Instant)
 	return queued, found && q.IsOwn(queued)
-}
-
-// Restore processes a request that was saved outside the queue, in the same way as a request that
-// is read from the queue.
-func (i *Intake) Restore(ctx context.Context, subject string, header nats.Header, body []byte, at events.Instant, seq uint64) error {
-	c, ok := callerFromSubject(subject)
-	if !ok {
-		return nil // the subject does not identify a principal, so skip the request
-	}
-	return (&worker{Intake: i, caller: c}).restore(ctx, newRequest(c, header, body, at, seq), func() error { return nil })
 }
 
 // RunWithRestored is like [Intake.Run], but decides each principal's restored requests before that principal's
@@ -88,9 +74,6 @@ func (w *worker) restoreAll(ctx context.Context, all []archive.Message) error {
 				if refusal := w.logStop(ctx, parse(all[stopped])); refusal != nil {
 					return refusal
 				}
-			}
-			if !w.canLogStops() {
-				return nil
 			}
 			_, err := w.logStops(ctx, math.MaxUint64, math.MaxInt)
 			return err
@@ -151,7 +134,7 @@ func (i *Intake) isRestoredDecided(ctx context.Context, c aggregate.Caller, body
 	if state.HasCopy {
 		return false, repair.ErrUnderway
 	}
-	return i.indexes.denials.isDecided(ctx, c, body, at, 0)
+	return i.indexes.denials.isDecided(ctx, c, body, at)
 }
 
 // DenyOutdated stores a denial for each request from an outdated copy of the queue, unless the
@@ -177,7 +160,7 @@ func denyAll(ctx context.Context, js jetstream.JetStream, denials *denialIndex, 
 		if !ok {
 			continue
 		}
-		isDecided, err := denials.isDecided(ctx, c, m.Data, m.Time, 0)
+		isDecided, err := denials.isDecided(ctx, c, m.Data, m.Time)
 		if err == nil && !isDecided {
 			err = storeDenial(ctx, js, newRequestDenial(now, c, refusal, m.Data, m.Time, m.Seq))
 		}

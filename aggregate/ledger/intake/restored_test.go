@@ -17,6 +17,7 @@ import (
 
 // A pausingLedger refuses the first request of the tenant "paused" until it is resumed.
 type pausingLedger struct {
+	acceptor
 	isResumed atomic.Bool
 
 	mu      sync.Mutex
@@ -36,12 +37,13 @@ func (l *pausingLedger) Supersede(_ context.Context, c aggregate.Caller, _ ledge
 	return nil
 }
 
-func (l *pausingLedger) Accept(_ context.Context, c aggregate.Caller, r wire.SubmitRequest, _ events.Instant) *wire.Error {
+func (l *pausingLedger) AcceptInOrder(_ context.Context, c aggregate.Caller, requests []ledger.QueuedRequest) (int, *wire.Error) {
+	r := requests[0].Request
 	if c.Tenant == "paused" && *r.CausalID == "first" && !l.isResumed.Load() {
-		return wire.NewError(wire.Paused, "paused")
+		return 0, wire.NewError(wire.Paused, "paused")
 	}
 	l.record(wire.RequestsSubject(c.Tenant, c.Principal), string(*r.CausalID))
-	return nil
+	return 1, nil
 }
 
 // Invariants I2, I3 and I14.

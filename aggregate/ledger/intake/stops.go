@@ -16,13 +16,6 @@ import (
 
 // This file lets a queued correction stop the old request before the correction is decided (invariant I14).
 
-// A superseder is an acceptor that can log such stops, like [ledger.Endpoints].
-type superseder interface {
-	Supersede(ctx context.Context, c aggregate.Caller, r ledger.QueuedRequest) *wire.Error
-}
-
-var _ superseder = (*ledger.Endpoints)(nil)
-
 // A stopCursor is how far the stops of one principal's queue have been logged.
 type stopCursor struct {
 	turn    chan struct{} // held while reading
@@ -31,8 +24,6 @@ type stopCursor struct {
 
 // batchesPerReadAhead limits how long a waiting request is not tried again.
 const batchesPerReadAhead = 16
-
-func (i *Intake) canLogStops() bool { return i.stops != nil }
 
 // LogStops returns when the corrections that are now in a tenant's queues have stopped their old requests. If
 // ctx ends first, the next call continues where this one ended.
@@ -96,7 +87,7 @@ func (w *worker) checkTrusted(r *request) error {
 // orderCorrections reads the rest of the queue if the batch has a correction. If a step has several, it logs the
 // stops up to the last one. Otherwise an earlier one could be applied and sent before that is read.
 func (w *worker) orderCorrections(ctx context.Context, batch []*request) error {
-	if !w.canLogStops() || !slices.ContainsFunc(batch, (*request).isCorrection) {
+	if !slices.ContainsFunc(batch, (*request).isCorrection) {
 		return nil
 	}
 	if w.corrected == nil {
@@ -146,10 +137,10 @@ func (r *request) isCorrection() bool { return r.asCorrection().Request.Replaces
 // logStop logs the stop of one request, if it is a correction. It returns only a refusal that is temporary.
 func (w *worker) logStop(ctx context.Context, r *request) *wire.Error {
 	correction := r.asCorrection()
-	if correction.Request.Replaces == "" || !w.canLogStops() {
+	if correction.Request.Replaces == "" {
 		return nil
 	}
-	if refusal := w.stops.Supersede(ctx, w.caller, correction); refusal != nil && isTransient(refusal.Code) {
+	if refusal := w.ledger.Supersede(ctx, w.caller, correction); refusal != nil && isTransient(refusal.Code) {
 		return refusal
 	}
 	return nil

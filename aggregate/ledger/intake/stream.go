@@ -45,14 +45,9 @@ const (
 )
 
 func (c Config) withDefaults() Config {
-	for _, d := range []struct {
-		v   *int64
-		def int64
-	}{{&c.RequestBytes, 256 << 20}, {&c.RecordBytes, 64 << 10}, {&c.DenialBytes, 64 << 20}} {
-		if *d.v == 0 {
-			*d.v = d.def
-		}
-	}
+	c.RequestBytes = cmp.Or(c.RequestBytes, 256<<20)
+	c.RecordBytes = cmp.Or(c.RecordBytes, 64<<10)
+	c.DenialBytes = cmp.Or(c.DenialBytes, 64<<20)
 	c.Replicas = max(c.Replicas, 1)
 	return c
 }

@@ -241,7 +241,7 @@ func (w *worker) deny(ctx context.Context, r *request, refusal *wire.Error) *wir
 func (w *worker) awaitNextTry(ctx context.Context, refusal *wire.Error, n int) error {
 	if isUnavailable(refusal.Code) {
 		w.noteStall()
-	} else if w.canLogStops() {
+	} else {
 		// After an error, the next round continues where this one stopped.
 		switch hasMore, err := w.logStops(ctx, math.MaxUint64, batchesPerReadAhead); {
 		case hasMore:
