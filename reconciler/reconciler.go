@@ -135,20 +135,11 @@ func New(cfg Config, l ledgerClient, m anchorWriter) *Reconciler {
 	return &Reconciler{cfg: cfg, ledger: l, anchor: m}
 }
 
-// Fingerprint returns the fingerprint of the secrets that would be used if an effect were sent
-// under contract c right now. The ledger records this fingerprint in the effect's permit.
-func (r *Reconciler) Fingerprint(c *operation.Contract) events.Digest {
-	return c.Fingerprint(r.cfg.CredentialKey, r.cfg.Secret)
-}
-
-// CurrentCredential returns both fingerprints from one reading of the secrets, and names a missing one.
+// CurrentCredential returns the fingerprints that a permit under contract c would record right now: of
+// the secrets to send, and of those that only the query uses. It reads the secrets once, and names a
+// missing one.
 func (r *Reconciler) CurrentCredential(c *operation.Contract) aggregate.Credential {
 	return aggregate.CurrentCredential(c, r.cfg.CredentialKey, r.cfg.Secret)
-}
-
-// QueryFingerprint is like [Reconciler.Fingerprint], for the secrets that only the query uses.
-func (r *Reconciler) QueryFingerprint(c *operation.Contract) events.Digest {
-	return c.QueryFingerprint(r.cfg.CredentialKey, r.cfg.Secret)
 }
 
 // Credential returns the fingerprint of the secrets that would be used if the given effect were

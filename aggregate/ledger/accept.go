@@ -8,17 +8,6 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// Accept processes a request that has been waiting in a queue since the given time. It returns as
-// soon as the decision is durable, and does not wait for the effect to be sent. If the request is
-// refused, the error includes the effect, if there is one.
-func (e *Endpoints) Accept(ctx context.Context, c aggregate.Caller, r wire.SubmitRequest, since events.Instant) *wire.Error {
-	cmd, refusal := e.buildQueuedCommand(ctx, c, r, since)
-	if refusal != nil {
-		return refusal
-	}
-	return denialOf(e.submitPrepare(ctx, &cmd))
-}
-
 // State returns the state of the ledger, as [Ledger.State] does.
 func (e *Endpoints) State() *aggregate.State { return e.ledger.State() }
 

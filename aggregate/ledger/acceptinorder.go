@@ -18,9 +18,12 @@ type QueuedRequest struct {
 	Header  map[string][]string // the message's headers, which can carry a trace context
 }
 
-// AcceptInOrder is like [Endpoints.Accept] for one or more requests of a principal, and decides many of
-// them in one entry. It returns how many of the first requests were accepted, and the refusal of the
-// next one if that was refused. No later request has taken effect, unless the error is commit_unknown.
+// AcceptInOrder processes one or more queued requests of a principal, and decides many of them in one
+// entry. It returns as soon as the decisions are durable, and does not wait for the effects to be sent.
+//
+// It returns how many of the first requests were accepted, and the refusal of the next one if that was
+// refused. The refusal includes the effect, if there is one. No later request has taken effect, unless
+// the error is commit_unknown.
 //
 // It always accepts or refuses the first request, but may return before it has decided the others.
 func (e *Endpoints) AcceptInOrder(ctx context.Context, c aggregate.Caller, requests []QueuedRequest) (accepted int, refusal *wire.Error) {

@@ -35,16 +35,9 @@ func (e *Endpoints) retry(ctx context.Context, c aggregate.Caller, r wire.RetryR
 
 // openPayload returns an effect's protected payload, or nil if it cannot be read.
 func (e *Endpoints) openPayload(ctx context.Context, effect *aggregate.Effect) (_ *operation.Payload, isGone bool) {
-	store, canOpen := e.payloads.(interface {
-		Open(context.Context, *aggregate.Effect) (operation.Payload, error)
-		IsGone(context.Context, *aggregate.Effect) bool
-	})
-	if !canOpen {
-		return nil, false
-	}
-	payload, err := store.Open(ctx, effect)
+	payload, err := e.payloads.Open(ctx, effect)
 	if err != nil {
-		return nil, store.IsGone(ctx, effect)
+		return nil, e.payloads.IsGone(ctx, effect)
 	}
 	return &payload, false
 }

@@ -17,13 +17,10 @@ type callerAdapter interface {
 	// Grant claims an admitted call for a secret. Claimed is set in the outcome if the secret has the claim,
 	// and the claim is in the anchor.
 	Grant(ctx context.Context, admitted Outcome, secret string) (Outcome, error)
+	// CanGrantAfter reports whether the writer may claim a call with its admission.
+	CanGrantAfter(seq uint64) bool
 	// Finish seals the result and submits it, and keeps the text of the producer's error.
 	Finish(ctx context.Context, c aggregate.FinishCall, errorText string) (Outcome, error)
-}
-
-// A fusingAdapter is a [callerAdapter] that lets the writer claim a call with its admission.
-type fusingAdapter interface {
-	CanGrantAfter(seq uint64) bool
 }
 
 type callerEndpoints struct {
@@ -52,8 +49,7 @@ func (e callerEndpoints) begin(ctx context.Context, c aggregate.Caller, r wire.B
 		return nil, refusal
 	}
 	cmd.NonceSHA256 = aggregate.DigestNonce(r.Claim)
-	adapter, canFuse := e.adapter.(fusingAdapter)
-	canGrantAfter := func(seq uint64) bool { return canFuse && !isAlive && ctx.Err() == nil && adapter.CanGrantAfter(seq) }
+	canGrantAfter := func(seq uint64) bool { return !isAlive && ctx.Err() == nil && e.adapter.CanGrantAfter(seq) }
 	claim := aggregate.ClaimEffect{Dispatcher: e.dispatcher, NonceSHA256: cmd.NonceSHA256, Process: endpoint.Process(ctx)}
 	o, refusal := e.submitRounds(ctx, &cmd, func() aggregate.Command { return fusedCall{cmd, claim, canGrantAfter} })
 	if refusal != nil {

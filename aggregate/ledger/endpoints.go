@@ -18,11 +18,9 @@ type reconciler interface {
 	Preview(ctx context.Context, c *operation.Contract, p aggregate.Prepare) aggregate.Reading
 	// Attempt carries out an authorized reconciliation attempt.
 	Attempt(ctx context.Context, id events.EffectID, attempt events.AttemptID) (*wire.Effect, error)
-	// Fingerprint returns a fingerprint of the secrets that are currently configured for sending
-	// the contract's effects.
-	Fingerprint(c *operation.Contract) events.Digest
-	// QueryFingerprint is like Fingerprint, for the secrets that only the contract's query uses.
-	QueryFingerprint(c *operation.Contract) events.Digest
+	// CurrentCredential returns the fingerprints of the secrets that are currently configured for
+	// the contract.
+	CurrentCredential(c *operation.Contract) aggregate.Credential
 	// Credential returns the fingerprint of the secrets that a resubmission would use.
 	Credential(id events.EffectID) events.Digest
 }
@@ -32,6 +30,8 @@ type payloadStore interface {
 	// Seal performs the next step of encrypting and storing a protected payload. See
 	// [aggregate.Sealing] for the steps.
 	Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealing, *wire.Error)
+	Open(ctx context.Context, e *aggregate.Effect) (operation.Payload, error)
+	IsGone(ctx context.Context, e *aggregate.Effect) bool
 	// Shred erases an effect's payload, and reports whether the payload still existed.
 	Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (bool, error)
 }
@@ -266,12 +266,7 @@ func (e *Endpoints) credentialFingerprint(c *operation.Contract) aggregate.Crede
 	if !c.ShowsSecrets() && !c.HasQuerySecrets() {
 		return aggregate.Credential{}
 	}
-	if r, ok := e.attempts.(interface {
-		CurrentCredential(*operation.Contract) aggregate.Credential
-	}); ok {
-		return r.CurrentCredential(c)
-	}
-	return aggregate.Credential{By: c.Digest, SHA256: e.attempts.Fingerprint(c), QuerySHA256: e.attempts.QueryFingerprint(c)}
+	return e.attempts.CurrentCredential(c)
 }
 
 // Protects reports whether requests for an operation may contain protected payloads. If o is empty,

@@ -54,6 +54,7 @@ func (n *callNode) Do(_ context.Context, _ events.Actor, c aggregate.Command) (O
 func (n *callNode) State() *aggregate.State     { return n.decide(aggregate.ReadBarrier{}).State }
 func (n *callNode) Now() (events.Instant, bool) { return n.decide(aggregate.ReadBarrier{}).At, true }
 func (n *callNode) Full() string                { return "" }
+func (n *callNode) CanGrantAfter(uint64) bool   { return false }
 
 func (n *callNode) Grant(_ context.Context, o Outcome, secret string) (Outcome, error) {
 	claim := n.world.Claim(o.EffectID)

@@ -55,7 +55,7 @@ func TestQueuedRetryNeedsRetryOf(t *testing.T) {
 	w, request := setUpRetryableStep()
 	l := runWriter(t, newWriterWithFrozenClock(rehearsal.Start.Add(time.Minute), newMemoryLog(t, w), w.State))
 	e := NewEndpoints(l, nil, nil, nil, events.Dispatcher{})
-	refusal := e.Accept(t.Context(), rehearsal.Producer, request, w.At)
+	_, refusal := e.AcceptInOrder(t.Context(), rehearsal.Producer, []QueuedRequest{{Request: request, Since: w.At}})
 	if refusal == nil || refusal.Code != wire.InvalidRequest || refusal.Field != "retry" || !strings.Contains(refusal.Message, `"retry_of"`) {
 		t.Errorf("refusal = %v, want invalid_request that names retry_of", refusal)
 	}
@@ -63,7 +63,7 @@ func TestQueuedRetryNeedsRetryOf(t *testing.T) {
 		t.Fatalf("effects after the denial = %d, want 1", n)
 	}
 	request.RetryOf = l.State().LatestAttempt(rehearsal.Producer.Tenant, "run", "pay")
-	if refusal := e.Accept(t.Context(), rehearsal.Producer, request, w.At); refusal != nil || l.State().EffectCount() != 2 {
+	if _, refusal := e.AcceptInOrder(t.Context(), rehearsal.Producer, []QueuedRequest{{Request: request, Since: w.At}}); refusal != nil || l.State().EffectCount() != 2 {
 		t.Errorf("got %v and %d effects, want a second attempt", refusal, l.State().EffectCount())
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/eventlog"
 )
 
@@ -52,9 +53,7 @@ const retryDelay = 100 * time.Millisecond
 func (f *fold) apply(ctx context.Context, e events.Stored) error {
 	next, err := f.computeNextState(&e)
 	for ; err != nil && !errors.Is(err, eventlog.ErrUntrusted); next, err = f.computeNextState(&e) {
-		select {
-		case <-time.After(retryDelay):
-		case <-ctx.Done():
+		if !wait.For(ctx, retryDelay) {
 			return context.Cause(ctx)
 		}
 	}

@@ -97,12 +97,10 @@ func (k *Key) digest(c aggregate.Caller, run events.RunID, causal events.CausalI
 const nonceLen = 24
 
 // seal gives the same format as [nkeys.KeyPair.Seal], with the key itself as the recipient.
-func (k *Key) seal(payload events.Raw) ([]byte, error) {
+func (k *Key) seal(payload events.Raw) []byte {
 	var nonce [nonceLen]byte
-	if _, err := rand.Read(nonce[:]); err != nil {
-		return nil, err
-	}
-	return box.SealAfterPrecomputation(append([]byte(nkeys.XKeyVersionV1), nonce[:]...), payload, &nonce, &k.shared), nil
+	_, _ = rand.Read(nonce[:]) // it never fails
+	return box.SealAfterPrecomputation(append([]byte(nkeys.XKeyVersionV1), nonce[:]...), payload, &nonce, &k.shared)
 }
 
 // open decrypts data that was sealed with the current key or a previous key.

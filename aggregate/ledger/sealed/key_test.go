@@ -18,11 +18,11 @@ func TestKeyUsesTheFormatOfNkeys(t *testing.T) {
 	if err := errors.Join(seedErr, err); err != nil {
 		t.Fatal(err)
 	}
-	ours, ourErr := k.seal([]byte("milk"))
+	ours := k.seal([]byte("milk"))
 	theirs, theirErr := pair.Seal([]byte("milk"), k.Public())
 	a, aErr := pair.Open(ours, k.Public())
 	b, bErr := k.open(theirs)
-	if err := errors.Join(ourErr, theirErr, aErr, bErr); err != nil || string(a) != "milk" || string(b) != "milk" {
+	if err := errors.Join(theirErr, aErr, bErr); err != nil || string(a) != "milk" || string(b) != "milk" {
 		t.Errorf("opened %q and %q with the error %v, want milk twice", a, b, err)
 	}
 	for n := range len(ours) {

@@ -133,10 +133,7 @@ func (r *Responses) write(ctx context.Context, e *aggregate.Effect, kept storedR
 	if err != nil {
 		return err
 	}
-	ciphertext, err := at.key.seal(plaintext)
-	if err != nil {
-		return err
-	}
+	ciphertext := at.key.seal(plaintext)
 	if isUnknownCall {
 		if err := r.mark(ctx, e, keep); err != nil {
 			return err

@@ -148,12 +148,10 @@ func (s *Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealin
 // put stores a payload and blocks until the write is durable (invariant S1). It returns the ciphertext, unless
 // the stream may hold an earlier copy instead.
 func (s *Store) put(ctx context.Context, at *streamAndKey, subject string, payload events.Raw) (written []byte, _ *wire.Error) {
-	body, err := at.key.seal(payload)
-	if err != nil {
-		return nil, wire.NewError(wire.LedgerUnavailable, "the payload could not be encrypted")
-	}
+	body := at.key.seal(payload)
 	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
+	var err error
 	for range 2 {
 		if _, err = s.js.Publish(ctx, subject, body); err == nil {
 			return body, nil
