@@ -161,16 +161,12 @@ func (s *State) NextCollectable() events.Instant {
 	return 0
 }
 
-// Collectable returns the number of terminal records that are old enough to be collected at the
-// given time, up to [MaxCollectableCount].
-func (s *State) Collectable(at events.Instant) (n int64) { return s.CollectableAt(at)[0] }
-
 // MaxCollectableCount is where a count of the collectable records stops, because it reads a row for
 // each.
 const MaxCollectableCount = 1_000_000
 
-// CollectableAt returns [State.Collectable] for each of the given instants, which must be in
-// ascending order.
+// CollectableAt returns the number of terminal records that are old enough to be collected at each of
+// the given instants, up to [MaxCollectableCount]. The instants must be in ascending order.
 func (s *State) CollectableAt(at ...events.Instant) []int64 {
 	n := make([]int64, len(at))
 	last := dueKey(at[len(at)-1], "")

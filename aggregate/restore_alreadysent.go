@@ -429,11 +429,6 @@ func (s *State) StepsWithKeys(o events.OperationName, idempotencyKeys []string) 
 	}
 }
 
-// RevealedKeys reads every record, and returns the result of [OperationKeys.Revealed].
-func (s *State) RevealedKeys(o events.OperationName, idempotencyKeys []string) (all []RecordAlreadySent) {
-	return s.ScanKeys(s.head.Time, o)[o].Revealed(idempotencyKeys)
-}
-
 // Revealed returns the commands that record the business keys of the uncollected effects whose step can
 // have one of the given idempotency keys. The missing history may have continued and paid such a step.
 func (k *OperationKeys) Revealed(idempotencyKeys []string) (all []RecordAlreadySent) {

@@ -150,7 +150,7 @@ func TestAlreadySentStepStopsOtherStepsOfItsAction(t *testing.T) {
 		},
 		"the log has an earlier attempt": func(w *billFixture, request aggregate.Prepare) {
 			sent := w.sentStep(w.mustDo(w.RateLimited(w.mustDo(w.Claim(w.mustDo(request))))))
-			for _, c := range w.State.RevealedKeys("bill", sent.IdempotencyKeys) {
+			for _, c := range w.State.ScanKeys(w.State.Head().Time, "bill")["bill"].Revealed(sent.IdempotencyKeys) {
 				w.mustDo(c)
 			}
 		},

@@ -261,20 +261,8 @@ func (tx *draft) findOverseenEffect(user events.User, id events.EffectID, action
 	return e, tx.s.checkNotForbidden(action, user, contract, tx.s.policyContext(e, contract))
 }
 
-// EachStuckEffect calls f for the effects that will not be sent without a retry, even if they do not need
-// attention yet: those whose admission was refused, and the admitted ones whose secrets have changed.
-func (s *State) EachStuckEffect(at events.Instant, credential func(*Effect) events.Digest, f func(*Concern)) {
-	visit := func(e *Effect, _ events.Instant) bool {
-		if c := s.StuckConcern(e, credential(e), at); c != nil {
-			f(c)
-		}
-		return true
-	}
-	s.Longest(wire.StatePermitted, visit)
-	s.Longest(wire.StateAdmitted, visit)
-}
-
-// StuckConcern is [State.EachStuckEffect] for one permitted or admitted effect. It returns nil if e is not stuck.
+// StuckConcern returns nil unless a permitted or admitted effect will not be sent without a retry, because its
+// admission was refused or its secrets have changed. Such an effect may not need attention yet.
 func (s *State) StuckConcern(e *Effect, credential events.Digest, at events.Instant) *Concern {
 	if s.retryObstacle(e, credential, at) != "" || s.HasLapsed(e, at) || e.Dismissed != nil || s.isExempt(e, at) {
 		return nil

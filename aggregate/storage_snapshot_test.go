@@ -217,7 +217,7 @@ func (h *longHistory) Rows(kind aggregate.Kind, from string, most int) ([]aggreg
 func TestCountOfCollectableRecordsIsBounded(t *testing.T) {
 	w := rehearsal.New()
 	w.State.Evict(&longHistory{memSnapshot: newMemSnapshot(w.State, nil)}, 0)
-	if got := w.State.Collectable(w.At); got != aggregate.MaxCollectableCount {
+	if got := w.State.CollectableAt(w.At)[0]; got != aggregate.MaxCollectableCount {
 		t.Errorf("collectable records = %d, want %d", got, aggregate.MaxCollectableCount)
 	}
 }

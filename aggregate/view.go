@@ -174,6 +174,21 @@ func (s *State) CollectedView(c *Causal) *wire.Effect {
 	return v
 }
 
+// CollectedViewWithRequest is like [State.CollectedView], but adds the members that a list shows.
+func (s *State) CollectedViewWithRequest(c *Causal, request *Effect) *wire.Effect {
+	v := s.CollectedView(c)
+	b, asked := &request.Prepared.Binding, &request.Prepared.Context
+	v.Operation, v.Version, v.TaskID, v.Resource, v.MaxCost = b.Operation, b.OperationVersion, b.TaskID, b.Resource, b.MaxCost
+	v.Subject, v.TokenID, v.CreatedAt, v.IdempotencyKey = asked.Subject, asked.Auth.TokenID, request.CreatedAt, b.IdempotencyKey
+	if op := s.Operation(b.Operation, b.OperationVersion); op != nil && op.Contract.KeySent(b.IdempotencyKey) != b.IdempotencyKey {
+		v.KeySent = string(op.Contract.KeySent(b.IdempotencyKey))
+	}
+	if c.Completion != "" {
+		v.Completion = &wire.Completion{Outcome: c.Completion}
+	}
+	return v
+}
+
 // TaskView returns the API representation of a task as of the last entry.
 func (s *State) TaskView(t *Task) *wire.Task { return s.TaskViewAt(t, s.head.Time, LimitScope{}) }
 

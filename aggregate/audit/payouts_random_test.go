@@ -91,8 +91,13 @@ func (r *randomPayouts) command() aggregate.Command {
 		end := r.End(r.pick(wire.StateUnknown).ID, oneOf(r, "", events.OutcomeNoEffect, events.OutcomeSucceeded), false)
 		end.Unanswered = r.IntN(2) == 0
 		if body := r.body(); r.IntN(2) == 0 {
-			v, _ := r.contract.ClassifyQuery(operation.Response{Status: 200, Body: []byte(body)}, r.input())
-			end.Result = r.result(v, "query", 200, body)
+			found, err := r.contract.RunQuery(r.input(), func(operation.Call) (operation.Response, error) {
+				return operation.Response{Status: 200, Body: []byte(body)}, nil
+			})
+			if err != nil {
+				panic(err)
+			}
+			end.Result = r.result(found.Verdict, "query", 200, body)
 		}
 		return end
 	case 27:

@@ -123,8 +123,7 @@ func (e *Endpoints) currentState(ctx context.Context) *aggregate.State {
 }
 
 func toWireError(err error) *wire.Error {
-	var e *wire.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*wire.Error](err); ok {
 		return e
 	}
 	return wire.NewError(wire.LedgerUnavailable, "the ledger could not process the request")

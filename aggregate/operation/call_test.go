@@ -223,10 +223,10 @@ func TestScrub(t *testing.T) {
 		v, ok := map[string]string{"A": "hunter", "AB": "hunter2", "SHORT": "x"}[name]
 		return v, ok
 	}
-	if got := c.Scrub("x hunter2 hunter hunter22", secret); got != "x [secret AB] [secret A] [secret AB]2" {
+	if got := c.Scrubber(Input{Secret: secret}).Text("x hunter2 hunter hunter22"); got != "x [secret AB] [secret A] [secret AB]2" {
 		t.Errorf("got %q", got)
 	}
-	if got := c.Scrub("hunter2", nil); got != "hunter2" {
+	if got := c.Scrubber(Input{Secret: nil}).Text("hunter2"); got != "hunter2" {
 		t.Errorf("got %q", got)
 	}
 }

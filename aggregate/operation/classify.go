@@ -107,26 +107,6 @@ func (c *Contract) ClassifyResubmit(r Response, in Input) (Verdict, bool) {
 	return c.classifySend(c.resubmitRules, r, in)
 }
 
-// ClassifyQuery classifies a single response to the reconciliation query. It does not conclude that
-// the effect is absent if more pages remain. Use [Contract.RunQuery] to read all pages.
-func (c *Contract) ClassifyQuery(r Response, in Input) (Verdict, bool) {
-	if c.Reconcile == nil {
-		return Verdict{}, false
-	}
-	v := c.newResponseScope(r, in)
-	verdict, ok := c.matchQuery(v)
-	if ok && verdict.claimsAbsence() {
-		next, err := c.nextPage(c.Reconcile.query.origin(), v)
-		if next != "" {
-			err = errPagesRemain
-		}
-		if err != nil {
-			return Verdict{Incomplete: err.Error()}, false
-		}
-	}
-	return verdict, ok
-}
-
 // match returns the verdict of the first rule that matches the response in v.
 func (c *Contract) match(rules []rule, v *scope) (Verdict, bool) {
 	verdict, ok := c.applyRules(rules, v)

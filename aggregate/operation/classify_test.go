@@ -125,10 +125,22 @@ func TestMalformedResponseDoesNotMeanNotFound(t *testing.T) {
 	for body, notFound := range map[string]bool{
 		`{"items":[]}`: true, `{}`: true, `{"items":[{}]}`: false, `{"items":[{"id":null}]}`: false, `<html>sign in</html>`: false, ``: true,
 	} {
-		if v, ok := c.ClassifyQuery(Response{Status: 200, Body: []byte(body)}, testInput(t)); ok != notFound || v.NotFound != notFound {
+		if v, ok := queryOnePage(c, Response{Status: 200, Body: []byte(body)}, testInput(t)); ok != notFound || v.NotFound != notFound {
 			t.Errorf("%s: got %+v, %v", body, v, ok)
 		}
 	}
+}
+
+// queryOnePage runs the query against a service that responds with `page` and fails any later request.
+func queryOnePage(c *Contract, page Response, in Input) (Verdict, bool) {
+	requests := 0
+	f, _ := c.RunQuery(in, func(Call) (Response, error) {
+		if requests++; requests > 1 {
+			return Response{}, errPagesRemain
+		}
+		return page, nil
+	})
+	return f.Verdict, f.Matched
 }
 
 func TestClassifyQuery(t *testing.T) {
@@ -144,7 +156,7 @@ func TestClassifyQuery(t *testing.T) {
 		{500, `{"items":[]}`, `unknown`},
 	}
 	for _, tc := range cases {
-		v, ok := c.ClassifyQuery(Response{Status: tc.status, Body: []byte(tc.body)}, testInput(t))
+		v, ok := queryOnePage(c, Response{Status: tc.status, Body: []byte(tc.body)}, testInput(t))
 		got := formatVerdict(v, ok)
 		if v.NotFound {
 			got = "not found by " + v.Rule
@@ -156,7 +168,7 @@ func TestClassifyQuery(t *testing.T) {
 			t.Errorf("%d %s: got %s, want %s", tc.status, tc.body, got, tc.want)
 		}
 	}
-	if _, ok := mustCompile(t, minimalContract("")).ClassifyQuery(Response{Status: 200}, Input{}); ok {
+	if _, ok := queryOnePage(mustCompile(t, minimalContract("")), Response{Status: 200}, Input{}); ok {
 		t.Error("a contract without rules matched a response")
 	}
 }

@@ -102,8 +102,8 @@ func TestRunQueryFollowsPagination(t *testing.T) {
 			}
 			// The first page alone must never lead to a more definite verdict than reading all of
 			// the pages does.
-			if v, ok := c.ClassifyQuery(tc.pages[0], in); ok != (f.Matched && requests == 1) || !ok && v.NotFound {
-				t.Errorf("ClassifyQuery: got %+v, %t", v, ok)
+			if v, ok := queryOnePage(c, tc.pages[0], in); ok != (f.Matched && requests == 1) || !ok && v.NotFound {
+				t.Errorf("the first page alone: got %+v, %t", v, ok)
 			}
 		})
 	}
@@ -195,7 +195,7 @@ func TestQueryExpressionsCanUseSentAt(t *testing.T) {
 		string(call.Body) != `{"from":["2023-11-14T22:13:20Z"]}` {
 		t.Errorf("got %s %s, %v", call.URL, call.Body, err)
 	}
-	if _, ok := c.ClassifyQuery(Response{Status: 200, Body: []byte(`{"at":"2024-01-01T00:00:00Z"}`)}, in); !ok {
+	if _, ok := queryOnePage(c, Response{Status: 200, Body: []byte(`{"at":"2024-01-01T00:00:00Z"}`)}, in); !ok {
 		t.Error("a rule cannot read sent_at")
 	}
 }

@@ -49,19 +49,6 @@ type referenceUse struct {
 // ReadsReferences reports whether any expression uses the `references` variable.
 func (c *Contract) ReadsReferences() bool { return len(c.referenceUses) > 0 }
 
-// ReadsReference reports whether the contract's expressions use the provider reference and the
-// result of the effect that `field` refers to. Only the values that are used need to be included in
-// the binding.
-func (c *Contract) ReadsReference(field string) (providerRef, result bool) {
-	for _, use := range c.referenceUses {
-		if use.field == field {
-			providerRef = providerRef || use.member == "provider_ref"
-			result = result || use.member == "result"
-		}
-	}
-	return providerRef, result
-}
-
 // RequiredValues returns the sorted names of the values that the contract reads from the effect
 // that `field` refers to, apart from those that only its conditions read.
 func (c *Contract) RequiredValues(field string) (names []string) {

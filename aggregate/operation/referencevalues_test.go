@@ -26,8 +26,8 @@ adapter:
 
 func TestExpressionsCanReadReferencedEffects(t *testing.T) {
 	c := mustPropose(t, refundContract)
-	if ref, result := c.ReadsReference("note"); !ref || result {
-		t.Errorf("note: got %t, %t", ref, result)
+	if got := c.BoundValues("note", events.Reference{ProviderRef: "n", Result: events.Raw(`{}`)}); got.ProviderRef != "n" || len(got.Result) > 0 {
+		t.Errorf("note: got %+v", got)
 	}
 	in := newInputWithPayload(t, `{"charge":"C","note":"N"}`)
 	if _, err := c.HTTPSend(in); !errors.Is(err, ErrUnsendable) {

@@ -55,7 +55,7 @@ func TestHoldReturnsSecretsOfOneRenewal(t *testing.T) {
 	if held["A"] != "new" || held["B"] != "new" {
 		t.Errorf("held %v, want two new values", held)
 	}
-	if got, want := c.Scrub("a former-value", held.Value), "a [secret A]"; got != want {
+	if got, want := c.Scrubber(Input{Secret: held.Value}).Text("a former-value"), "a [secret A]"; got != want {
 		t.Errorf("scrubbed text = %q, want %q", got, want)
 	}
 }

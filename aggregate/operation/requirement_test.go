@@ -159,7 +159,7 @@ func TestIdempotencyKeyUsesDeclaredFormat(t *testing.T) {
 		if header != want || string(call.Body) != string(events.CanonicalOf(want)) {
 			t.Errorf("%s: sent as %s, in the body %s, want %s", format, header, call.Body, want)
 		}
-		if _, ok := c.ClassifyQuery(Response{Body: []byte(want)}, in); !ok {
+		if _, ok := queryOnePage(c, Response{Body: []byte(want)}, in); !ok {
 			t.Errorf("%s: the rules see a different key", format)
 		}
 		if query, err := c.HTTPQuery(in); err != nil || !strings.Contains(query.URL, map[bool]string{true: want, false: "%"}[isToken(want)]) {

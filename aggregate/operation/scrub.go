@@ -74,11 +74,6 @@ func (c *Contract) isProxyAuth(name string) bool {
 	return slices.ContainsFunc(c.requests(), func(r *request) bool { return r.transport != nil && r.transport.ProxyAuth == name })
 }
 
-// Scrub returns text with each of the contract's secrets replaced by a placeholder. See [Scrubber].
-func (c *Contract) Scrub(text string, secret func(name string) (string, bool)) string {
-	return c.Scrubber(Input{Secret: secret}).Text(text)
-}
-
 // Add registers values, such as OAuth tokens, to be replaced with "[secret]".
 func (s *Scrubber) Add(values ...string) {
 	for _, value := range values {

@@ -39,7 +39,7 @@ func TestReconcileRulesOnXMLResponses(t *testing.T) {
 	} {
 		c := mustPropose(t, postContract("", strings.Replace(reconcileQueryYAML, "rules: [",
 			"rules: [{when: '"+tc.items+".exists(i, i.token == idempotency_key)', outcome: succeeded}, ", 1)))
-		v, ok := c.ClassifyQuery(Response{Status: 200, Body: []byte(tc.body)}, newInputWithPayload(t, `{}`))
+		v, ok := queryOnePage(c, Response{Status: 200, Body: []byte(tc.body)}, newInputWithPayload(t, `{}`))
 		got := string(v.Outcome)
 		if v.NotFound {
 			got = "not found"

@@ -6,8 +6,6 @@ import (
 
 	"github.com/cedar-policy/cedar-go/types"
 	"github.com/cedar-policy/cedar-go/x/exp/ast"
-
-	"github.com/effectd/effectd/events"
 )
 
 // These are the request attributes that a proposed policy may use. Any other attribute is an error,
@@ -142,15 +140,15 @@ func (nc *nameChecker) possibleAttributes(of []string) (names []string, decidabl
 	case "payload":
 		return collectDistinctNames(nc.operations, func(o Operation) []string { return o.Exposes }), len(nc.operations) > 0
 	case "max_cost":
-		return collectDistinctNames(nc.operations, func(o Operation) []string { return unitNames(o.Units) }), len(nc.operations) > 0
+		return collectDistinctNames(nc.operations, func(o Operation) []string { return asStrings(o.Units) }), len(nc.operations) > 0
 	}
 	return nil, false
 }
 
-func unitNames(units []events.Unit) []string {
-	out := make([]string, len(units))
-	for i, u := range units {
-		out[i] = string(u)
+func asStrings[T ~string](names []T) []string {
+	out := make([]string, len(names))
+	for i, name := range names {
+		out[i] = string(name)
 	}
 	return out
 }

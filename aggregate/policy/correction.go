@@ -1,6 +1,10 @@
 package policy
 
-import "github.com/effectd/effectd/events"
+import (
+	"maps"
+
+	"github.com/effectd/effectd/events"
+)
 
 // A Correction is an operator's signed declaration of a settled effect's cost (specification
 // section 9).
@@ -46,7 +50,7 @@ func (c Correction) Check(want Correction) error {
 	d.checkField("ledger_id", c.LedgerID == want.LedgerID)
 	d.checkField("effect_id", c.EffectID == want.EffectID)
 	d.checkField("binding_digest", c.BindingDigest == want.BindingDigest)
-	d.checkField("cost", amountsEqual(c.Cost, want.Cost))
+	d.checkField("cost", maps.Equal(c.Cost, want.Cost))
 	d.checkField("evidence_sha256", c.EvidenceSHA256 == want.EvidenceSHA256)
 	d.checkField("number", want.Number == 0 || c.Number == want.Number)
 	d.checkField("release_key", c.ReleaseKey == want.ReleaseKey)

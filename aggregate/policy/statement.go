@@ -5,6 +5,7 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 
 	"github.com/effectd/effectd/events"
@@ -69,9 +70,6 @@ func (s Statement) SHA256() events.Digest { return events.DigestBytes([]byte(s.T
 // Text returns the canonical text to sign. [ParseSettlement] is its inverse.
 func (s Settlement) Text() string { return string(events.CanonicalOf(s)) }
 
-// SHA256 returns the digest of the canonical text.
-func (s Settlement) SHA256() events.Digest { return events.DigestBytes([]byte(s.Text())) }
-
 // ParseStatement parses a statement. It accepts only the exact output of [Statement.Text].
 func ParseStatement(text string) (Statement, error) {
 	s, err := parseStrict[Statement](text)
@@ -127,7 +125,7 @@ func (s Statement) Check(want Statement, since events.Instant) error {
 	d.checkField("binding_digest", s.BindingDigest == want.BindingDigest)
 	d.checkField("operation", s.Operation == want.Operation)
 	d.checkField("resource", s.Resource == want.Resource)
-	d.checkField("max_cost", amountsEqual(s.MaxCost, want.MaxCost))
+	d.checkField("max_cost", maps.Equal(s.MaxCost, want.MaxCost))
 	d.checkField("expires_at", s.ExpiresAt == want.ExpiresAt)
 	d.checkField("decision", s.Decision == want.Decision && (s.Decision == DecisionApprove || s.Decision == DecisionDeny))
 	d.checkField("approver", s.Approver == want.Approver)
@@ -145,7 +143,7 @@ func (s Settlement) Check(want Settlement) error {
 	d.checkField("binding_digest", s.BindingDigest == want.BindingDigest)
 	d.checkField("outcome", s.Outcome == want.Outcome && s.Outcome != events.OutcomeUnknown)
 	d.checkField("evidence_sha256", s.EvidenceSHA256 == want.EvidenceSHA256)
-	d.checkField("cost", amountsEqual(*cmp.Or(s.Cost, new(events.Amounts)), *cmp.Or(want.Cost, new(events.Amounts))))
+	d.checkField("cost", maps.Equal(*cmp.Or(s.Cost, new(events.Amounts)), *cmp.Or(want.Cost, new(events.Amounts))))
 	d.checkField("provider_ref", s.ProviderRef == want.ProviderRef)
 	d.checkField("operator", s.Operator == want.Operator)
 	d.checkField("issued_at", isValidIssueTime(s.IssuedAt, want.IssuedAt))
@@ -158,18 +156,6 @@ const maxClockSkew = events.Instant(60e9)
 
 func isValidIssueTime(at, now events.Instant) bool {
 	return at > 0 && (now.IsZero() || at <= now+maxClockSkew)
-}
-
-func amountsEqual(a, b events.Amounts) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for unit, amount := range a {
-		if other, ok := b[unit]; !ok || other != amount {
-			return false
-		}
-	}
-	return true
 }
 
 // fieldMismatches collects the names of the fields that differ from the expected statement.

@@ -30,7 +30,7 @@ func testedGuarantees(n ast.IsNode) []string {
 func (nc *nameChecker) checkGuarantee(p policySpan, n ast.IsNode) {
 	for _, name := range testedGuarantees(n) {
 		if known := events.Guarantees(); !slices.Contains(known, events.Guarantee(name)) {
-			nc.faults.add(nc.findLineNumber(p, `"`+name+`"`), "unknown guarantee %q; expected one of %s", name, joinGuarantees(known))
+			nc.faults.add(nc.findLineNumber(p, `"`+name+`"`), "unknown guarantee %q; expected one of %s", name, strings.Join(asStrings(known), ", "))
 		}
 	}
 }
@@ -48,12 +48,4 @@ func collectStringLiterals(n ast.IsNode) (out []string) {
 	default: // not a literal, so its value is not known until a request is evaluated
 	}
 	return out
-}
-
-func joinGuarantees(all []events.Guarantee) string {
-	out := make([]string, len(all))
-	for i, g := range all {
-		out[i] = string(g)
-	}
-	return strings.Join(out, ", ")
 }

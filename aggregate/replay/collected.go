@@ -44,20 +44,12 @@ func (k *keptEffects) covers(part Part) bool {
 
 // view returns the same members as a node's list has for a collected effect.
 func (c *collectedEffect) view(s *aggregate.State) *wire.Effect {
-	b, asked := &c.request.Prepared.Binding, &c.request.Prepared.Context
+	asked := &c.request.Prepared.Context
 	record := s.Causal(c.request.Tenant, asked.RunID, asked.CausalID)
 	if record == nil || record.EffectID != c.request.ID {
 		return nil
 	}
-	v := s.CollectedView(record)
-	v.Operation, v.Version, v.TaskID, v.Resource, v.MaxCost = b.Operation, b.OperationVersion, b.TaskID, b.Resource, b.MaxCost
-	v.Subject, v.TokenID, v.CreatedAt, v.IdempotencyKey = asked.Subject, asked.Auth.TokenID, c.request.CreatedAt, b.IdempotencyKey
-	if op := s.Operation(b.Operation, b.OperationVersion); op != nil && op.Contract.KeySent(b.IdempotencyKey) != b.IdempotencyKey {
-		v.KeySent = string(op.Contract.KeySent(b.IdempotencyKey))
-	}
-	if record.Completion != "" {
-		v.Completion = &wire.Completion{Outcome: record.Completion}
-	}
+	v := s.CollectedViewWithRequest(record, c.request)
 	v.Charged = c.charged
 	return v
 }

@@ -167,8 +167,7 @@ func (s *server) sendReply(m, answer *nats.Msg) {
 }
 
 func toWireError(err error) *wire.Error {
-	var e *wire.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*wire.Error](err); ok {
 		return e
 	}
 	return wire.NewError(wire.CommitUnknown, "the ledger could not process the request")
