@@ -157,7 +157,7 @@ func TestCrashLosesWholeBacklog(t *testing.T) {
 			disk := newCrashableFS()
 			p := mustOpen(t, "p", disk)
 			mustApply(t, p, w.entries[:n]...)
-			if err := p.flush(); err != nil {
+			if err := p.Sync(); err != nil {
 				t.Fatal(err)
 			}
 			mustApply(t, p, w.entries[n:]...)

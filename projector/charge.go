@@ -127,8 +127,8 @@ func timeKey(table byte, tenant events.Tenant, at events.Instant) []byte {
 
 // cutTimeKey decodes a key that begins with a [timeKey], without its table byte. It does not allocate.
 func cutTimeKey(b []byte) (tenant []byte, at events.Instant, rest []byte, err error) {
-	tenant, rest, err = cutNameBytes(b)
-	if err != nil || len(rest) < instantBytes {
+	tenant, rest, ok := cutBytes(b)
+	if !ok || len(rest) < instantBytes {
 		return nil, 0, nil, errMalformedSpending
 	}
 	return tenant, events.Instant(binary.BigEndian.Uint64(rest)), rest[instantBytes:], nil

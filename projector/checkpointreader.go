@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -98,7 +97,7 @@ func (c *openedCheckpoint) open(ctx context.Context, l reader, in func() (Direct
 	if isLocked, err := c.lock.TryRLock(); !isLocked {
 		return cmp.Or(err, errors.New("the node is removing it"))
 	}
-	monitor := newStoreMonitor(Options{FS: readOnlyFS{vfs.Default}}.withDefaults())
+	monitor := newStoreMonitor(Options{FS: readOnlyFS{unlockedFS{vfs.Default}}}.withDefaults())
 	if c.readOnly, err = openStore(c.path, monitor, checkpointConfig); err != nil {
 		return err
 	}
@@ -183,10 +182,6 @@ func cloneFile(to, from string, f fs.DirEntry) error {
 }
 
 // readOnlyFS skips the writes with which even a read-only store is opened.
-type readOnlyFS struct{ vfs.FS }
+type readOnlyFS struct{ unlockedFS }
 
 func (readOnlyFS) MkdirAll(string, os.FileMode) error { return nil }
-
-func (readOnlyFS) Lock(string) (io.Closer, error) {
-	return closerFunc(func() error { return nil }), nil
-}

@@ -70,20 +70,12 @@ func (r *collectedReader) view(id events.EffectID) *wire.Effect {
 	if e == nil {
 		return nil
 	}
-	b, asked := &e.Prepared.Binding, &e.Prepared.Context
+	asked := &e.Prepared.Context
 	c := matchCollectedRecord(r.state.Causal(e.Tenant, asked.RunID, asked.CausalID), id)
 	if c == nil {
 		return nil
 	}
-	v := r.state.CollectedView(c)
-	v.Operation, v.Version, v.TaskID, v.Resource, v.MaxCost = b.Operation, b.OperationVersion, b.TaskID, b.Resource, b.MaxCost
-	v.Subject, v.TokenID, v.CreatedAt, v.IdempotencyKey = asked.Subject, asked.Auth.TokenID, e.CreatedAt, b.IdempotencyKey
-	if op := r.state.Operation(b.Operation, b.OperationVersion); op != nil && op.Contract.KeySent(b.IdempotencyKey) != b.IdempotencyKey {
-		v.KeySent = string(op.Contract.KeySent(b.IdempotencyKey))
-	}
-	if c.Completion != "" {
-		v.Completion = &wire.Completion{Outcome: c.Completion}
-	}
+	v := r.state.CollectedViewWithRequest(c, e)
 	if c.State != wire.StateSettled {
 		return v
 	}

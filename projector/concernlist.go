@@ -75,7 +75,7 @@ func (x *concernList) isHeldByResource(id events.EffectID) bool {
 	return e != nil && e.State == wire.StateAdmitted && x.waitOf(e).HeldResources != nil
 }
 
-// addStuck adds the effects of [aggregate.State.EachStuckEffect].
+// addStuck adds the effects that have a [aggregate.State.StuckConcern].
 func (x *concernList) addStuck() {
 	s := x.state
 	s.Longest(wire.StatePermitted, func(e *aggregate.Effect, _ events.Instant) bool {

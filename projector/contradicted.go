@@ -7,18 +7,6 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// Contradicted returns the tenant's effects whose recorded outcome is contradicted by later
-// evidence, newest first. Collected effects are omitted.
-func (p *Projection) Contradicted(t events.Tenant) (ids []events.EffectID, err error) {
-	err = p.withSnapshot(func(s snapshot) error {
-		return scanNewestFirst(s.rows, []span{{prefix: contradictedPrefix(t)}}, func(id events.EffectID, _ []byte) bool {
-			ids = append(ids, id)
-			return true
-		})
-	})
-	return ids, err
-}
-
 func contradictedPrefix(t events.Tenant) []byte { return makeKey(tableContradicted, string(t)) }
 
 // updateContradictedRow updates an effect's row in the index of contradicted effects, given the

@@ -41,7 +41,7 @@ func runScenario(t *testing.T, w *simulatedLedger, window int, files vfs.FS, ope
 		if window > 0 {
 			p.drainBacklog()
 		}
-		if i%7 == 3 && p.flush() != nil && p.Fault() == nil {
+		if i%7 == 3 && p.Sync() != nil && p.Fault() == nil {
 			t.Fatal("a flush failed, but Fault is nil")
 		}
 		if i%11 == 5 && p.Fault() == nil {

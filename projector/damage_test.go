@@ -78,7 +78,7 @@ func TestOpenDetectsMissingRows(t *testing.T) {
 			dir := t.TempDir()
 			p := mustOpen(t, dir, nil)
 			mustApply(t, p, w.entries...)
-			if err := p.flush(); err != nil {
+			if err := p.Sync(); err != nil {
 				t.Fatal(err)
 			}
 			b := p.db.NewBatch()
@@ -110,7 +110,7 @@ func TestFileDamageIsReportedOrHarmless(t *testing.T) {
 	p := mustOpen(t, whole, nil)
 	half := len(w.entries) / 2
 	mustApply(t, p, w.entries[:half]...)
-	if err := p.flush(); err != nil {
+	if err := p.Sync(); err != nil {
 		t.Fatal(err)
 	}
 	mustApply(t, p, w.entries[half:]...)

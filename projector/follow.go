@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/eventlog"
 )
 
@@ -144,9 +145,7 @@ func (p *Projection) applyWithRetry(ctx context.Context, e events.Stored) error 
 		if !errors.Is(err, ErrUnread) {
 			return err
 		}
-		select {
-		case <-time.After(p.reopenDelay / 4):
-		case <-ctx.Done():
+		if !wait.For(ctx, p.reopenDelay/4) {
 			return ctx.Err()
 		}
 	}
@@ -160,8 +159,8 @@ const idleFlushInterval = time.Minute
 func (p *Projection) storeLoop(ctx context.Context, l log) {
 	tick := time.NewTicker(idleFlushInterval)
 	defer tick.Stop()
-	wait := p.reopenDelay
-	retry := time.NewTimer(wait)
+	delay := p.reopenDelay
+	retry := time.NewTimer(delay)
 	defer retry.Stop()
 	for {
 		select {
@@ -171,11 +170,11 @@ func (p *Projection) storeLoop(ctx context.Context, l log) {
 			_ = p.read(p.flushAsync) // the store's monitor records any error
 		case <-retry.C:
 			if l == nil || p.Fault() == nil || p.reopenStore(ctx, l) == nil {
-				wait = p.reopenDelay
+				delay = p.reopenDelay
 			} else {
-				wait = min(2*wait, maxReopenDelay)
+				delay = min(2*delay, maxReopenDelay)
 			}
-			retry.Reset(wait)
+			retry.Reset(delay)
 		case <-ctx.Done():
 			return
 		}

@@ -165,7 +165,7 @@ func TestFailedStoreIsReopened(t *testing.T) {
 		what  string
 		fails func(p *Projection, full *atomic.Bool) error
 	}{
-		{"the disk is full", func(p *Projection, full *atomic.Bool) error { full.Store(true); return p.flush() }},
+		{"the disk is full", func(p *Projection, full *atomic.Bool) error { full.Store(true); return p.Sync() }},
 		{"a block is damaged", func(p *Projection, _ *atomic.Bool) error {
 			p.monitor.onCorruption(pebble.DataCorruptionInfo{Details: errors.New("block")})
 			return p.Fault()

@@ -165,11 +165,11 @@ func (q *Queries) reconstructCollectedEffect(ctx context.Context, id events.Effe
 	if len(at) == 0 {
 		return nil, errEventMissing
 	}
-	ev, _, err := q.readEvent(ctx, at[0])
+	first, _, err := readRecord(ctx, q.log, at[0])
 	if err != nil {
 		return nil, err
 	}
-	if e := requestOf(ev); e != nil {
+	if e := requestOf(first.Event); e != nil {
 		return e, nil
 	}
 	return nil, errEventMissing

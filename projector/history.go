@@ -165,12 +165,3 @@ func (q *Queries) readTrustedRecord(ctx context.Context, at events.Position) (*r
 	}
 	return r, size, nil
 }
-
-// readEvent is like [readRecord], but returns only the event.
-func (q *Queries) readEvent(ctx context.Context, at events.Position) (*events.Event, int, error) {
-	r, size, err := readRecord(ctx, q.log, at)
-	if err != nil {
-		return nil, 0, err
-	}
-	return r.Event, size, nil
-}

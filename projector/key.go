@@ -67,16 +67,20 @@ var errMalformedName = errors.New("a stored key or value contains a malformed le
 // cutName decodes the length-prefixed name at the start of b, and returns it along with the
 // remaining bytes.
 func cutName(b []byte) (string, []byte, error) {
-	name, rest, err := cutNameBytes(b)
-	return string(name), rest, err
+	name, rest, ok := cutBytes(b)
+	if !ok {
+		return "", nil, errMalformedName
+	}
+	return string(name), rest, nil
 }
 
-func cutNameBytes(b []byte) (name, rest []byte, err error) {
-	n, size := binary.Uvarint(b)
-	if size <= 0 || n > uint64(len(b)-size) {
-		return nil, nil, errMalformedName
+// cutBytes is like [cutName], but does not copy the name.
+func cutBytes(b []byte) (name, rest []byte, ok bool) {
+	n, rest, ok := cutNumber(b)
+	if !ok || n > uint64(len(rest)) {
+		return nil, nil, false
 	}
-	return b[size : size+int(n)], b[size+int(n):], nil
+	return rest[:n], rest[n:], true
 }
 
 // parseEffectIDFromKey parses the effect ID from a list index key. `rest` is the part of the key

@@ -9,12 +9,6 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// EffectOfName returns the ID of the effect with the given run ID and causal ID, or "" if there is
-// none. It also finds effects that have been collected.
-func (p *Projection) EffectOfName(n Name) (events.EffectID, error) {
-	return p.lookupEffectID(nameKey(n))
-}
-
 // EffectOfIntent returns the effect with the given intent digest, or "" if there is none.
 func (p *Projection) EffectOfIntent(d events.Digest) (events.EffectID, error) {
 	return p.lookupEffectID(intentKey(d))
@@ -69,10 +63,7 @@ func (p *Projection) NameOf(id events.EffectID) (Name, error) {
 // readRow returns the value of a row, or nil if it does not exist.
 func (p *Projection) readRow(key []byte) (value []byte, err error) {
 	err = p.withSnapshot(func(s snapshot) error {
-		value, err = get(s.rows, key)
-		if errors.Is(err, pebble.ErrNotFound) {
-			return nil
-		}
+		value, err = getOptional(s.rows, key)
 		return err
 	})
 	return value, err

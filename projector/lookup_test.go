@@ -21,7 +21,7 @@ func TestLookupByEachIdentifier(t *testing.T) {
 	check := func(events_ int) {
 		t.Helper()
 		for what, look := range map[string]func() (events.EffectID, error){
-			"name":            func() (events.EffectID, error) { return p.EffectOfName(name) },
+			"name":            func() (events.EffectID, error) { return p.lookupEffectID(nameKey(name)) },
 			"intent":          func() (events.EffectID, error) { return p.EffectOfIntent(e.IntentSHA256()) },
 			"idempotency key": func() (events.EffectID, error) { return p.EffectOfIdempotencyKey(e.Prepared.Binding.IdempotencyKey) },
 		} {

@@ -167,8 +167,11 @@ func dependentPrefix(k aggregate.Key) []byte {
 
 // dependentKeyEffect returns the ID that follows a [dependentPrefix].
 func dependentKeyEffect(key []byte) ([]byte, error) {
-	_, id, err := cutNameBytes(key[min(2, len(key)):])
-	return id, err
+	_, id, ok := cutBytes(key[min(2, len(key)):])
+	if !ok {
+		return nil, errMalformedName
+	}
+	return id, nil
 }
 
 func notDonePrefix(t events.Tenant) []byte { return makeKey(tableNotDone, string(t)) }
@@ -363,15 +366,6 @@ func (d *notDoneDecoder) group(shared []byte) (_ *notDoneGroup, err error) {
 	}
 	d.groups[string(shared)] = g
 	return g, nil
-}
-
-// cutBytes is like [cutName], but does not copy the name.
-func cutBytes(b []byte) (name, rest []byte, ok bool) {
-	n, rest, ok := cutNumber(b)
-	if !ok || n > uint64(len(rest)) {
-		return nil, nil, false
-	}
-	return rest[:n], rest[n:], true
 }
 
 func cutNumber(b []byte) (n uint64, rest []byte, ok bool) {

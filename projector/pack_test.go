@@ -41,7 +41,7 @@ func TestRecordsAreCompressed(t *testing.T) {
 	}
 	p := mustOpen(t, dir, nil)
 	mustApply(t, p, w.entries...)
-	if err := p.flush(); err != nil {
+	if err := p.Sync(); err != nil {
 		t.Fatal(err)
 	}
 	stored, whole, dictionaries := measureRecordSizes(t, p)
@@ -71,7 +71,7 @@ func TestDamagedCompressedRecordIsReported(t *testing.T) {
 	p := mustOpen(t, t.TempDir(), nil)
 	defer mustClose(t, p)
 	mustApply(t, p, w.entries...)
-	if err := p.flush(); err != nil {
+	if err := p.Sync(); err != nil {
 		t.Fatal(err)
 	}
 	key := recordKey(aggregate.Key{Kind: aggregate.KindEffect, ID: string(id)})
@@ -94,7 +94,7 @@ func TestLostDictionaryIsReportedAsDamage(t *testing.T) {
 	p := mustOpen(t, t.TempDir(), nil)
 	defer func() { _ = p.Close() }() // Close is expected to fail, because the store is damaged
 	mustApply(t, p, w.entries...)
-	if err := p.flush(); err != nil {
+	if err := p.Sync(); err != nil {
 		t.Fatal(err)
 	}
 	if err := p.db.Delete(dictionaryKey(1), pebble.NoSync); err != nil {

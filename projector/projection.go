@@ -209,10 +209,7 @@ func (p *Projection) read(f func(*pebble.DB) error) error {
 }
 
 // Sync makes all applied entries durable, so that they do not have to be replayed after a crash.
-func (p *Projection) Sync() error { return p.flush() }
-
-// flush makes all applied entries durable.
-func (p *Projection) flush() error {
+func (p *Projection) Sync() error {
 	return p.read(func(db *pebble.DB) error {
 		if err := p.store(db); err != nil {
 			return err
@@ -234,7 +231,7 @@ func (p *Projection) close() error {
 	p.applying.Lock()
 	close(p.done) // makes any further calls to Apply fail
 	p.applying.Unlock()
-	err := p.flush()
+	err := p.Sync()
 	p.reading.Lock()
 	defer p.reading.Unlock()
 	p.closed = true

@@ -163,10 +163,19 @@ func TestListsContradictedEffects(t *testing.T) {
 	want := w.createSpendingSamples()[1:2]
 	p := newTestProjection(t)
 	mustApply(t, p, w.entries...)
-	if got, err := p.Contradicted("main"); err != nil || !slices.Equal(got, want) {
+	list := func(tenant events.Tenant) (ids []events.EffectID, err error) {
+		err = p.withSnapshot(func(s snapshot) error {
+			return scanNewestFirst(s.rows, []span{{prefix: contradictedPrefix(tenant)}}, func(id events.EffectID, _ []byte) bool {
+				ids = append(ids, id)
+				return true
+			})
+		})
+		return ids, err
+	}
+	if got, err := list("main"); err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
-	if got, err := p.Contradicted("other"); err != nil || len(got) > 0 {
+	if got, err := list("other"); err != nil || len(got) > 0 {
 		t.Errorf("another tenant got %v, %v", got, err)
 	}
 }
@@ -544,7 +553,7 @@ func buildMonthOfSpending(b *testing.B, n int) *Queries {
 		mustApply(b, p, w.entries...)
 		w.entries = nil
 	}
-	if err := p.flush(); err != nil {
+	if err := p.Sync(); err != nil {
 		b.Fatal(err)
 	}
 	return newTestQueries(p, w)

@@ -68,7 +68,7 @@ func TestDivergenceIsFound(t *testing.T) {
 	p, q := mustOpen(t, good, nil), mustOpen(t, bad, nil)
 	defer mustClose(t, p)
 	mustApply(t, p, w.entries...)
-	if err := p.flush(); err != nil { // leave p open, as it would be in a running node
+	if err := p.Sync(); err != nil { // leave p open, as it would be in a running node
 		t.Fatal(err)
 	}
 	for _, e := range w.entries {

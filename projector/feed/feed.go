@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/wire"
@@ -135,10 +136,7 @@ func (f *Feed) Run(ctx context.Context) {
 			reason := err.Error()
 			f.stallReason.Store(&reason)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(f.backoff):
-		}
+		wait.For(ctx, f.backoff)
 	}
 }
 
@@ -184,10 +182,8 @@ func (f *Feed) follow(ctx context.Context) error {
 		if f.cfg.End().Events >= at.number+publishWindow && at.number > first {
 			continue
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.For(ctx, batchPause(at.number-first, f.cfg.Replicas)) {
 			return ctx.Err()
-		case <-time.After(batchPause(at.number-first, f.cfg.Replicas)):
 		}
 		if err = f.awaitNextEvent(ctx, at); err != nil {
 			return err

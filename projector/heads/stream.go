@@ -107,15 +107,8 @@ func (s *Stream) Publish(ctx context.Context, note string) error {
 // Read parses a signed head without verifying the signature. Use Read only for heads from trusted
 // storage, where a head may have been signed with a previous key.
 func Read(note string) (checkpoint.Head, error) {
-	text, _, _ := cutSignature(note)
-	return checkpoint.ParseText(text)
-}
-
-// cutSignature splits a signed note into the text and the signatures.
-func cutSignature(note string) (text, signatures string, found bool) {
-	at := strings.LastIndex(note, "\n\n")
-	if at < 0 {
-		return note, "", false
+	if at := strings.LastIndex(note, "\n\n"); at >= 0 {
+		note = note[:at+1] // the signatures follow the last empty line
 	}
-	return note[:at+1], note[at+2:], true
+	return checkpoint.ParseText(note)
 }
