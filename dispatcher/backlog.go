@@ -40,17 +40,3 @@ func (d *Dispatcher) heldBy(state *aggregate.State, e *aggregate.Effect) (wire.H
 	}
 	return held, ok
 }
-
-// Backlog counts the admitted effects that are waiting in this process, grouped by operation and
-// reason.
-func (d *Dispatcher) Backlog() []wire.Held {
-	var groups []wire.Held
-	state := d.ledger.State()
-	state.EachCohort(func(c aggregate.Cohort) bool {
-		if held, ok := d.HeldCohort(state, c); ok {
-			groups = wire.AddHeld(groups, held)
-		}
-		return true
-	})
-	return groups
-}

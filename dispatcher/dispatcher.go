@@ -292,12 +292,10 @@ func (d *Dispatcher) roleChanged() <-chan struct{} {
 // awaitStateChange waits up to ackGracePeriod for the ledger's state to change, and reports whether
 // it did.
 func (d *Dispatcher) awaitStateChange(ctx context.Context, changed <-chan struct{}) bool {
-	timer := time.NewTimer(ackGracePeriod)
-	defer timer.Stop()
 	select {
 	case <-changed:
 		return true
-	case <-timer.C:
+	case <-time.After(ackGracePeriod):
 	case <-ctx.Done():
 	}
 	return false
@@ -307,11 +305,9 @@ func (d *Dispatcher) awaitStateChange(ctx context.Context, changed <-chan struct
 func (d *Dispatcher) drain(cancelSends context.CancelCauseFunc) {
 	done := make(chan struct{})
 	go func() { d.sends.Wait(); close(done) }()
-	timer := time.NewTimer(d.cfg.ShutdownBudget)
-	defer timer.Stop()
 	select {
 	case <-done:
-	case <-timer.C:
+	case <-time.After(d.cfg.ShutdownBudget):
 		cancelSends(ErrShutdown)
 		<-done
 	}

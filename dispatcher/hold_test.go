@@ -258,7 +258,7 @@ func TestFailingVersionDoesNotDelayNewerOne(t *testing.T) {
 				if got := p.countIn(wire.StateAdmitted, old); got != tc.waiting {
 					t.Errorf("%d effects of the old version wait, want %d", got, tc.waiting)
 				}
-				if held := d.Backlog()[0]; held.OlderVersion != (held.HeldBy == wire.HeldByFailing) {
+				if held := heldGroups(d)[0]; held.OlderVersion != (held.HeldBy == wire.HeldByFailing) {
 					t.Errorf("backlog = %+v, want older_version exactly for a hold", held)
 				}
 			})

@@ -142,9 +142,21 @@ func assertRequestSpacing(t *testing.T, requests []time.Duration, n int, interva
 	}
 }
 
+// heldGroups returns what the dispatcher reports about each cohort, grouped by operation and reason.
+func heldGroups(d *Dispatcher) (groups []wire.Held) {
+	state := d.ledger.State()
+	state.EachCohort(func(c aggregate.Cohort) bool {
+		if held, ok := d.HeldCohort(state, c); ok {
+			groups = wire.AddHeld(groups, held)
+		}
+		return true
+	})
+	return groups
+}
+
 func assertBacklog(t *testing.T, d *Dispatcher, reason wire.HeldBy, effects int64) wire.Held {
 	t.Helper()
-	backlog := d.Backlog()
+	backlog := heldGroups(d)
 	if len(backlog) != 1 || backlog[0].Operation != "note" || backlog[0].HeldBy != reason || backlog[0].Effects != effects {
 		t.Fatalf("backlog %+v, want %d held by %s", backlog, effects, reason)
 	}
@@ -263,7 +275,7 @@ func TestWaitForUnreachableService(t *testing.T) {
 		requests, _ := p.sleepAndGetRequests(time.Second + maxBackoff)
 		assertRequestSpacing(t, requests, 40, 0)
 		p.assertAllSucceeded(ids)
-		if backlog := d.Backlog(); backlog != nil {
+		if backlog := heldGroups(d); backlog != nil {
 			t.Errorf("backlog %+v", backlog)
 		}
 	})

@@ -58,8 +58,7 @@ func checkDigest(f *os.File, want events.Digest) error {
 
 // stripPathFromError strips the path from a file system error.
 func stripPathFromError(err error) error {
-	var p *fs.PathError
-	if errors.As(err, &p) {
+	if p, ok := errors.AsType[*fs.PathError](err); ok {
 		return p.Err
 	}
 	return err

@@ -41,12 +41,10 @@ func newIOError(op string, err error) error {
 
 // stripPathFromError strips the path from an error, because the path may contain payload values.
 func stripPathFromError(err error) error {
-	var path *fs.PathError
-	if errors.As(err, &path) {
+	if path, ok := errors.AsType[*fs.PathError](err); ok {
 		return path.Err
 	}
-	var link *os.LinkError
-	if errors.As(err, &link) {
+	if link, ok := errors.AsType[*os.LinkError](err); ok {
 		return link.Err
 	}
 	return err

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/effectd/effectd/dispatcher/internal/sent"
 )
 
 // A Conn is a connection that was opened in advance for a call. It is not safe for concurrent use.
@@ -34,7 +36,7 @@ func Connect(ctx context.Context, url string, opts Options) (*Conn, error) {
 		err = conn.awaitCertificateAlert(ctx, 2*opts.Now().Sub(began), opts)
 	}
 	if err != nil {
-		return nil, errors.New(truncateDetail(err.Error()))
+		return nil, errors.New(sent.Detail(err.Error()))
 	}
 	return &Conn{to: to, client: opts.Client, conn: conn}, nil
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"os"
-	"strings"
 
+	"github.com/effectd/effectd/dispatcher/internal/sent"
 	"github.com/effectd/effectd/dispatcher/socket"
 	"github.com/effectd/effectd/events"
 )
@@ -124,7 +124,7 @@ func newCutOffAnswer(ctx context.Context, early Answer, opts Options) Answer {
 }
 
 func newNotSentAnswer(err error) Answer {
-	return Answer{Sent: NotSent, Reason: events.ReasonNotSent, Detail: truncateDetail(err.Error())}
+	return Answer{Sent: NotSent, Reason: events.ReasonNotSent, Detail: sent.Detail(err.Error())}
 }
 
 func newLostAnswer(ctx context.Context, status int, err, writeErr error, opts Options) Answer {
@@ -139,7 +139,7 @@ func newLostAnswer(ctx context.Context, status int, err, writeErr error, opts Op
 	if writeErr != nil {
 		a.Detail += "; the request was only partly written"
 	}
-	a.Detail = truncateDetail(a.Detail)
+	a.Detail = sent.Detail(a.Detail)
 	return a
 }
 
@@ -154,14 +154,4 @@ func interruptReason(ctx context.Context, opts Options) (events.Reason, string) 
 	default:
 		return events.ReasonTimeout, "the deadline passed before the response was complete"
 	}
-}
-
-// truncateDetail limits the length of an error message. The message can include arbitrarily long
-// text from the peer, such as the names in its certificate.
-func truncateDetail(s string) string {
-	const limit = 300
-	if len(s) > limit {
-		s = s[:limit] + "…"
-	}
-	return strings.ToValidUTF8(s, "\uFFFD")
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -108,9 +109,7 @@ func buildHeader(fields [][2]string) (http.Header, error) {
 		}
 		given[name] = append(given[name], field[1])
 	}
-	for name, values := range given {
-		header[name] = values
-	}
+	maps.Copy(header, given)
 	return header, nil
 }
 

@@ -7,8 +7,9 @@ import (
 	"io"
 	"math"
 	"net/http"
-	"strings"
 	"sync"
+
+	"github.com/effectd/effectd/dispatcher/internal/sent"
 )
 
 // A responseError describes a response that was received but is not acceptable.
@@ -75,7 +76,7 @@ func receive(conn io.Reader, method string, opts Options) (answer Answer, closes
 	}
 	answer.Status = response.StatusCode
 	if opts.OnHeaders != nil {
-		opts.OnHeaders(answer.Status, flattenHeaders(response.Header))
+		opts.OnHeaders(answer.Status, sent.Headers(response.Header))
 	}
 	in.left = math.MaxInt64
 	content := &untilReader{r: response.Body, until: opts.Until}
@@ -89,10 +90,10 @@ func receive(conn io.Reader, method string, opts Options) (answer Answer, closes
 		err = errTrailingBytes
 	}
 	if err != nil {
-		answer.Partial = &Partial{Headers: flattenHeaders(response.Header), Body: body}
+		answer.Partial = &Partial{Headers: sent.Headers(response.Header), Body: body}
 		return answer, true, err
 	}
-	answer.Sent, answer.Headers, answer.Body = Answered, flattenHeaders(response.Header), body
+	answer.Sent, answer.Headers, answer.Body = Answered, sent.Headers(response.Header), body
 	answer.Unframed = response.ContentLength < 0 && len(response.TransferEncoding) == 0 && response.Body != http.NoBody && !content.stopped
 	return answer, response.Close || content.stopped, nil
 }
@@ -149,12 +150,4 @@ func classifyReadError(in *limitedReader, err error) error {
 		return noResponseError{err}
 	}
 	return err
-}
-
-func flattenHeaders(h http.Header) map[string]string {
-	out := make(map[string]string, len(h))
-	for name, values := range h {
-		out[strings.ToLower(name)] = strings.ToValidUTF8(strings.Join(values, ", "), "\uFFFD")
-	}
-	return out
 }

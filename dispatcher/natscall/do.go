@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/dispatcher/internal/sent"
 	"github.com/effectd/effectd/events"
 )
 
@@ -152,7 +152,7 @@ func (s *session) waitForReply(ctx context.Context, id events.EffectID, opts Opt
 }
 
 func newNotSentAnswer(err error) Answer {
-	return Answer{Sent: NotSent, Reason: events.ReasonNotSent, Detail: truncateDetail(err.Error())}
+	return Answer{Sent: NotSent, Reason: events.ReasonNotSent, Detail: sent.Detail(err.Error())}
 }
 
 // newLostAnswer returns the result for a request that may have been published but received no
@@ -171,16 +171,6 @@ func newLostAnswer(ctx context.Context, err error, foreign int, opts Options) An
 	if foreign > 0 {
 		a.Detail += fmt.Sprintf("; number of replies that were ignored because they did not contain this effect's ID: %d", foreign)
 	}
-	a.Detail = truncateDetail(a.Detail)
+	a.Detail = sent.Detail(a.Detail)
 	return a
-}
-
-// truncateDetail limits the length of an error message, which can include arbitrarily long text
-// from the peer.
-func truncateDetail(s string) string {
-	const limit = 300
-	if len(s) > limit {
-		s = s[:limit] + "…"
-	}
-	return strings.ToValidUTF8(s, "\uFFFD")
 }

@@ -3,10 +3,10 @@ package natscall
 import (
 	"encoding/json/jsontext"
 	"encoding/json/v2"
-	"strings"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/effectd/effectd/dispatcher/internal/sent"
 	"github.com/effectd/effectd/events"
 )
 
@@ -22,7 +22,7 @@ type reply struct {
 // (invariant N4). An invalid reply keeps its content, which is often an error's text, unless it names
 // another effect.
 func readReply(m *nats.Msg, id events.EffectID, maxBody int) (Answer, bool) {
-	a := Answer{Sent: Lost, Reason: events.ReasonAdapterError, Headers: flattenHeaders(m.Header), Body: m.Data}
+	a := Answer{Sent: Lost, Reason: events.ReasonAdapterError, Headers: sent.Headers(m.Header), Body: m.Data}
 	if len(m.Data) > maxBody {
 		a.Detail = "the reply exceeds the size limit"
 		return a, true
@@ -54,13 +54,5 @@ func parseReply(body []byte) reply {
 		return reply{}
 	}
 	out.hasStatus = json.Unmarshal(r.Status, &out.status) == nil && r.Status.Kind() == '0'
-	return out
-}
-
-func flattenHeaders(h nats.Header) map[string]string {
-	out := make(map[string]string, len(h))
-	for name, values := range h {
-		out[strings.ToLower(name)] = strings.ToValidUTF8(strings.Join(values, ", "), "\uFFFD")
-	}
 	return out
 }

@@ -31,9 +31,7 @@ func (sch *Scheduler) AwaitTurn(ctx context.Context, name events.OperationName, 
 	t := &turn{interval: interval, ServiceID: id, isUrgent: !deadline.IsZero(), result: make(chan error, 1)}
 	var expired <-chan time.Time
 	if t.isUrgent {
-		timer := time.NewTimer(deadline.Sub(sch.cfg.Now()))
-		defer timer.Stop()
-		expired = timer.C
+		expired = time.After(deadline.Sub(sch.cfg.Now()))
 	}
 	if err := sch.addTurn(name, t, deadline); err != nil {
 		return err
