@@ -89,8 +89,7 @@ func (c *Client) readChanges(ctx context.Context, after string) (wire.Changes, e
 
 // isTemporary reports whether a read that failed with err may succeed if it is sent again.
 func isTemporary(err error) bool {
-	var refusal *wire.Error
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*wire.Error](err); ok {
 		return refusal.Code == wire.LedgerUnavailable || refusal.Code == wire.QuotaExceeded || refusal.Code == wire.RequestTimeout ||
 			refusal.Code == wire.CommitUnknown
 	}

@@ -23,7 +23,7 @@ func (s *Stream) Append(ctx context.Context, e events.Stored) error {
 	case <-ctx.Done():
 		return fmt.Errorf("append %d: %w: %w", e.Seq, ErrUnavailable, ctx.Err())
 	}
-	if s.tail.seq != 0 && s.tail.seq == e.Seq-1 && s.tail.sha256 != e.Prev {
+	if s.tail.Seq != 0 && s.tail.Seq == e.Seq-1 && s.tail.SHA256 != e.Prev {
 		return fmt.Errorf("append entry %d: %w: the entry does not contain the hash of the previous entry", e.Seq, ErrUnavailable)
 	}
 	a := appendOp{s: s, entry: e}
@@ -125,7 +125,7 @@ func (a *appendOp) giveUp(err error) error {
 func (a *appendOp) resolve(err error) error {
 	a.s.pending = nil
 	if err == nil {
-		a.s.tail = tip{a.entry.Seq, a.entry.SHA256}
+		a.s.tail = Tip{a.entry.Seq, a.entry.SHA256}
 	}
 	return err
 }

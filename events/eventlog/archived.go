@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -47,9 +48,7 @@ func isPurgeable(c jetstream.StreamConfig) bool {
 // Purgeable returns a copy of c that allows archived entries to be purged from the stream.
 func Purgeable(c jetstream.StreamConfig, ledger events.LedgerID) jetstream.StreamConfig {
 	metadata := map[string]string{purgeableKey: "1"}
-	for key, value := range c.Metadata {
-		metadata[key] = value
-	}
+	maps.Copy(metadata, c.Metadata)
 	if ledger != "" {
 		metadata[ledgerIDKey] = string(ledger)
 	}

@@ -78,12 +78,7 @@ func (c Config) Validate() error {
 }
 
 // streamName returns the name of the stream to read.
-func (c Config) streamName() string {
-	if c.Copy != "" {
-		return c.Copy
-	}
-	return wire.LogStream
-}
+func (c Config) streamName() string { return cmp.Or(c.Copy, wire.LogStream) }
 
 func (c Config) withDefaults() Config {
 	c.Replicas = cmp.Or(c.Replicas, 1)

@@ -36,14 +36,8 @@ type Stream struct {
 	appending chan struct{} // semaphore that allows one append at a time
 	acks      *ackInbox     // nil until the first append
 	pending   *events.Stored
-	tail      tip
+	tail      Tip    // the last entry that this Stream appended
 	verified  uint64 // the connection's reconnect count when the tail was last verified
-}
-
-// tip identifies the last entry that this Stream appended.
-type tip struct {
-	seq    uint64
-	sha256 events.Digest
 }
 
 var _ Log = (*Stream)(nil)

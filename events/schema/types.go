@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -64,14 +65,7 @@ func memberType(t reflect.Type, f reflect.StructField) reflect.Type {
 
 func enumSchema[S ~string](words ...S) object { return object{"type": "string", "enum": words} }
 
-func sortedErrorCodes() []wire.Code {
-	var out []wire.Code
-	for c := range wire.Codes() {
-		out = append(out, c)
-	}
-	slices.Sort(out)
-	return out
-}
+func sortedErrorCodes() []wire.Code { return slices.Sorted(maps.Keys(wire.Codes())) }
 
 // generateSchema returns the schema for the JSON encoding of t.
 func generateSchema(t reflect.Type) object {
@@ -124,9 +118,7 @@ func structSchema(t reflect.Type, of func(reflect.Type) object) object {
 		f := t.Field(i)
 		if f.Anonymous {
 			inner := of(f.Type)
-			for name, s := range inner["properties"].(object) {
-				properties[name] = s
-			}
+			maps.Copy(properties, inner["properties"].(object))
 			if f.Type.Kind() != reflect.Pointer { // all members of an embedded pointer are optional
 				required = append(required, inner["required"].([]string)...)
 			}

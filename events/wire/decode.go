@@ -49,8 +49,7 @@ func Decode[T any](raw []byte) (T, *Error) {
 type request interface{ check() *Error }
 
 func newInvalidJSONError(err error) *Error {
-	var jsonErr *events.InvalidJSON
-	if errors.As(err, &jsonErr) {
+	if jsonErr, ok := errors.AsType[*events.InvalidJSON](err); ok {
 		return FieldError(InvalidPayload, fieldPath(jsonErr.At), jsonErr.What)
 	}
 	return NewError(InvalidPayload, "invalid JSON")

@@ -1,6 +1,10 @@
 package wire
 
-import "github.com/effectd/effectd/events"
+import (
+	"maps"
+
+	"github.com/effectd/effectd/events"
+)
 
 // Code is a stable error code.
 type Code string
@@ -229,13 +233,7 @@ func (c Code) Status() int {
 }
 
 // Codes returns a map from every error code to its HTTP-style status code.
-func Codes() map[Code]int {
-	out := make(map[Code]int, len(statusByCode))
-	for c, n := range statusByCode {
-		out[c] = n
-	}
-	return out
-}
+func Codes() map[Code]int { return maps.Clone(statusByCode) }
 
 // An Error describes why the ledger refused a request. The message may mention field names, but
 // never secrets or payload values.

@@ -324,8 +324,3 @@ func checkDigest(field string, d events.Digest) *Error {
 	}
 	return nil
 }
-
-// Validate checks the request.
-func (r WebhookRequest) Validate() *Error {
-	return firstError(CheckID("ledger_id", r.LedgerID), CheckID("effect_id", r.EffectID))
-}

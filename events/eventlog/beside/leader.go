@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/internal/leadermove"
 )
 
@@ -91,10 +92,8 @@ func Find(ctx context.Context, js jetstream.JetStream, stream string, replicas i
 		if !errors.Is(err, jetstream.ErrMsgNotFound) || replicas <= 1 || n == Looks {
 			return m, err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.For(ctx, Interval) {
 			return nil, context.Cause(ctx)
-		case <-time.After(Interval):
 		}
 	}
 }
