@@ -15,13 +15,13 @@ import (
 // RunRepairs replaces the queue's stream whenever its replicas have stopped, until ctx is canceled. It
 // calls `report` with the reason why the queue is out of service, and with "" when that is over. Only the
 // leader may run it.
-func (i *Intake) RunRepairs(ctx context.Context, logFormat func() int, report func(trouble string)) {
+func (i *Intake) RunRepairs(ctx context.Context, report func(trouble string)) {
 	conn := i.js.Conn()
 	if conn.IsConnected() && conn.ConnectedClusterName() == "" && i.config.Replicas <= 1 {
 		<-ctx.Done()
 		return
 	}
-	r := &repair.Repairer{JS: i.js, Log: i.log, LogFormat: logFormat, Report: report, Deny: i.denyInDoubt}
+	r := &repair.Repairer{JS: i.js, Log: i.log, Report: report, Deny: i.denyInDoubt}
 	r.Run(ctx)
 }
 

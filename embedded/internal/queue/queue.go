@@ -69,8 +69,7 @@ func (q *Queue) HasDenials() bool { return q.Denials.Off() == "" }
 
 // Repair reports and repairs a stopped queue until ctx is canceled.
 func (q *Queue) Repair(ctx context.Context) {
-	logFormat := func() int { return q.Store.Projection.State().Format() }
-	q.Intake.RunRepairs(ctx, logFormat, func(trouble string) {
+	q.Intake.RunRepairs(ctx, func(trouble string) {
 		q.trouble.Store(trouble)
 		q.Monitor.Update(monitor.Problem{Check: "queue_stream", Message: trouble})
 	})

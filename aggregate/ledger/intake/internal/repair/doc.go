@@ -27,6 +27,4 @@
 //	R7 JetStream cannot delete a stream conditionally. A node therefore sends a change only
 //	   within a lease that starts before it looks at the queue, and the queue opens only
 //	   after a longer wait. A deposed leader's deletion thus finds the copy still there.
-//	R8 A repair starts only in log format 6 or later. Until then an older node may lead,
-//	   which would take the time of the repair for the time of each request.
 package repair

@@ -28,7 +28,7 @@ const traceparent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00"
 // newRepairer returns a repairer that hardly waits for an election.
 func (c *cluster) newRepairer() *Repairer {
 	return &Repairer{JS: c.js, Log: slog.New(slog.DiscardHandler), Report: func(string) {}, afterStep: func(string) {},
-		timing: timing{lease: 500 * time.Millisecond}, LogFormat: func() int { return 6 },
+		timing: timing{lease: 500 * time.Millisecond},
 		Deny: func(_ context.Context, all []*Request) error {
 			c.Errorf("%d requests were denied, want none", len(all))
 			return nil
@@ -236,23 +236,6 @@ func TestQueueWithoutQuorumIsKept(t *testing.T) {
 	c.servers[1].Restart()
 	c.servers[2].Restart()
 	c.repair(r)
-	c.wantRepaired(want)
-}
-
-// While an older node may still lead, the repair waits for the new log format (invariant R8).
-func TestRepairWaitsForLogFormat(t *testing.T) {
-	tiertest.Soak(t)
-	t.Parallel()
-	c := startCluster(t)
-	want := c.fill()
-	c.stopQueue()
-	r := c.newRepairer()
-	r.LogFormat = func() int { return 5 }
-	r.afterStep = func(name string) { t.Errorf("step %q, want the stream to be left alone", name) }
-	if err := r.pass(t.Context()); !errors.Is(err, errOldFormat) {
-		t.Fatalf("pass = %v, want %v", err, errOldFormat)
-	}
-	c.repair(c.newRepairer())
 	c.wantRepaired(want)
 }
 

@@ -37,16 +37,12 @@ var errChanged = errors.New("the stream has changed in the meantime")
 // errUnseen means that the queue could not be looked up.
 var errUnseen = errors.New("the stream does not respond")
 
-var errOldFormat = errors.New("the repair requires log format 6; once no node runs a version before 0.6.0, run effectd ledger upgrade")
-
 // A Repairer watches the queue and repairs it. Only the leader runs one.
 type Repairer struct {
 	JS  jetstream.JetStream
 	Log *slog.Logger
 	// Report is called with the reason why the queue is out of service, or with "".
 	Report func(trouble string)
-	// LogFormat returns the current format of the log (invariant R8).
-	LogFormat func() int
 	// Deny stores a denial for each request, because it may have been decided before.
 	Deny func(context.Context, []*Request) error
 

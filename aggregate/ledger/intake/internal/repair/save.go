@@ -27,9 +27,6 @@ func (r *Repairer) removeIfStopped(ctx context.Context, queue *jetstream.StreamI
 		return err
 	}
 	r.report(stateLeaderless)
-	if r.LogFormat() < 6 {
-		return errOldFormat
-	}
 	replicas, err := listReplicas(r.JS, queue)
 	if err != nil {
 		return err

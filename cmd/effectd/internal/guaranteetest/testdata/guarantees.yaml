@@ -1291,7 +1291,6 @@
       tests:
         - aggregate/ledger/intake/internal/repair.TestCrashAfterEachStep (system)
         - aggregate/ledger/intake/internal/repair.TestQueueWithoutQuorumIsKept (soak)
-        - aggregate/ledger/intake/internal/repair.TestRepairWaitsForLogFormat (soak)
         - embedded/internal/clustertest.TestStoppedQueueIsRepaired (soak)
 
     - guarantee: One principal's backlog does not block another's effects

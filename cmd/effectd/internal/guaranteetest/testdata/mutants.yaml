@@ -1740,13 +1740,6 @@ long queue keeps removed requests in its backup:
   new: isRemoved[seq] = false
   test: embedded/internal/backupstore.TestQueueUpdateWritesOnlyItsChange
 
-repair starts while an older node may lead:
-  guarantee: The repair of a stopped queue keeps every request
-  file: aggregate/ledger/intake/internal/repair/save.go
-  old: if r.LogFormat() < 6 {
-  new: if false {
-  test: aggregate/ledger/intake/internal/repair.TestRepairWaitsForLogFormat
-
 repair trusts forged headers:
   guarantee: The repair of a stopped queue keeps every request
   file: aggregate/ledger/intake/internal/repair/direct.go
@@ -2039,8 +2032,8 @@ upgrade releases a held backlog:
 versions share a requested delay:
   guarantee: A failing version does not hold a newer one
   file: dispatcher/pacing.go
-  old: return scheduler.ServiceID(version)
-  new: return 0
+  old: "ServiceID: scheduler.ServiceID(version)}}"
+  new: "ServiceID: 0}}"
   test: dispatcher.TestFailingVersionDoesNotDelayNewerOne
 
 backlog keeps its old rate:
@@ -2248,8 +2241,8 @@ excluded row is missing:
 mistyped row stops nothing:
   guarantee: "A changed row with an invalid value stops its step"
   file: cmd/effectd/internal/batch/faults.go
-  old: "case r.isCorrection() && p.format >= 8:"
-  new: "case r.isCorrection() && p.format < 0:"
+  old: "case r.isCorrection():"
+  new: "case r.isCorrection() && r.fault == nil:"
   test: cmd/effectd/internal/e2e.TestMistypedRowStopsItsStepOrSaysThatItHasNot
 
 renamed row is not named:
