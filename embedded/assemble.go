@@ -62,7 +62,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	newExecAdapter(d).EndLeft()
 
 	bounds, replicas := d.StreamLimits(), n.connections.Replicas(d.Config)
-	denials := intake.NewDenials(ctx, n.js, site.IntakeConfig(bounds, replicas), n.ledger.Instant, n.logger)
+	denials := intake.NewDenials(ctx, n.connections.JS, site.IntakeConfig(bounds, replicas), n.ledger.Instant, n.logger)
 	n.keyring = &keys.Keeper{Dir: d, Problems: &n.monitor.Problems, State: func() *aggregate.State { return n.store.Projection.State() },
 		UseNewKeys: func() { n.checkpoints.ReloadKeys(); n.payloads.Renew() },
 		MayWrite:   func() bool { b := n.backups.current; return b != nil && b.IsWriter() }}
@@ -71,25 +71,25 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	if own := n.connections.Server; own != nil {
 		payloads.Embedded = own
 	}
-	n.payloads = sealed.New(n.js, payloads, n.keyring.LoadPayloadKey, n.logger)
-	if err := safeguard.ReplaceLostAnchor(ctx, d, n.connections, n.js); err != nil {
+	n.payloads = sealed.New(n.connections.JS, payloads, n.keyring.LoadPayloadKey, n.logger)
+	if err := safeguard.ReplaceLostAnchor(ctx, d, n.connections, n.connections.JS); err != nil {
 		return nil, err
 	}
-	if n.store, err = store.Open(ctx, d, n.connections, n.js, n.ledger, n.monitor); err != nil {
+	if n.store, err = store.Open(ctx, d, n.connections, n.connections.JS, n.ledger, n.monitor); err != nil {
 		return nil, err
 	}
-	n.keys = keys.NewFollower(d, n.connections, n.js, n.self.Incarnation, n.store.Projection, &n.monitor.Problems)
+	n.keys = keys.NewFollower(d, n.connections, n.connections.JS, n.self.Incarnation, n.store.Projection, &n.monitor.Problems)
 	if n.store.IsConsistent() {
 		n.keys.Fetch(ctx)
 	}
 	n.listeners = &listener.Set{Dir: d, Connections: n.connections, Monitor: n.monitor, State: n.store.Projection.State}
 	n.announcer = &announcer{dir: d, connections: n.connections, ledger: n.ledger, keyring: n.keyring, listeners: n.listeners}
-	n.marks, err = safeguard.NewGuard(safeguard.Config{Dir: d, Node: n.self.Node, Connections: n.connections, JetStream: n.js,
+	n.marks, err = safeguard.NewGuard(safeguard.Config{Dir: d, Node: n.self.Node, Connections: n.connections, JetStream: n.connections.JS,
 		Ledger: n.ledger, Problems: &n.monitor.Problems, Publish: n.announcer.publishVerdict, Store: n.store.Guarded()})
 	if err != nil {
 		return nil, err
 	}
-	n.backups = &backups{dir: d, js: n.js, ledger: n.ledger, marks: n.marks, keyring: n.keyring, problems: &n.monitor.Problems, life: n.life}
+	n.backups = &backups{dir: d, js: n.connections.JS, ledger: n.ledger, marks: n.marks, keyring: n.keyring, problems: &n.monitor.Problems, life: n.life}
 	distrust, err := n.marks.JudgeAtStart(ctx)
 	if err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	n.capacity = &capacity.Meter{Home: d.Home, Config: d.Config, NoFeed: d.Options.NoFeed, Logger: n.logger, Server: n.connections.Server,
 		Ledger: n.ledger, Store: n.store, Payloads: n.payloads, Spool: results, Monitor: n.monitor}
 	n.checkpoints = &checkpointer.Checkpointer{Home: d.Home, Settings: d.Config, Logger: n.logger, Incarnation: n.self.Incarnation,
-		Ledger: n.ledger, Log: log, Projection: projection, Mark: n.store.Mark, JetStream: n.js, WithheldKeys: n.keyring.WithheldKeys}
+		Ledger: n.ledger, Log: log, Projection: projection, Mark: n.store.Mark, JetStream: n.connections.JS, WithheldKeys: n.keyring.WithheldKeys}
 	n.checkpoints.Open(d, replicas)
 	if n.marks.IsIntact() {
 		n.keys.Report(func() {}, func() {}) // the keys are loaded after the fetch
@@ -106,7 +106,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	}
 	n.incarnation = &incarnation{olderNodes: n.listOlderNodes, self: n.self, home: d.Home, config: d.Config, log: log, describe: n.connections.DescribeStore, ledger: n.ledger, marks: n.marks,
 		logger: n.logger}
-	n.queue = &queue.Queue{Dir: d, Connections: n.connections, JetStream: n.js, Ledger: n.ledger, Store: n.store, Monitor: n.monitor, Denials: denials}
+	n.queue = &queue.Queue{Dir: d, Connections: n.connections, JetStream: n.connections.JS, Ledger: n.ledger, Store: n.store, Monitor: n.monitor, Denials: denials}
 	consumers := provision.Load(d.Home.Dir(), n.logger)
 	n.rules = n.newRuleSyncer(consumers)
 	if n.sending, err = n.newSender(results); err != nil {
@@ -134,7 +134,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	n.health = n.newHealth(attention, consumers, growth)
 	n.notifier = n.newNotifier(consumers)
 	n.queries = projector.NewQueries(projection, n.store.Reader(), n.standing())
-	n.api = api.New(api.Config{Self: n.self.Incarnation, Dir: d, Connections: n.connections, JetStream: n.js, Ledger: n.ledger, Store: n.store,
+	n.api = api.New(api.Config{Self: n.self.Incarnation, Dir: d, Connections: n.connections, JetStream: n.connections.JS, Ledger: n.ledger, Store: n.store,
 		Queries: n.queries, Queue: n.queue, Rules: n.rules, Monitor: n.monitor, Tracer: tracer(d.Options),
 		HasStoppedWork: n.life.hasStoppedWork, AwaitsBackup: n.backups.awaitsGeneration, ConsoleHealth: n.health.describeForConsole})
 	n.assistant = n.newAssistant(commands.Serve()[wire.TaskOpen])
@@ -165,10 +165,10 @@ func (n *Node) connect(ctx context.Context) (err error) {
 	if err = n.connections.CheckMaxPayload(natsserver.MaxPayload); err != nil {
 		n.logger.Warn("the NATS server's max_payload is too small for a ledger with many users", "error", err)
 	}
-	if n.js, err = n.connections.JetStream(); err != nil || !n.connections.IsShared() {
-		return err
+	if !n.connections.IsShared() {
+		return nil
 	}
-	if err := trust.FollowRestoration(ctx, d, n.js); err != nil {
+	if err := trust.FollowRestoration(ctx, d, n.connections.JS); err != nil {
 		return err
 	}
 	found, err := leadership.HasLeader(ctx, leadership.NATS(n.connections.Ledger), n.identity(), n.timers())
@@ -200,8 +200,8 @@ func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member
 
 func (n *Node) newRuleSyncer(consumers *provision.Registry) *rulesync.Syncer {
 	d := n.dir
-	cfg := rulesync.Config{Home: d.Home, Settings: d.Config, Self: n.self, Ledger: n.ledger, Log: n.store.Reader(), Queue: n.queue,
-		JetStream: n.js, Replicas: n.connections.Replicas(d.Config), Secret: newSecretReader(d.Options.Config, d.Config, isNeverRenewed, n.logger), Logger: n.logger,
+	cfg := rulesync.Config{Home: d.Home, Settings: d.Config, Self: n.self, Ledger: n.ledger, Log: n.store.Reader(), HasDenials: n.queue.HasDenials,
+		JetStream: n.connections.JS, Replicas: n.connections.Replicas(d.Config), Secret: newSecretReader(d.Options.Config, d.Config, isNeverRenewed, n.logger), Logger: n.logger,
 		ReloadTLS: func() error { return n.connections.Cert.Load(d.Config.TLS) },
 		GrowLog:   n.capacity.GrowLog, Announce: n.announcer.writeNodeFile,
 		FinishPolicyCheck: n.finishPolicyCheck, ReportProblem: n.reportConfigProblem, Watch: d.Options.Watch, KeepRules: d.Options.KeepRules, Consumers: consumers}
@@ -287,7 +287,7 @@ func (n *Node) newHealth(attention *attentionFinder, consumers *provision.Regist
 	d := n.dir
 	h := &health{self: n.self, dir: d, connections: n.connections, ledger: n.ledger, member: n.member, store: n.store, marks: n.marks, keys: n.keys,
 		capacity: n.capacity, queue: n.queue, checkpoints: n.checkpoints, backups: n.backups, monitor: n.monitor, peers: n.peers}
-	h.consumers = &consumerWatch{dir: d, js: n.js, ledger: n.ledger, registry: consumers, recreate: n.rules.SyncConsumers, problems: &n.monitor.Problems}
+	h.consumers = &consumerWatch{dir: d, js: n.connections.JS, ledger: n.ledger, registry: consumers, recreate: n.rules.SyncConsumers, problems: &n.monitor.Problems}
 	h.equipment = &equipmentWatch{dir: d, store: n.store, peers: n.peers}
 	h.ends = &endWatch{dir: d, connections: n.connections, listeners: n.listeners, store: n.store, credentials: &n.monitor.Credentials, snapshot: h.snapshot,
 		forecaster: capacity.Forecaster{Meter: n.capacity, LogTurnover: n.archiver.Turnover, Growth: growth}}
@@ -298,7 +298,7 @@ func (n *Node) newHealth(attention *attentionFinder, consumers *provision.Regist
 }
 
 func (n *Node) standing() standing {
-	return standing{health: n.health, js: n.js, feed: n.feed, sending: n.sending}
+	return standing{health: n.health, js: n.connections.JS, feed: n.feed, sending: n.sending}
 }
 
 // newNotifier returns the notifier, or nil if no notification URL is configured.
@@ -308,7 +308,7 @@ func (n *Node) newNotifier(consumers *provision.Registry) *notify.Notifier {
 		return nil
 	}
 	return notify.New(notify.Config{Receivers: receivers, Units: n.dir.Config.DisplayUnits(), Dir: n.dir.Home.Dir(),
-		JetStream: n.js, Consumers: consumers, State: n.store.Projection.State, Now: n.ledger.Instant, View: n.health.snapshot, Node: n.self.Node, AbsentNodes: n.health.absentNodes,
+		JetStream: n.connections.JS, Consumers: consumers, State: n.store.Projection.State, Now: n.ledger.Instant, View: n.health.snapshot, Node: n.self.Node, AbsentNodes: n.health.absentNodes,
 		Link: func(path string) string {
 			// Prefer the configured console URL, even if another node serves it.
 			at := cmp.Or(n.dir.Config.Console.URL, n.listeners.ConsoleURL)

@@ -18,11 +18,6 @@ import (
 	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
-// ErrTwin is returned when another process is running under this node's name. Two such processes
-// cannot coexist, because recording the newer incarnation in the log ends the older incarnation's
-// claims, even though the older process may still be sending.
-var ErrTwin = leadership.ErrTwin
-
 // An incarnation is one run of a node, from start to stop. It is recorded in the log when the node
 // becomes the leader.
 type incarnation struct {

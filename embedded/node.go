@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger/peer"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
@@ -48,7 +46,6 @@ type Node struct {
 	logger      *slog.Logger
 	dir         *site.Directory
 	connections *site.Connections
-	js          jetstream.JetStream
 	life        *lifetime
 
 	// The log, and who may write it.
@@ -213,7 +210,7 @@ func (n *Node) startFollowers(ctx context.Context) {
 		func(ctx context.Context) { n.keys.Run(ctx, n.checkpoints.ReloadKeys, n.payloads.Renew) },
 		func(ctx context.Context) { n.archiver.Scrub(ctx, time.Duration(n.dir.Config.ScrubEvery)) },
 		func(ctx context.Context) { n.capacity.Run(ctx, checkFiles) },
-		func(ctx context.Context) { n.capacity.MeasureAuxStreams(ctx, n.js) })
+		func(ctx context.Context) { n.capacity.MeasureAuxStreams(ctx, n.connections.JS) })
 	if n.dir.Config.Backup != "" {
 		n.backups.start(ctx)
 	}
@@ -293,7 +290,7 @@ func (n *Node) leaderTasks() []func(context.Context) {
 		tasks = append(tasks, n.api.ServeForwardedConsole, n.api.ServeForwardedHTTP, n.sending.held.ServeStandbys, n.sending.adoptLeftovers, n.rules.FollowUsers)
 	}
 	if n.connections.Replicas(n.dir.Config) > 1 {
-		tasks = append(tasks, func(ctx context.Context) { n.store.PlaceStreams(ctx, n.js) })
+		tasks = append(tasks, func(ctx context.Context) { n.store.PlaceStreams(ctx, n.connections.JS) })
 	}
 	return tasks
 }
@@ -301,8 +298,8 @@ func (n *Node) leaderTasks() []func(context.Context) {
 // deleteSharedConsumer deletes the durable consumer that the nodes shared up to version 0.5.0, which
 // would fall ever further behind. After a failure, the next leader tries again.
 func (n *Node) deleteSharedConsumer(ctx context.Context) {
-	if _, err := n.js.Consumer(ctx, wire.LogStream, dispatchConsumer); err == nil {
-		_ = n.js.DeleteConsumer(ctx, wire.LogStream, dispatchConsumer)
+	if _, err := n.connections.JS.Consumer(ctx, wire.LogStream, dispatchConsumer); err == nil {
+		_ = n.connections.JS.DeleteConsumer(ctx, wire.LogStream, dispatchConsumer)
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 
 // newDecisionObserver returns the observer that records metrics and spans for the local writer.
 func newDecisionObserver(opts site.Options, m *monitor.Monitor) leadership.Observer {
-	spans := newDecisionTracer(opts)
+	spans := &decisionTracer{tracer(opts)}
 	observe := func(ctx context.Context, began time.Time, c aggregate.Command, o ledger.Outcome) {
 		if !opts.NoMetrics && isAdmission(c) {
 			m.Admitted(time.Since(began))
@@ -29,7 +29,7 @@ func newDecisionObserver(opts site.Options, m *monitor.Monitor) leadership.Obser
 			}
 		}
 		m.Tasks.Decided(o.State, c, &o.Decision, o.At)
-		if spans == nil {
+		if opts.Traces == nil {
 			return
 		}
 		if request, ok := c.(aggregate.Prepare); ok && request.Queued != 0 { // each request of a batch has its own trace
@@ -57,13 +57,6 @@ func isAdmission(c aggregate.Command) bool {
 // A decisionTracer creates spans for this node's decisions about effects. It creates each span
 // after the decision is in the log.
 type decisionTracer struct{ trace.Tracer }
-
-func newDecisionTracer(o site.Options) *decisionTracer {
-	if o.Traces == nil {
-		return nil
-	}
-	return &decisionTracer{tracer(o)}
-}
 
 // record creates the spans for a command that was submitted to the writer at the given time.
 func (d *decisionTracer) record(ctx context.Context, began time.Time, o ledger.Outcome) {

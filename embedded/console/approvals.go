@@ -74,11 +74,8 @@ func (in inbox) First() int { return in.Before + 1 }
 // Last returns the 1-based number of the page's last effect.
 func (in inbox) Last() int { return in.Before + len(in.Items) }
 
-// isApprover reports whether the user can approve effects on this page.
-func (v *userRequest) isApprover() bool { return v.past == nil && v.canUseVerb(wire.PermitPending) }
-
 // IsApprover reports whether the user can approve effects on this page.
-func (p *page) IsApprover() bool { return p.isApprover() }
+func (v *userRequest) IsApprover() bool { return v.past == nil && v.canUseVerb(wire.PermitPending) }
 
 // loadInbox returns up to `limit` effects that are awaiting approval, in the order and after the
 // cursor that q selects. For an approver, it returns the effects that `permit.pending` lists. For
@@ -90,7 +87,7 @@ func (v *userRequest) loadInbox(q url.Values, limit int) (b inbox) {
 	add := func(e *aggregate.Effect) {
 		all = append(all, &approval{Effect: &wire.Effect{EffectID: e.ID, Principal: e.Principal, MaxCost: e.Prepared.Binding.MaxCost, ExpiresAt: e.ExpiresAt()}})
 	}
-	if v.isApprover() {
+	if v.IsApprover() {
 		s.Longest(wire.StatePrepared, func(e *aggregate.Effect, _ events.Instant) bool {
 			if s.CanSign(v.caller(), e, now) {
 				add(e)
@@ -117,7 +114,7 @@ func (v *userRequest) loadInbox(q url.Values, limit int) (b inbox) {
 	for _, a := range b.Items {
 		e := s.Effect(a.EffectID)
 		a.Effect = s.View(e, now)
-		if v.isApprover() {
+		if v.IsApprover() {
 			a.Pending = s.Pending(v.caller(), e, now)
 			a.Call = v.newToolCall(a.Effect, a.Pending.Exposed)
 		}
@@ -136,7 +133,7 @@ func (v *userRequest) serveApprovals() { v.showInbox(nil) }
 // showInbox renders the inbox below the featured call, which is by default the first guarded one.
 func (v *userRequest) showInbox(featured *signPage) {
 	body := v.loadInbox(v.r.URL.Query(), events.MaxBatch)
-	if v.isApprover() {
+	if v.IsApprover() {
 		if !isRefresh(v.r) {
 			v.inboxes.expect(v.sessions.now())
 		}

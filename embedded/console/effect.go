@@ -56,12 +56,12 @@ type timelineStep struct {
 func (v *userRequest) serveEffect() {
 	id := events.EffectID(v.r.PathValue("id"))
 	var pending *wire.Pending
-	if v.isApprover() {
+	if v.IsApprover() {
 		pending = v.state().Pending(v.caller(), v.state().Effect(id), v.now())
 	}
 	// Notifications link to this page. An approver who follows such a link wants to approve or deny
 	// the effect, so redirect them straight to the signing page.
-	if pending != nil && !pending.Signed && len(v.passkeyIDs()) > 0 && !v.r.URL.Query().Has("history") && !isRefresh(v.r) {
+	if pending != nil && !pending.Signed && len(v.Passkeys()) > 0 && !v.r.URL.Query().Has("history") && !isRefresh(v.r) {
 		v.redirect("/approvals/sign?effect=" + url.QueryEscape(string(id)))
 		return
 	}

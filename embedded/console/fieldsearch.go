@@ -139,9 +139,7 @@ func (e effectsPage) Caveats(p *page) (all []string) {
 }
 
 // IsRestricted reports whether the policy may hide effects from the user.
-func (p *page) IsRestricted() bool { return p.isRestricted() }
-
-func (v *userRequest) isRestricted() bool {
+func (v *userRequest) IsRestricted() bool {
 	return slices.Contains(v.omissions(wire.ListRequest{State: string(wire.StateUnknown)}), wire.OmitsRestricted)
 }
 

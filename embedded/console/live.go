@@ -77,7 +77,7 @@ func (v *userRequest) serveLiveUpdates() {
 	v.w.Header().Set("X-Accel-Buffering", "no") // otherwise nginx buffers the events
 	v.followers.addOpenPages(1)
 	defer v.followers.addOpenPages(-1)
-	if v.r.URL.Query().Has("inbox") && v.isApprover() {
+	if v.r.URL.Query().Has("inbox") && v.IsApprover() {
 		v.inboxes.connect()
 		defer v.inboxes.disconnect()
 	}

@@ -90,7 +90,7 @@ func (v *userRequest) attentionCaveat() string {
 		return "The log does not record the node’s health, failing services, denied or queued requests, or why an effect waited, so a past state lacks them."
 	case v.state().Format() < 6:
 		return "Unfinished steps are reported only from log format 6. Until the log has switched, choose “Not done” on the Effects page."
-	case !v.isApprover() && v.isRestricted():
+	case !v.IsApprover() && v.IsRestricted():
 		return "The policy does not let you observe every effect, and this page has only those that you may see."
 	}
 	return ""
@@ -98,7 +98,7 @@ func (v *userRequest) attentionCaveat() string {
 
 // serveAttentionPage serves the "Needs you" page.
 func (v *userRequest) serveAttentionPage() {
-	body := &attentionPage{Held: &effectGroup{}, Pauses: v.visiblePauses(), Waiting: v.loadInbox(nil, maxSummaryItems)}
+	body := &attentionPage{Held: &effectGroup{}, Pauses: v.Pauses(), Waiting: v.loadInbox(nil, maxSummaryItems)}
 	if v.past == nil { // health data exists only for the present
 		body.Health = v.health()
 	}

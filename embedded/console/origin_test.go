@@ -16,6 +16,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/testkit/certtest"
 )
 
@@ -64,7 +65,7 @@ func startBehindProxy(t *testing.T) (*fixture, *proxy) {
 
 func newClientTLSConfig(t *testing.T, ca *certtest.Authority) *tls.Config {
 	t.Helper()
-	trust, err := home.TrustFile(ca.File)
+	trust, err := natsconn.Settings{CA: ca.File}.TLS(nil)
 	if err != nil {
 		t.Fatal(err)
 	}

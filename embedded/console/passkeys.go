@@ -170,9 +170,7 @@ func parseWebAuthn(r *http.Request) events.WebAuthn {
 }
 
 // Passkeys returns the IDs of the passkeys with which the user can sign on this origin.
-func (p *page) Passkeys() []string { return p.passkeyIDs() }
-
-func (v *userRequest) passkeyIDs() []string {
+func (v *userRequest) Passkeys() []string {
 	return passkeysForOrigin(v.origin(v.r), v.node.State().SigningPasskeys(v.user))
 }
 

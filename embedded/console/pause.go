@@ -44,8 +44,8 @@ func parseScope(param string) (s wire.PauseScope, refusal *wire.Error) {
 	return s, nil
 }
 
-// visiblePauses returns the pauses that the user is allowed to see, oldest first.
-func (v *userRequest) visiblePauses() []wire.Pause {
+// Pauses returns the pauses that the user is allowed to see, oldest first.
+func (v *userRequest) Pauses() []wire.Pause {
 	if v.past != nil {
 		return v.state().Pauses(v.who.Tenant)
 	}
@@ -54,7 +54,7 @@ func (v *userRequest) visiblePauses() []wire.Pause {
 
 // findPause returns the pause with exactly the given scope, or nil.
 func (v *userRequest) findPause(scope wire.PauseScope) *wire.Pause {
-	all := v.visiblePauses()
+	all := v.Pauses()
 	if i := slices.IndexFunc(all, func(p wire.Pause) bool { return p.PauseScope == scope }); i >= 0 {
 		return &all[i]
 	}
@@ -68,11 +68,8 @@ func (v *userRequest) findCoveringPauses(scope wire.PauseScope) []wire.Pause {
 	for _, t := range v.taskAndAncestors(scope.TaskID) {
 		covering = append(covering, wire.PauseScope{TaskID: t.ID})
 	}
-	return slices.DeleteFunc(v.visiblePauses(), func(p wire.Pause) bool { return !slices.Contains(covering, p.PauseScope) })
+	return slices.DeleteFunc(v.Pauses(), func(p wire.Pause) bool { return !slices.Contains(covering, p.PauseScope) })
 }
-
-// Pauses returns the pauses that the user is allowed to see.
-func (p *page) Pauses() []wire.Pause { return p.visiblePauses() }
 
 // CanPause reports whether the user can pause the named operation or task. It returns false if
 // there is already a pause with exactly that scope.

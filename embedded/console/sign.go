@@ -36,7 +36,7 @@ func (v *userRequest) serveSigningPage() {
 			ids = append(ids, id)
 		}
 	}
-	if len(ids) == 0 || len(ids) > events.MaxBatch || !v.isApprover() {
+	if len(ids) == 0 || len(ids) > events.MaxBatch || !v.IsApprover() {
 		v.redirect("/approvals")
 		return
 	}
@@ -196,12 +196,7 @@ func (v *userRequest) newDecisionNotice(verb wire.Verb, x *wire.Effect, refusal 
 
 // HasCorrectable reports whether any item is not a guarded call, which its agent cannot correct.
 func (p signPage) HasCorrectable() bool {
-	for _, item := range p.Items {
-		if !item.Pending.Guarded {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p.Items, func(a *approval) bool { return !a.Pending.Guarded })
 }
 
 // Verb returns the label of the submit button, either "Approve" or "Deny".

@@ -291,7 +291,7 @@ func TestSessionsSurviveRestart(t *testing.T) {
 	status, text := removed.get(removed.visitProvider(p, finn, ""))
 	checkResponse(t, "removed", status, http.StatusForbidden, text, "no current user")
 	for _, name := range []events.Principal{"auditor", "ana"} {
-		rotation, err := w.openHome().Rotate("main", name, "")
+		rotation, err := w.openHome().RotateUntil("main", name, "", 0)
 		w.reloadAfter(err)
 		w.reloadAfter(rotation.Finish())
 	}

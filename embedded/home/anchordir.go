@@ -1,9 +1,7 @@
 package home
 
 import (
-	"encoding/json/v2"
-	"errors"
-	"fmt"
+	"cmp"
 	"os"
 	"path/filepath"
 
@@ -23,26 +21,14 @@ func (h *Home) defaultAnchorDir() string   { return filepath.Join(h.dir, "anchor
 
 // AnchorDir returns the anchor's directory, which is the one that [Home.RememberAnchorDir] was last
 // given, and by default is inside the data directory.
-func (h *Home) AnchorDir() string {
-	if h.anchorDir != "" {
-		return h.anchorDir
-	}
-	return h.defaultAnchorDir()
-}
+func (h *Home) AnchorDir() string { return cmp.Or(h.anchorDir, h.defaultAnchorDir()) }
 
 // readAnchorLocation loads anchor.json. A copy of the data directory ignores the file for as long
 // as the original can still run, because two nodes must not write one anchor.
 func (h *Home) readAnchorLocation() error {
 	var at anchorLocation
-	text, err := os.ReadFile(h.anchorLocationFile())
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &at)
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", h.anchorLocationFile(), err)
+	if found, err := readJSON(h.anchorLocationFile(), &at); !found {
+		return err
 	}
 	if isSameDir(at.Data, h.dir) || !exists(newHome(at.Data, "").identityFile()) || exists(tombstoneFile(at.Data)) {
 		h.anchorDir = at.Dir

@@ -23,7 +23,7 @@ type ArchiveConfig struct {
 	// Default: `30d`.
 	Keep Retention `yaml:"keep"`
 
-	withheld bool // see [Config.IsArchiveWithheld]
+	withheld bool // see [ArchiveConfig.IsWithheld]
 }
 
 func (c ArchiveConfig) validate() error {

@@ -2,10 +2,8 @@ package home
 
 import (
 	"encoding/json/v2"
-	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -68,20 +66,11 @@ type Revision struct {
 // Basis reads basis.json. It returns an empty basis if the file does not exist.
 func (h *Home) Basis() (Basis, error) {
 	b := Basis{V: events.Format}
-	text, err := os.ReadFile(h.basisFile())
-	if errors.Is(err, os.ErrNotExist) {
-		return b, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &b)
-	}
+	_, err := readJSON(h.basisFile(), &b)
 	if err == nil && b.V != events.Format {
-		err = errors.New("unknown version")
+		err = fmt.Errorf("%s: unknown version", h.basisFile())
 	}
-	if err != nil {
-		return b, fmt.Errorf("%s: %w", h.basisFile(), err)
-	}
-	return b, nil
+	return b, err
 }
 
 // Rebase calls `change` to update the stored basis while holding the keys lock.

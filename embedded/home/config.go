@@ -194,6 +194,16 @@ const (
 	maxRecords     = 100_000_000
 )
 
+// Load opens a ledger's directory like [Open], and reads its settings.
+func Load(dir, configDir string) (*Home, Config, error) {
+	h, err := Open(dir, configDir)
+	if err != nil {
+		return nil, Config{}, err
+	}
+	c, err := h.LoadConfig()
+	return h, c, err
+}
+
 // LoadConfig reads effectd.yaml, if it exists, and applies the defaults.
 func (h *Home) LoadConfig() (Config, error) {
 	text, err := os.ReadFile(h.ConfigFile())
@@ -324,15 +334,7 @@ func (c Config) Validate() error {
 	errs = append(errs, c.Notify.validate()...)
 	errs = append(errs, c.Units.validate()...)
 	errs = append(errs, c.Console.OIDC.validate()...)
-	if err := c.Archive.validate(); err != nil {
-		errs = append(errs, err)
-	}
-	if err := c.API.validate(); err != nil {
-		errs = append(errs, err)
-	}
-	if err := c.Console.validate(); err != nil {
-		errs = append(errs, err)
-	}
+	errs = append(errs, c.Archive.validate(), c.API.validate(), c.Console.validate())
 	checkRange("revision", c.Revision, 1, events.MaxAmount)
 	checkRange("checkpoint_events", c.CheckpointEvents, 1, events.MaxAmount)
 	checkRange("replicas", int64(c.Replicas), 1, 5)

@@ -83,12 +83,19 @@ func (h *Home) CheckUserList() error {
 	return nil
 }
 
-// lockUsers is like lockUsersFile, but also fails if there is no list to edit.
-func (h *Home) lockUsers() (unlock func(), err error) {
+// lockUsers locks the user list for a change, and returns its users.
+func (h *Home) lockUsers() (users []events.User, unlock func(), err error) {
 	if err := h.CheckUserList(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return h.lockUsersFile()
+	if unlock, err = h.lockUsersFile(); err != nil {
+		return nil, nil, err
+	}
+	if users, err = h.Users(); err != nil {
+		unlock()
+		return nil, nil, err
+	}
+	return users, unlock, nil
 }
 
 // lockUsersFile is like lockKeys, but fails with [ErrUsersInConfig] if the list must not be changed.

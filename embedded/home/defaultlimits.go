@@ -2,10 +2,7 @@ package home
 
 import (
 	"cmp"
-	"encoding/json/v2"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -63,17 +60,13 @@ func (h *Home) SetDefaultLimits(c Config, d events.Limits) error {
 
 // applyDefaultLimits completes c from the directory's defaults, if it has any.
 func (h *Home) applyDefaultLimits(c *Config) error {
-	text, err := os.ReadFile(h.defaultLimitsFile())
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
 	var defaults events.Limits
-	if err == nil {
-		err = json.Unmarshal(text, &defaults)
-	}
+	found, err := readJSON(h.defaultLimitsFile(), &defaults)
 	if err != nil {
-		return fmt.Errorf("%s: %w; write the limits in force to %s, and delete that file", h.defaultLimitsFile(), err, h.ConfigFile())
+		return fmt.Errorf("%w; write the limits in force to %s, and delete that file", err, h.ConfigFile())
 	}
-	*c = c.WithDefaultLimits(defaults)
+	if found {
+		*c = c.WithDefaultLimits(defaults)
+	}
 	return nil
 }

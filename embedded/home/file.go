@@ -1,6 +1,7 @@
 package home
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
@@ -39,4 +40,28 @@ func removeFile(path string) error {
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
+}
+
+// readJSON decodes a file into v. It leaves v unchanged if the file does not exist.
+func readJSON(file string, v any) (found bool, err error) {
+	text, err := os.ReadFile(file)
+	if errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(text, v)
+	}
+	if err != nil {
+		return false, fmt.Errorf("%s: %w", file, err)
+	}
+	return true, nil
+}
+
+// writeJSON replaces a file with the encoding of v, on one line.
+func writeJSON(file string, v any, mode os.FileMode) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(file, append(text, '\n'), mode)
 }

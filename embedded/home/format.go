@@ -51,9 +51,7 @@ func (h *Home) NewerFiles() error {
 		if err == nil && parseFormatVersion(text) > FileFormat {
 			err = fmt.Errorf("%s: %w: the file uses format %d, but the newest format supported by this version of effectd is %d", file, events.ErrNewer, parseFormatVersion(text), FileFormat)
 		}
-		if err != nil {
-			errs = append(errs, err)
-		}
+		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }

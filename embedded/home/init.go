@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/hex"
-	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
@@ -29,6 +28,15 @@ type InitOptions struct {
 	Joins events.LedgerID
 	// Settings is the content of effectd.yaml (default: [ConfigTemplate]).
 	Settings string
+	// Config is the configuration directory, which defaults to the data directory. Nothing is written
+	// to another directory.
+	Config string
+	// Creates is the ID of the new ledger, if it has been chosen elsewhere. The caller then supplies the
+	// payload key.
+	Creates events.LedgerID
+	// Unattended keeps configuration files that are already in the data directory, and lets the
+	// directory give up an unfinished setup of another ledger.
+	Unattended bool
 }
 
 // DefaultTenant is the tenant of the users that init creates.
@@ -46,11 +54,6 @@ var initialRoles = []events.Role{events.RoleProducer, events.RoleApprover, event
 // files that would be overwritten. It uses the keys that are already in keys/, and keeps a policy if
 // [FindRemnant] finds nothing beside it.
 func Init(dir string, o InitOptions, establish func(*Home) error) (*Home, error) {
-	return Setup(dir, SetupOptions{InitOptions: o}, establish)
-}
-
-// Setup is like [Init], with more options.
-func Setup(dir string, o SetupOptions, establish func(*Home) error) (*Home, error) {
 	o.Tenant = cmp.Or(o.Tenant, DefaultTenant)
 	o.Settings = cmp.Or(o.Settings, ConfigTemplate)
 	h := newHome(dir, o.Config)
@@ -76,9 +79,9 @@ func Setup(dir string, o SetupOptions, establish func(*Home) error) (*Home, erro
 // loadOrGenerateIdentity loads the ledger identity that an interrupted call to [Init] left behind,
 // if there is one. Otherwise it checks that no file would be overwritten and generates a new
 // identity.
-func (h *Home) loadOrGenerateIdentity(o SetupOptions) error {
+func (h *Home) loadOrGenerateIdentity(o InitOptions) error {
 	if o.Unattended {
-		if err := h.abandonRestore(o.InitOptions); err != nil {
+		if err := h.abandonRestore(o); err != nil {
 			return err
 		}
 	}
@@ -92,7 +95,7 @@ func (h *Home) loadOrGenerateIdentity(o SetupOptions) error {
 		wanted := cmp.Or(o.Joins, o.Creates)
 		switch joins := h.identity.Joined; {
 		case o.Unattended && wanted != "" && wanted != h.identity.LedgerID && h.identity.External:
-			return h.generateIdentityFor(o)
+			return h.generateIdentity(o)
 		case o.Unattended && wanted == h.identity.LedgerID:
 		case joins != (o.Joins != "") || wanted != "" && wanted != h.identity.LedgerID:
 			return fmt.Errorf("%s: %w: the interrupted command was setting up a different ledger; use another directory", h.dir, ErrUnfinished)
@@ -134,13 +137,7 @@ func (h *Home) loadOrGenerateIdentity(o SetupOptions) error {
 				"file to create a new ledger", h.HeadKeyFile(), ErrExists, of)
 		}
 	}
-	return h.generateIdentityFor(o)
-}
-
-func (h *Home) generateIdentityFor(o SetupOptions) error {
-	err := h.generateIdentity(o.InitOptions)
-	h.identity.LedgerID = cmp.Or(o.Creates, h.identity.LedgerID)
-	return err
+	return h.generateIdentity(o)
 }
 
 // generateIdentity generates the identity of a new ledger.
@@ -149,7 +146,7 @@ func (h *Home) generateIdentity(o InitOptions) error {
 	if err != nil {
 		return err
 	}
-	h.identity = identity{V: events.Format, LedgerID: events.LedgerID(id.String()), Created: events.InstantOf(o.Now), NodeID: newNodeID(), External: o.External}
+	h.identity = identity{V: events.Format, LedgerID: cmp.Or(o.Creates, events.LedgerID(id.String())), Created: events.InstantOf(o.Now), NodeID: newNodeID(), External: o.External}
 	if o.Joins != "" {
 		h.identity.LedgerID, h.identity.Joined = o.Joins, true
 	}
@@ -174,7 +171,7 @@ func (h *Home) storePaths() []string {
 // When the steps are run again after an interruption, they discard whatever `establish` created.
 // They keep the other files, because those files may already have been used to configure a NATS
 // server.
-func (h *Home) initSteps(o SetupOptions, establish func(*Home) error) []func() error {
+func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() error {
 	steps := []func() error{
 		func() error { return h.writeIdentity(h.unfinishedInitFile()) },
 		func() error { return makeDir(h.KeysDir()) },
@@ -244,7 +241,7 @@ func (h *Home) recordInitialPlace() error {
 }
 
 // initialRoles returns no roles if the owner has supplied the user list.
-func (h *Home) initialRoles(o SetupOptions) []events.Role {
+func (h *Home) initialRoles(o InitOptions) []events.Role {
 	isSupplied := exists(h.UsersFile()) && (!exists(h.unfinishedInitFile()) || h.hasOtherUsers())
 	if o.Joins != "" || isSupplied || h.HasUsersInConfig() {
 		return nil
@@ -266,13 +263,7 @@ func writeIfMissing(path, text string) error {
 	return atomicfile.Write(path, []byte(text), fileMode)
 }
 
-func (h *Home) writeIdentity(file string) error {
-	text, err := json.Marshal(h.identity)
-	if err != nil {
-		return fmt.Errorf("%s: %w", file, err)
-	}
-	return atomicfile.Write(file, append(text, '\n'), fileMode)
-}
+func (h *Home) writeIdentity(file string) error { return writeJSON(file, h.identity, fileMode) }
 
 // Renew assigns a new node ID to a copied data directory. The original node may still be running,
 // so it must not be mistaken for an earlier incarnation of this node.

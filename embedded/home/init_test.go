@@ -123,11 +123,11 @@ func TestInitResumesAfterEveryStep(t *testing.T) {
 		dir := t.TempDir()
 		o := InitOptions{Policy: policyText, Now: createdAt, Tenant: DefaultTenant}
 		h := newHome(dir, "")
-		if err := h.loadOrGenerateIdentity(SetupOptions{InitOptions: o}); err != nil {
+		if err := h.loadOrGenerateIdentity(o); err != nil {
 			t.Fatal(err)
 		}
 		marker := filepath.Join(h.NATSDir(), "stream")
-		steps := h.initSteps(SetupOptions{InitOptions: o}, func(h *Home) error { return os.WriteFile(marker, nil, 0o600) })
+		steps := h.initSteps(o, func(h *Home) error { return os.WriteFile(marker, nil, 0o600) })
 		total = len(steps)
 		for _, step := range steps[:cut] {
 			if err := step(); err != nil {

@@ -38,11 +38,7 @@ func (h *Home) Invite(i Invitation) (secret string, err error) {
 }
 
 func (h *Home) writeInvitation(secret string, i Invitation) error {
-	text, err := json.Marshal(i)
-	if err == nil {
-		err = atomicfile.Write(h.invitationFile(secret), append(text, '\n'), secretMode)
-	}
-	if err != nil {
+	if err := writeJSON(h.invitationFile(secret), i, secretMode); err != nil {
 		return fmt.Errorf("write invitation: %w", err)
 	}
 	return nil

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/base64"
-	"encoding/json/v2"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -29,16 +27,9 @@ func (h *Home) keyChangesFile() string { return h.keyPath("changes.json") }
 // KeyChanges returns the changes to the ledger's own keys that have been made in this data
 // directory.
 func (h *Home) KeyChanges() ([]events.KeyChanged, error) {
-	text, err := os.ReadFile(h.keyChangesFile())
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
 	var all []events.KeyChanged
-	if err == nil {
-		err = json.Unmarshal(text, &all)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", h.keyChangesFile(), err)
+	if found, err := readJSON(h.keyChangesFile(), &all); !found {
+		return nil, err
 	}
 	present := map[events.LedgerKey]string{events.KeyOfPayloads: h.payloadPublicKey()}
 	if key, err := h.HeadKey(); err == nil {
@@ -63,11 +54,7 @@ func (h *Home) recordKeyChange(c events.KeyChanged) error {
 }
 
 func (h *Home) writeKeyChanges(all []events.KeyChanged) error {
-	text, err := json.Marshal(all)
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(h.WritableKeyFile(h.keyChangesFile()), append(text, '\n'), fileMode)
+	return writeJSON(h.WritableKeyFile(h.keyChangesFile()), all, fileMode)
 }
 
 // HeadKeys returns every public key that has signed this ledger's heads, with the current key last.
@@ -130,20 +117,13 @@ func (h *Home) RotatePayloads() (c events.KeyChanged, err error) {
 		return c, fmt.Errorf("read payload key: %w", err)
 	}
 	defer clear(before)
-	key, err := nkeys.CreateCurveKeys()
+	seed, public, err := newSeed(nkeys.CreateCurveKeys)
 	if err != nil {
 		return c, err
 	}
-	defer key.Wipe() // Wipe also clears the slice that Seed returns.
-	seed, err := key.Seed()
-	if err != nil {
-		return c, err
-	}
-	c = events.KeyChanged{Key: events.KeyOfPayloads, Former: h.payloadPublicKey()}
-	if c.PublicKey, err = key.PublicKey(); err == nil {
-		err = h.recordKeyChange(c)
-	}
-	if err != nil {
+	defer clear(seed)
+	c = events.KeyChanged{Key: events.KeyOfPayloads, Former: h.payloadPublicKey(), PublicKey: public}
+	if err := h.recordKeyChange(c); err != nil {
 		return c, err
 	}
 	return c, writeSeed(h.WritableKeyFile(h.PayloadKeyFile()), bytes.Join([][]byte{seed, bytes.TrimSpace(before)}, []byte("\n")))
@@ -192,7 +172,7 @@ func (h *Home) RotateLedgerKey(file string) error {
 		return err
 	}
 	defer clear(kept)
-	seed, _, err := newSeed()
+	seed, _, err := newSeed(nkeys.CreateUser)
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func (h *Home) KeyFile(t events.Tenant, p events.Principal) (string, error) {
 		if u.Tenant != t || u.Principal != p {
 			continue
 		}
-		if file := h.findSeedFile(u); file != "" {
+		if file := h.SeedFile(u); file != "" {
 			return file, nil
 		}
 		return "", fmt.Errorf("%w in %s matches the public key of %s/%s", ErrNoKeyFile, h.KeysDir(), t, p)
@@ -58,8 +58,8 @@ func (h *Home) KeyFile(t events.Tenant, p events.Principal) (string, error) {
 	return "", fmt.Errorf("%s/%s: %w", t, p, ErrUnknownUser)
 }
 
-// findSeedFile returns the path of a user's seed, or "" if it is not in this directory.
-func (h *Home) findSeedFile(u events.User) string {
+// SeedFile returns the path of a user's seed, or "" if it is not in this directory.
+func (h *Home) SeedFile(u events.User) string {
 	for _, file := range h.candidateKeyFiles(u.Tenant, u.Principal) {
 		if pub, err := PublicKeyOf(file); err == nil && pub == u.PublicKey {
 			return file
@@ -102,7 +102,7 @@ func (h *Home) LedgerKeyFile() (string, error) {
 		return "", fmt.Errorf("%s: %w", h.dir, ErrNoLedgerKey)
 	}
 	fallback := filepath.Join(h.dir, filepath.Base(file))
-	seed, _, err := newSeed()
+	seed, _, err := newSeed(nkeys.CreateUser)
 	if err != nil {
 		return "", err
 	}
@@ -113,9 +113,9 @@ func (h *Home) LedgerKeyFile() (string, error) {
 	return fallback, writeSeed(fallback, seed)
 }
 
-// newSeed generates a user nkey. The caller must clear the seed.
-func newSeed() (seed []byte, publicKey string, err error) {
-	key, err := nkeys.CreateUser()
+// newSeed generates an nkey of the kind that `create` makes. The caller must clear the seed.
+func newSeed(create func() (nkeys.KeyPair, error)) (seed []byte, publicKey string, err error) {
+	key, err := create()
 	if err != nil {
 		return nil, "", err
 	}
@@ -161,12 +161,7 @@ func (h *Home) ensurePayloadKey() error {
 	if exists(h.PayloadKeyFile()) {
 		return nil
 	}
-	key, err := nkeys.CreateCurveKeys()
-	if err != nil {
-		return err
-	}
-	defer key.Wipe()
-	seed, err := key.Seed()
+	seed, _, err := newSeed(nkeys.CreateCurveKeys)
 	if err != nil {
 		return err
 	}

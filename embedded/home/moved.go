@@ -1,15 +1,11 @@
 package home
 
 import (
-	"encoding/json/v2"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/base/atomicfile"
 )
 
 // Moved is the content of moved.json, the tombstone that is left in a data directory when its
@@ -45,16 +41,9 @@ func (h *Home) Moved() (*Moved, error) { return readTombstone(h.dir) }
 func (h *Home) StoreMoved() (*Moved, error) { return readTombstone(h.NATSDir()) }
 
 func readTombstone(dir string) (*Moved, error) {
-	text, err := os.ReadFile(tombstoneFile(dir))
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
 	m := new(Moved)
-	if err == nil {
-		err = json.Unmarshal(text, m)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", tombstoneFile(dir), err)
+	if found, err := readJSON(tombstoneFile(dir), m); !found {
+		return nil, err
 	}
 	return m, nil
 }
@@ -72,11 +61,7 @@ func (h *Home) LeaveStore(m Moved) error {
 
 func writeTombstone(dir string, m Moved) error {
 	m.V = events.Format
-	text, err := json.Marshal(m)
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(tombstoneFile(dir), append(text, '\n'), fileMode)
+	return writeJSON(tombstoneFile(dir), m, fileMode)
 }
 
 // Arrived removes the tombstone from the copy of the data directory at the destination of a move.

@@ -186,33 +186,27 @@ func isSameDir(a, b string) bool {
 // that it can be written to the log later. The caller must hold the directory lock, unless the lock
 // is held by a node that is waiting for this confirmation.
 func (h *Home) Settle(c Config, confirmed *Confirmation) error {
-	is, err := h.currentPlace(c)
-	if err != nil {
-		return fmt.Errorf("determine data directory location: %w", err)
-	}
-	is.Confirmed = confirmed
-	return h.writePlace(is)
+	return h.recordPlace(c, func(is *Place) { is.Confirmed = confirmed })
 }
 
 // SettleBeside is like [Home.Settle], for a directory that is about to be renamed within the same
 // parent directory. The recorded location is valid only after the rename.
 func (h *Home) SettleBeside(c Config, name string, confirmed *Confirmation) error {
-	is, err := h.currentPlace(c)
-	if err != nil {
-		return fmt.Errorf("determine data directory location: %w", err)
-	}
-	is.Path, is.Confirmed = filepath.Join(filepath.Dir(is.Path), name), confirmed
-	return h.writePlace(is)
+	return h.recordPlace(c, func(is *Place) { is.Path, is.Confirmed = filepath.Join(filepath.Dir(is.Path), name), confirmed })
 }
 
 // Lose records that the ledger's history after the given time is missing. The node then stays
 // read-only until the owner confirms the loss. Only [Home.UnloggedKeys] remains of an earlier confirmation.
 func (h *Home) Lose(c Config, since events.Instant) error {
+	return h.recordPlace(c, func(is *Place) { is.Lost, is.Confirmed = since, h.UnloggedKeys() })
+}
+
+func (h *Home) recordPlace(c Config, change func(*Place)) error {
 	is, err := h.currentPlace(c)
 	if err != nil {
 		return fmt.Errorf("determine data directory location: %w", err)
 	}
-	is.Lost, is.Confirmed = since, h.UnloggedKeys()
+	change(&is)
 	return h.writePlace(is)
 }
 

@@ -5,18 +5,13 @@ import (
 	"fmt"
 
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/objectstore"
 )
 
 // Restore recreates the data directory of a lost ledger in dir, which must already contain the
-// ledger's keys and configuration files. The caller must restore the log afterwards.
-func Restore(dir string, of events.LedgerID, at events.Instant) error {
-	return RestoreWithConfig(dir, "", of, at)
-}
-
-// RestoreWithConfig is like [Restore], with the settings in a configuration directory. The ledger
-// does not write to the backup or the archive that they name until [Home.TakeBackup].
-func RestoreWithConfig(dir, config string, of events.LedgerID, at events.Instant) error {
+// ledger's keys and configuration files. The settings may be in a configuration directory. The
+// ledger does not write to the backup or the archive that they name until [Home.TakeBackup]. The
+// caller must restore the log afterwards.
+func Restore(dir, config string, of events.LedgerID, at events.Instant) error {
 	h := newHome(dir, config)
 	for _, path := range []string{h.KeysDir(), h.UsersFile(), h.PolicyFile()} {
 		if !exists(path) {
@@ -33,13 +28,11 @@ func RestoreWithConfig(dir, config string, of events.LedgerID, at events.Instant
 	}
 	c, err := h.LoadConfig()
 	if err == nil && !c.restored && (c.Backup != "" || c.Archive.Dir != "") {
-		r := &Restoration{V: events.Format, LedgerID: of, Finished: true}
-		if objectstore.IsURL(c.Backup) {
-			r.Backups = []string{c.Backup}
-		} else if c.Backup != "" {
-			r.Backups = []string{absolutePath(c.Backup)}
+		r := Restoration{V: events.Format, LedgerID: of, Finished: true}
+		if c.Backup != "" {
+			r.Backups = []string{AbsoluteLocation(c.Backup)}
 		}
-		err = h.writeRestoration(r)
+		err = h.SetRestoration(r)
 	}
 	if err != nil {
 		return err

@@ -1,7 +1,6 @@
 package home
 
 import (
-	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
@@ -62,23 +61,18 @@ func (h *Home) Restoration() (*Restoration, error) {
 }
 
 // SetRestoration replaces restored.json.
-func (h *Home) SetRestoration(r Restoration) error { return h.writeRestoration(&r) }
+func (h *Home) SetRestoration(r Restoration) error {
+	return writeJSON(h.restorationFile(), r, fileMode)
+}
 
 // LastRestoration is like [Home.Restoration], but also returns a restoration that has Taken set.
 func (h *Home) LastRestoration() (*Restoration, error) {
-	text, err := os.ReadFile(h.restorationFile())
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
 	r := &Restoration{}
-	if err == nil {
-		err = json.Unmarshal(text, r)
+	if found, err := readJSON(h.restorationFile(), r); !found {
+		return nil, err
 	}
-	if err == nil && r.V != events.Format {
-		err = errors.New("unknown version")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", h.restorationFile(), err)
+	if r.V != events.Format {
+		return nil, fmt.Errorf("%s: unknown version", h.restorationFile())
 	}
 	return r, nil
 }
@@ -90,22 +84,14 @@ func (h *Home) UpdateRestoration(change func(*Restoration)) error {
 		return err
 	}
 	change(r)
-	return h.writeRestoration(r)
-}
-
-func (h *Home) writeRestoration(r *Restoration) error {
-	text, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(h.restorationFile(), append(text, '\n'), fileMode)
+	return h.SetRestoration(*r)
 }
 
 // TakeBackup lets the ledger write to the backup and the archive that its settings name.
 func (h *Home) TakeBackup() error {
 	if r, _ := h.LastRestoration(); r != nil && r.Shared { // a damaged file is removed
 		r.Taken = true
-		return h.writeRestoration(r)
+		return h.SetRestoration(*r)
 	}
 	return removeFile(h.restorationFile())
 }
@@ -126,15 +112,16 @@ func (h *Home) withhold(c *Config) error {
 }
 
 func isSameLocation(a, b string) bool {
-	return strings.TrimRight(a, "/") == strings.TrimRight(b, "/") || isSameDir(a, b) || b != "" && !objectstore.IsURL(b) && a == absolutePath(b)
+	return strings.TrimRight(a, "/") == strings.TrimRight(b, "/") || isSameDir(a, b) || b != "" && a == AbsoluteLocation(b)
 }
 
-// absolutePath returns its argument if the working directory is unknown.
-func absolutePath(path string) string {
-	if abs, err := filepath.Abs(path); err == nil {
+// AbsoluteLocation returns the location of a backup in a form that does not depend on the working
+// directory.
+func AbsoluteLocation(location string) string {
+	if abs, err := filepath.Abs(location); err == nil && !objectstore.IsURL(location) {
 		return abs
 	}
-	return path
+	return location
 }
 
 // IsRestored reports whether the ledger was restored from a backup that it has not taken over yet.
@@ -147,11 +134,8 @@ func (c Config) WithheldBackup() string { return c.withheldBackup }
 // RestoredEntry returns [Restoration.Entry], which is zero until the log has been restored.
 func (c Config) RestoredEntry() RestoredEntry { return c.restoredEntry }
 
-// IsArchiveWithheld reports whether the archive belongs to the original of a restored ledger. Such
+// IsWithheld reports whether the archive belongs to the original of a restored ledger. Such
 // an archive is only read, and is no mark unless it contains [Config.RestoredEntry].
-func (c Config) IsArchiveWithheld() bool { return c.Archive.IsWithheld() }
-
-// IsWithheld is the same as [Config.IsArchiveWithheld].
 func (c ArchiveConfig) IsWithheld() bool { return c.withheld }
 
 // RestoreOptions configures [BeginRestore].
@@ -224,7 +208,7 @@ func BeginRestore(o RestoreOptions, fill func(*Home) error) (*Home, error) {
 		h.identity.External = o.External
 	}
 	for _, step := range []func() error{
-		func() error { return h.writeRestoration(r) },
+		func() error { return h.SetRestoration(*r) },
 		func() error { return os.RemoveAll(h.NATSDir()) }, // it holds nothing but an earlier attempt
 		func() error { return makeDir(h.KeysDir()) },
 		func() error { return fill(h) },

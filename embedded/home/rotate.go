@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nats-io/nkeys"
+
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/atomicfile"
@@ -25,25 +27,16 @@ type Rotation struct {
 	home    *Home
 }
 
-// Rotate replaces a user's key with publicKey, or with a generated key if publicKey is empty. The
+// RotateUntil replaces a user's key with publicKey, or with a generated key if publicKey is empty. The
+// previous key stays valid until the given time, and is rejected immediately if that is zero. The
 // user's identity does not change. The new seed is written before the user list is updated, so that
 // either the old key or the new key still works after a crash.
-func (h *Home) Rotate(t events.Tenant, p events.Principal, publicKey string) (*Rotation, error) {
-	return h.RotateUntil(t, p, publicKey, 0)
-}
-
-// RotateUntil is like [Home.Rotate], but the previous key stays valid until the given time. If that
-// time is zero, the previous key is rejected immediately.
 func (h *Home) RotateUntil(t events.Tenant, p events.Principal, publicKey string, until events.Instant) (*Rotation, error) {
-	unlock, err := h.lockUsers()
+	users, unlock, err := h.lockUsers()
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	users, err := h.Users()
-	if err != nil {
-		return nil, err
-	}
 	i := slices.IndexFunc(users, func(u events.User) bool { return u.Tenant == t && u.Principal == p })
 	if i < 0 {
 		return nil, fmt.Errorf("%s/%s: %w", t, p, ErrUnknownUser)
@@ -52,7 +45,7 @@ func (h *Home) RotateUntil(t events.Tenant, p events.Principal, publicKey string
 	var seed []byte
 	r.User.PublicKey = publicKey
 	if publicKey == "" {
-		if seed, r.User.PublicKey, err = newSeed(); err != nil {
+		if seed, r.User.PublicKey, err = newSeed(nkeys.CreateUser); err != nil {
 			return nil, err
 		}
 		defer clear(seed)
@@ -90,7 +83,7 @@ func (h *Home) RotateUntil(t events.Tenant, p events.Principal, publicKey string
 // prepareKeyFile returns the path where a user's new seed will be stored once the rotation has
 // finished. If an earlier rotation was left unfinished, it completes that rotation first.
 func (h *Home) prepareKeyFile(u events.User, users []events.User) (string, error) {
-	now := h.findSeedFile(u)
+	now := h.SeedFile(u)
 	if now == "" { // the user's seed is stored elsewhere
 		return h.chooseKeyFile(u, users), nil
 	}

@@ -5,6 +5,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/nats-io/nkeys"
+
 	"github.com/effectd/effectd/events"
 )
 
@@ -27,7 +29,7 @@ func TestInterruptedRotationKeepsAKey(t *testing.T) {
 			t.Fatalf("%s holds %s (%v), want %s", file, pub, err, want)
 		}
 	}
-	undone, err := h.Rotate("main", "producer", "")
+	undone, err := h.RotateUntil("main", "producer", "", 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,10 +38,10 @@ func TestInterruptedRotationKeepsAKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	has(first)
-	if _, err := h.Rotate("main", "producer", ""); err != nil { // This rotation is left unfinished.
+	if _, err := h.RotateUntil("main", "producer", "", 0); err != nil { // This rotation is left unfinished.
 		t.Fatal(err)
 	}
-	last, err := h.Rotate("main", "producer", "")
+	last, err := h.RotateUntil("main", "producer", "", 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,11 +77,11 @@ func TestRotationToSuppliedKeyDeletesSeed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, pub, err := newSeed()
+	_, pub, err := newSeed(nkeys.CreateUser)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := h.Rotate("main", "producer", pub)
+	r, err := h.RotateUntil("main", "producer", pub, 0)
 	if err == nil {
 		err = r.Finish()
 	}
@@ -91,11 +93,11 @@ func TestRotationToSuppliedKeyDeletesSeed(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, key := range map[events.Principal]string{"producer": pub, "auditor": operator, "approver": "UX"} {
-		if _, err := h.Rotate("main", name, key); err == nil {
+		if _, err := h.RotateUntil("main", name, key, 0); err == nil {
 			t.Errorf("rotating %s to %s succeeded, want an error", name, key)
 		}
 	}
-	if _, err := h.Rotate("main", "nobody", ""); !errors.Is(err, ErrUnknownUser) {
+	if _, err := h.RotateUntil("main", "nobody", "", 0); !errors.Is(err, ErrUnknownUser) {
 		t.Errorf("unknown user: %v", err)
 	}
 }

@@ -36,8 +36,7 @@ func ReadSecret(file string) (string, error) {
 // line breaks and blank lines. The secret need not be valid UTF-8.
 func parseSecret(saved []byte) (string, error) {
 	text, err := events.PlainText(saved)
-	var other *events.NotUTF8Error
-	if errors.As(err, &other) {
+	if errors.As(err, new(*events.NotUTF8Error)) {
 		text, err = saved, nil
 	}
 	if err != nil {

@@ -50,7 +50,7 @@ func (h *Home) ServerLayout(keyFile string) (l natsserver.Layout, err error) {
 func (h *Home) KeyFiles(users []events.User) (map[events.Actor]string, error) {
 	files := map[events.Actor]string{}
 	for _, u := range users {
-		file := h.findSeedFile(u)
+		file := h.SeedFile(u)
 		if file == "" {
 			file = filepath.Join(h.KeysDir(), string(u.Tenant)+"."+string(u.Principal)+".remote"+keySuffix)
 		}
@@ -62,9 +62,6 @@ func (h *Home) KeyFiles(users []events.User) (map[events.Actor]string, error) {
 	}
 	return files, nil
 }
-
-// SeedFile returns the path of a user's seed, or "" if it is not in this directory.
-func (h *Home) SeedFile(u events.User) string { return h.findSeedFile(u) }
 
 func loadServicePublicKeys(file string) (map[natsserver.Service]string, error) {
 	keys, err := LoadServiceKeys(file)

@@ -10,25 +10,11 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 )
 
-// SetupOptions configures [Setup].
-type SetupOptions struct {
-	InitOptions
-	// Config is the configuration directory, which defaults to the data directory. Nothing is written
-	// to another directory.
-	Config string
-	// Creates is the ID of the new ledger, if it has been chosen elsewhere. The caller then supplies the
-	// payload key.
-	Creates events.LedgerID
-	// Unattended keeps configuration files that are already in the data directory, and lets the
-	// directory give up an unfinished setup of another ledger.
-	Unattended bool
-}
-
 // Prepare writes the keys and files of a ledger on an external server, so that the server can be
 // configured before the ledger exists. The directory is left as an interrupted [Init] leaves it.
-func Prepare(dir string, o SetupOptions) (h *Home, err error) {
+func Prepare(dir string, o InitOptions) (h *Home, err error) {
 	prepared := errors.New("prepared")
-	if _, err = Setup(dir, o, func(begun *Home) error { h = begun; return prepared }); errors.Is(err, prepared) {
+	if _, err = Init(dir, o, func(begun *Home) error { h = begun; return prepared }); errors.Is(err, prepared) {
 		return h, nil
 	}
 	return nil, err

@@ -21,8 +21,7 @@ func ReadText(file string) ([]byte, error) {
 // decodeText is like [ReadText] for content that has already been read.
 func decodeText(file string, saved []byte) ([]byte, error) {
 	text, err := events.PlainText(saved)
-	var notUTF8 *events.NotUTF8Error
-	if errors.As(err, &notUTF8) {
+	if notUTF8, ok := errors.AsType[*events.NotUTF8Error](err); ok {
 		return nil, fmt.Errorf("%s:%d: %s", file, notUTF8.Line, notUTF8.Says())
 	}
 	if err != nil {

@@ -23,11 +23,6 @@ func NewToken(u events.User, expiresAt events.Instant) (token string, c wire.Tok
 	return token, wire.TokenChange{Token: t, UserID: u.Identity()}
 }
 
-// RevokeToken queues the revocation of a token, which the node later records in the log.
-func (h *Home) RevokeToken(user events.Actor, id string) error {
-	return h.QueueToken(wire.TokenChange{Token: events.Token{ID: id, User: user}, Remove: true})
-}
-
 // QueueToken queues a token change, which the node later records in the log. If the change revokes
 // a token that is still waiting to be added, the pending addition is canceled.
 func (h *Home) QueueToken(c wire.TokenChange) error {

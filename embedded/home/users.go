@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/goccy/go-yaml"
+	"github.com/nats-io/nkeys"
 	"golang.org/x/sys/unix"
 
 	"github.com/effectd/effectd/embedded/natsserver"
@@ -45,7 +46,6 @@ type NewUser struct {
 	Role       events.Role
 	Operations []string       // operations that an executor may run
 	PublicKey  string         // if empty, a key is generated and written to keys/
-	ID         string         // the user's stable ID, if PublicKey is not the user's original key
 	NoLog      bool           // deny an auditor access to the log
 	ExpiresAt  events.Instant // if 0, the user never expires
 	Groups     []string       // the user's groups, which a policy can refer to in `@approvers`
@@ -136,28 +136,21 @@ func compareUsers(a, b events.User) int {
 // The seed is written before the user list, so a crash never leaves a user without a key. A crash
 // can leave an orphaned seed file behind, which the next call to AddUser overwrites (invariant H6).
 func (h *Home) AddUser(n NewUser) (u events.User, keyFile string, err error) {
-	if n.Tenant == "" {
-		n.Tenant = DefaultTenant
-	}
-	u = events.User{Tenant: n.Tenant, Principal: n.Principal, Role: n.Role, PublicKey: n.PublicKey, Operations: n.Operations, Groups: n.Groups, Email: events.NormalizeEmail(n.Email), ID: n.ID, ExpiresAt: n.ExpiresAt}
+	u = events.User{Tenant: cmp.Or(n.Tenant, DefaultTenant), Principal: n.Principal, Role: n.Role, PublicKey: n.PublicKey, Operations: n.Operations, Groups: n.Groups, Email: events.NormalizeEmail(n.Email), ExpiresAt: n.ExpiresAt}
 	if n.NoLog {
 		u.Log = new(bool)
 	}
-	unlock, err := h.lockUsers()
+	users, unlock, err := h.lockUsers()
 	if err != nil {
 		return u, "", err
 	}
 	defer unlock()
-	users, err := h.Users()
-	if err != nil {
-		return u, "", err
-	}
 	if slices.ContainsFunc(users, func(o events.User) bool { return o.Tenant == u.Tenant && o.Principal == u.Principal }) {
 		return u, "", fmt.Errorf("%s/%s: %w", u.Tenant, u.Principal, ErrUserExists)
 	}
 	var seed []byte
 	if u.PublicKey == "" {
-		if seed, u.PublicKey, err = newSeed(); err != nil {
+		if seed, u.PublicKey, err = newSeed(nkeys.CreateUser); err != nil {
 			return u, "", fmt.Errorf("add user: %w", err)
 		}
 		defer clear(seed)
@@ -189,15 +182,11 @@ func (h *Home) RemoveUser(t events.Tenant, p events.Principal) error {
 
 // TakeOut is the first half of [Home.RemoveUser]. It removes the user but keeps the seed.
 func (h *Home) TakeOut(t events.Tenant, p events.Principal) (removed events.User, err error) {
-	unlock, err := h.lockUsers()
+	users, unlock, err := h.lockUsers()
 	if err != nil {
 		return removed, err
 	}
 	defer unlock()
-	users, err := h.Users()
-	if err != nil {
-		return removed, err
-	}
 	i := slices.IndexFunc(users, func(u events.User) bool { return u.Tenant == t && u.Principal == p })
 	if i < 0 {
 		return removed, fmt.Errorf("%s/%s: %w", t, p, ErrUnknownUser)
@@ -211,15 +200,11 @@ func (h *Home) TakeOut(t events.Tenant, p events.Principal) (removed events.User
 
 // PutBack undoes [Home.TakeOut].
 func (h *Home) PutBack(u events.User) error {
-	unlock, err := h.lockUsers()
+	users, unlock, err := h.lockUsers()
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	users, err := h.Users()
-	if err != nil {
-		return err
-	}
 	users = append(users, u)
 	if err := natsserver.CheckUsers(users); err != nil {
 		return err
@@ -264,7 +249,7 @@ func saveBackup(file string) error {
 
 // DeleteKey deletes the seed of a removed user.
 func (h *Home) DeleteKey(removed events.User) error {
-	if file := h.findSeedFile(removed); file != "" {
+	if file := h.SeedFile(removed); file != "" {
 		// The credentials file contains the seed too.
 		if creds := natsconn.CredsFile(file); exists(creds) {
 			if err := removeFile(creds); err != nil {

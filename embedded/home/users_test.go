@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/nats-io/nkeys"
+
 	"github.com/effectd/effectd/events"
 )
 
@@ -72,7 +74,7 @@ func TestAddAndRemoveUser(t *testing.T) {
 // (invariant H6).
 func TestOrphanKeyIsReplaced(t *testing.T) {
 	h := initHome(t)
-	seed, pub, err := newSeed()
+	seed, pub, err := newSeed(nkeys.CreateUser)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +97,7 @@ func TestOrphanKeyIsReplaced(t *testing.T) {
 
 func TestAddUserWithSuppliedKey(t *testing.T) {
 	h := initHome(t)
-	_, pub, err := newSeed()
+	_, pub, err := newSeed(nkeys.CreateUser)
 	if err != nil {
 		t.Fatal(err)
 	}

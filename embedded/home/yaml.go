@@ -60,8 +60,7 @@ func parseYAML(file string, text []byte, into any, refuseAmbiguous bool) error {
 // withYAMLPosition annotates an error from the YAML library with the file name and, if available,
 // the line and column.
 func withYAMLPosition(file string, text []byte, err error) error {
-	var at yaml.Error
-	if errors.As(err, &at) && at.GetToken() != nil && at.GetToken().Position != nil {
+	if at, ok := errors.AsType[yaml.Error](err); ok && at.GetToken() != nil && at.GetToken().Position != nil {
 		p := at.GetToken().Position
 		return fmt.Errorf("%s:%d:%d: %s", file, p.Line, p.Column, events.WithLookalike(operation.Unquoted(at.GetMessage()), string(text), p.Line))
 	}

@@ -3,6 +3,7 @@ package natsserver
 import (
 	"encoding/base64"
 	"fmt"
+	"maps"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -145,9 +146,7 @@ func (a *authenticator) replaceUsers(users []events.User) (before keyTable, err 
 			return nil, err
 		}
 	}
-	for pub, id := range a.services {
-		next[pub] = id
-	}
+	maps.Copy(next, a.services)
 	if old := a.table.Swap(&next); old != nil {
 		before = *old
 	}

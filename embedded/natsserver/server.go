@@ -21,21 +21,18 @@ import (
 
 // Options configures the server. Zero values select the defaults.
 type Options struct {
-	StoreDir   string // JetStream storage directory; required
-	Host       string // default 127.0.0.1
-	Port       int    // if 0, a free port is chosen
-	ServerName string // defaults to "effectd"
+	StoreDir string // JetStream storage directory; required
+	Host     string // default 127.0.0.1
+	Port     int    // if 0, a free port is chosen
 	// MaxStore limits the total size of all streams, in bytes. By default, only the limits of the
 	// individual streams apply.
-	MaxStore  int64
-	MaxMemory int64         // size limit for all in-memory streams, in bytes; defaults to 64 MiB
-	Users     []events.User // initial user list
+	MaxStore int64
+	Users    []events.User // initial user list
 	// UsersLater makes incoming user connections wait until [Server.SetUsers] is first called. They
 	// must not be rejected, because a rejected client stops trying to connect.
 	UsersLater bool
-	TLS        *tls.Config   // if nil, TLS is off
-	Logger     *slog.Logger  // default slog.Default()
-	ReadyIn    time.Duration // startup timeout; default 30 s
+	TLS        *tls.Config  // if nil, TLS is off
+	Logger     *slog.Logger // default slog.Default()
 	// Unsynced makes the server acknowledge writes before they are fsynced. Use it only to
 	// bulk-load a store, and sync the whole store before using it.
 	Unsynced bool
@@ -43,13 +40,13 @@ type Options struct {
 
 const (
 	defaultHost = "127.0.0.1"
-	defaultName = "effectd"
+	serverName  = "effectd"
 	// defaultMaxStore is effectively unlimited, because each stream has its own limit. The server
 	// compares this value with the sum of the stream limits, not with actual usage. If that sum
 	// exceeds the value, the server rejects every stream update, even one that shrinks a stream.
-	defaultMaxStore       = 1 << 60
-	defaultMaxMemory      = 64 << 20
-	defaultStartupTimeout = 30 * time.Second
+	defaultMaxStore = 1 << 60
+	maxMemory       = 64 << 20 // for all in-memory streams, in bytes
+	startupTimeout  = 30 * time.Second
 
 	// authTimeoutSeconds is the authentication timeout. It is long enough for clients on busy
 	// machines.
@@ -65,14 +62,11 @@ func (o Options) Validate() error {
 	if o.Port < 0 || o.Port > 65535 {
 		errs = append(errs, errors.New("port must be between 0 and 65535"))
 	}
-	if o.MaxStore < 0 || o.MaxMemory < 0 || o.ReadyIn < 0 {
+	if o.MaxStore < 0 {
 		errs = append(errs, errors.New("limits must not be negative"))
 	}
-	if err := CheckUsers(o.Users); err != nil {
-		errs = append(errs, err)
-	}
-	if len(errs) > 0 {
-		return fmt.Errorf("nats server: %w", errors.Join(errs...))
+	if err := errors.Join(append(errs, CheckUsers(o.Users))...); err != nil {
+		return fmt.Errorf("nats server: %w", err)
 	}
 	return nil
 }
@@ -124,7 +118,7 @@ func (s *Server) run(ctx context.Context, port int, users []events.User) error {
 	running.Start() // returns after JetStream has restored the streams
 	s.BoundCaches() // before a service can connect and write
 	s.restored.Store(true)
-	ctx, cancel := context.WithTimeout(ctx, s.opts.ReadyIn)
+	ctx, cancel := context.WithTimeout(ctx, startupTimeout)
 	defer cancel()
 	err := s.serverLog.fatalError()
 	if err == nil {
@@ -164,10 +158,7 @@ func (s *Server) Reopen(ctx context.Context) error {
 
 func (o Options) withDefaults() Options {
 	o.Host = cmp.Or(o.Host, defaultHost)
-	o.ServerName = cmp.Or(o.ServerName, defaultName)
 	o.MaxStore = cmp.Or(o.MaxStore, defaultMaxStore)
-	o.MaxMemory = cmp.Or(o.MaxMemory, defaultMaxMemory)
-	o.ReadyIn = cmp.Or(o.ReadyIn, defaultStartupTimeout)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	return o
 }
@@ -182,11 +173,11 @@ func (s *Server) build(port int, users []events.User) error {
 	if port == 0 {
 		so.Port = server.RANDOM_PORT
 	}
-	so.ServerName = o.ServerName
+	so.ServerName = serverName
 	so.NoSigs = true
 	so.MaxPayload = MaxPayload
 	so.JetStream, so.StoreDir, so.SyncAlways = true, o.StoreDir, !o.Unsynced
-	so.JetStreamMaxStore, so.JetStreamMaxMemory = o.MaxStore, o.MaxMemory
+	so.JetStreamMaxStore, so.JetStreamMaxMemory = o.MaxStore, maxMemory
 	so.DisableJetStreamBanner = true
 	so.CustomClientAuthentication, so.AlwaysEnableNonce = backendOf(s).authenticator, true
 	so.AuthTimeout = authTimeoutSeconds

@@ -211,7 +211,7 @@ func TestSetUsersRejectsInvalidList(t *testing.T) {
 func TestStartAppliesDefaults(t *testing.T) {
 	s := startServer(t)
 	js := backendOf(s).nats.Load().JetStreamConfig()
-	if !js.SyncAlways || js.MaxStore != defaultMaxStore || js.MaxMemory != defaultMaxMemory {
+	if !js.SyncAlways || js.MaxStore != defaultMaxStore || js.MaxMemory != maxMemory {
 		t.Errorf("jetstream: %+v", js)
 	}
 	nc := connectService(t, s, Ledger)

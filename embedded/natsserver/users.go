@@ -67,11 +67,8 @@ func CheckUsers(users []events.User) error {
 			}
 		}
 	}
-	if err := events.CheckEmails(users); err != nil {
-		errs = append(errs, err)
-	}
-	if len(errs) > 0 {
-		return fmt.Errorf("users: %w", errors.Join(errs...))
+	if err := errors.Join(append(errs, events.CheckEmails(users))...); err != nil {
+		return fmt.Errorf("users: %w", err)
 	}
 	return nil
 }

@@ -26,19 +26,19 @@ import (
 // Each of the ledger's nodes must adopt the log. The first node to do so recreates any streams that
 // were not restored, and the last one records the recovery. No node writes before then.
 func Adopt(ctx context.Context, opts site.Options) (r Recovered, err error) {
-	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream"}, backupSource{})
+	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream"})
 }
 
 // AdoptWithLoss is like [Adopt], but accepts a log that is missing entries that the ledger has
 // seen. Nothing is written until the owner confirms the loss, and all open effects then become
 // unknown.
 func AdoptWithLoss(ctx context.Context, opts site.Options) (r Recovered, err error) {
-	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream", AcceptLoss: true}, backupSource{})
+	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream", AcceptLoss: true})
 }
 
 // adopt makes a stopped node trust the log on an external server. If o.Entries is not nil, adopt
 // first writes those entries to the server.
-func adopt(ctx context.Context, o RecoverOptions, backup backupSource) (r Recovered, err error) {
+func adopt(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	n, err := requestOffline(ctx, o.Options)
 	if err != nil {
 		return r, err
@@ -48,14 +48,11 @@ func adopt(ctx context.Context, o RecoverOptions, backup backupSource) (r Recove
 	if err != nil {
 		return r, err
 	}
-	f.begin(ctx, o.Beside, backup)
+	f.begin(ctx, o.Beside, o.backup)
 	if err = n.dial(ctx); err != nil {
 		return r, err
 	}
-	js, err := n.connections.JetStream()
-	if err != nil {
-		return r, err
-	}
+	js := n.connections.JS
 	isLive, err := f.readServerMarks(ctx, js)
 	if err != nil {
 		return r, fmt.Errorf("recover: %w", err)
@@ -71,8 +68,8 @@ func adopt(ctx context.Context, o RecoverOptions, backup backupSource) (r Recove
 		return r, incompleteError{f.anchorErr}
 	}
 	if o.Entries != nil {
-		entriesFrom := func(seq uint64) entrySource { return f.extendSourceWithArchive(backup.skipTo(seq, o.Entries)) }
-		err = f.auditCopy(ctx, entriesFrom(backup.firstNeeded()))
+		entriesFrom := func(seq uint64) entrySource { return f.extendSourceWithArchive(o.backup.skipTo(seq, o.Entries)) }
+		err = f.auditCopy(ctx, entriesFrom(o.backup.firstNeeded()))
 		if errors.Is(err, ErrIncomplete) && !errors.Is(err, ErrOutdatedAnchor) && f.anchor.Seq > 0 {
 			if conflicts, store := f.compareServerLog(ctx, js); store != "" && len(conflicts) == 0 {
 				return r, ErrAlreadyRestored

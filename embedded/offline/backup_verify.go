@@ -35,7 +35,7 @@ func OpenBackup(ctx context.Context, location string) (*archive.Reader, error) {
 	if err := store.CheckComplete(ctx); err != nil {
 		return nil, err
 	}
-	return store.Log(ctx)
+	return store.LogAfter(ctx, 0)
 }
 
 // OpenBackupLog opens a backup's log at the given entry, or at its last entry if that is earlier. Of

@@ -104,11 +104,7 @@ func attemptBootstrap(ctx context.Context, o BootstrapOptions) (err error) {
 	}
 	absent := errors.New("no backup is configured")
 	if b.backup != "" {
-		var end backupstore.End
-		store, err := backupstore.Open(b.backup)
-		if err == nil {
-			end, err = store.End(ctx)
-		}
+		_, end, err := openExistingBackup(ctx, b.backup)
 		if err == nil {
 			return b.restore(ctx, end)
 		}
@@ -159,7 +155,7 @@ func (b *bootstrapAttempt) join(ctx context.Context) error {
 		return err
 	}
 	o := JoinOptions{Data: b.Data, Archive: b.config.Archive.Dir, Progress: b.Progress}
-	setup := home.SetupOptions{Config: b.Config, Unattended: true}
+	setup := home.InitOptions{Config: b.Config, Unattended: true}
 	r, err := joinLog(ctx, b.server.conns, o, setup, func(h *home.Home, head aggregate.Head) error {
 		return errors.Join(b.inheritBackup(ctx, h), b.noteReplacedNodes(h, head), inheritLimits(h, head), b.copyAnchor(h, false))
 	})
@@ -259,7 +255,7 @@ func (b *bootstrapAttempt) restore(ctx context.Context, end backupstore.End) err
 	return finalError{err}
 }
 
-// markFinal marks the errors with which [home.Setup] refuses a directory.
+// markFinal marks the errors with which [home.Init] refuses a directory.
 func markFinal(err error) error {
 	if errors.Is(err, home.ErrExists) || errors.Is(err, home.ErrUnfinished) {
 		return finalError{err}

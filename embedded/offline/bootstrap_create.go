@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,7 +36,8 @@ func (b *bootstrapAttempt) create(ctx context.Context) error {
 	if err := b.Private.Step.CallAfter("look for an earlier ledger", nil); err != nil {
 		return finalError{err}
 	}
-	setup := home.SetupOptions{InitOptions: newLedgerFiles(b.Data, home.ProfileService, b.server != nil), Config: b.Config, Unattended: true}
+	setup := newLedgerFiles(b.Data, home.ProfileService, b.server != nil)
+	setup.Config, setup.Unattended = b.Config, true
 	text, err := readFirstPolicy(b.home)
 	if err != nil {
 		return finalError{refuse(err)}
@@ -57,7 +59,7 @@ func (b *bootstrapAttempt) create(ctx context.Context) error {
 	if ring != nil {
 		setup.Creates = ring.LedgerID
 	}
-	h, err := home.Setup(b.Data, setup, func(h *home.Home) error {
+	h, err := home.Init(b.Data, setup, func(h *home.Home) error {
 		if err := backupLocation(b.backup).claim(ctx, h.LedgerID()); err != nil {
 			return refuse(b.yield(ctx, h, err))
 		}
@@ -191,10 +193,7 @@ func (b *bootstrapAttempt) claimLog(ctx context.Context) (*keyring.Keyring, erro
 		if err := site.CheckCompression(s.js.Conn(), site.StoreCompression(b.config.Compression)); err != nil {
 			return nil, err
 		}
-		id := b.home.LedgerID()
-		if id == "" {
-			id = events.LedgerID(site.NewID())
-		}
+		id := cmp.Or(b.home.LedgerID(), events.LedgerID(site.NewID()))
 		ring, err := keyring.Generate(b.home, id)
 		if err != nil {
 			return nil, err

@@ -36,11 +36,8 @@ func inspectServer(ctx context.Context, conns *site.Connections) (s *serverState
 	if err := conns.CheckMaxPayload(natsserver.MaxPayload); err != nil {
 		return nil, err
 	}
-	s = &serverState{conns: conns}
-	if s.js, err = conns.JetStream(); err == nil {
-		err = s.read(ctx)
-	}
-	if err != nil {
+	s = &serverState{conns: conns, js: conns.JS}
+	if err := s.read(ctx); err != nil {
 		return nil, fmt.Errorf("cannot tell whether the NATS server has a ledger: %w", err)
 	}
 	return s, nil

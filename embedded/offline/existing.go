@@ -67,11 +67,7 @@ func checkServerHasLog(ctx context.Context, o site.Options, h *home.Home) (err e
 		return err
 	}
 	defer func() { err = errors.Join(err, conns.Close(ctx)) }()
-	js, err := conns.JetStream()
-	if err != nil {
-		return err
-	}
-	of, err := eventlog.MadeFor(ctx, js)
+	of, err := eventlog.MadeFor(ctx, conns.JS)
 	if err == nil && of != "" && of != h.LedgerID() {
 		err = fmt.Errorf("the server has the log of ledger %s instead of %s", of, h.LedgerID())
 	}

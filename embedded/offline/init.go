@@ -122,7 +122,9 @@ func findExistingDir(dir string) string {
 // PrepareKeys creates the keys and files of a ledger that does not exist yet, from which an external
 // server can be configured. [Init] later creates the ledger with them.
 func PrepareKeys(data, config string) (*home.Home, error) {
-	return home.Prepare(data, home.SetupOptions{InitOptions: newLedgerFiles(data, home.ProfileService, true), Config: config, Unattended: true})
+	o := newLedgerFiles(data, home.ProfileService, true)
+	o.Config, o.Unattended = config, true
+	return home.Prepare(data, o)
 }
 
 // initLedger connects to the server, and creates the streams, the first entries and the anchor.
@@ -163,8 +165,7 @@ func createLog(ctx context.Context, js jetstream.JetStream, c eventlog.Config) (
 // wrapReplicasError wraps err in [ErrReplicas] if err indicates that the server is not clustered or
 // that its cluster is too small. Other errors are returned unchanged.
 func wrapReplicasError(err error, replicas int) error {
-	var refused *jetstream.APIError
-	if errors.As(err, &refused) && (refused.ErrorCode == errNotClustered || refused.ErrorCode == errNoPeers) {
+	if refused, ok := errors.AsType[*jetstream.APIError](err); ok && (refused.ErrorCode == errNotClustered || refused.ErrorCode == errNoPeers) {
 		return fmt.Errorf("%w: %d: %w", ErrReplicas, replicas, err)
 	}
 	return err
@@ -181,10 +182,7 @@ func newLogConfig(id events.LedgerID, replicas int, cfg home.Config) eventlog.Co
 }
 
 func establishLedger(ctx context.Context, conns *site.Connections, h *home.Home, cfg home.Config, firstPolicy string, step site.StepHook) error {
-	js, err := conns.JetStream()
-	if err != nil {
-		return err
-	}
+	js := conns.JS
 	if conns.IsShared() {
 		// Only an account limit error is returned here. For any other problem, creating the log
 		// below fails with a more specific error.

@@ -117,9 +117,7 @@ func judgeStopped(ctx context.Context, d *site.Directory, conns *site.Connection
 	}
 	s := trust.SourcesOf(d, memory)
 	if conns != nil {
-		if s.JS, err = conns.JetStream(); err != nil {
-			return v, err
-		}
+		s.JS = conns.JS
 	}
 	projected, closeProjection := readProjection(d)
 	defer closeProjection()

@@ -65,15 +65,12 @@ func Join(ctx context.Context, o JoinOptions) (r JoinResult, err error) {
 		return r, fmt.Errorf("join: %w", err)
 	}
 	o.Progress = opts.Progress
-	return joinLog(ctx, conns, o, home.SetupOptions{}, func(*home.Home, aggregate.Head) error { return nil })
+	return joinLog(ctx, conns, o, home.InitOptions{}, func(*home.Home, aggregate.Head) error { return nil })
 }
 
 // joinLog verifies the log and sets up the directory. It calls `finish` once the anchor exists.
-func joinLog(ctx context.Context, conns *site.Connections, o JoinOptions, begin home.SetupOptions, finish func(*home.Home, aggregate.Head) error) (r JoinResult, err error) {
-	js, err := conns.JetStream()
-	if err != nil {
-		return r, err
-	}
+func joinLog(ctx context.Context, conns *site.Connections, o JoinOptions, begin home.InitOptions, finish func(*home.Home, aggregate.Head) error) (r JoinResult, err error) {
+	js := conns.JS
 	id, err := eventlog.MadeFor(ctx, js)
 	if err != nil {
 		return r, fmt.Errorf("join: %w", err)
@@ -99,13 +96,14 @@ func joinLog(ctx context.Context, conns *site.Connections, o JoinOptions, begin 
 	if err != nil {
 		return r, fmt.Errorf("join: %w", err)
 	}
-	begin.InitOptions = home.InitOptions{Now: time.Now(), External: true, Joins: id, Settings: formatJoinedNodeConfig(status.Replicas, o.CA)}
+	begin.Now, begin.External, begin.Joins = time.Now(), true, id
+	begin.Settings = formatJoinedNodeConfig(status.Replicas, o.CA)
 	if o.Archive != "" {
 		begin.Settings += fmt.Sprintf("\n# Set \"keep\" to the same value as on the other nodes. The default is "+
 			"30d.\narchive:\n  dir: %q\n", o.Archive)
 	}
 	mark := anchor.Mark{LedgerID: id, Fingerprint: head.Fingerprint, Seq: head.Seq, SHA256: head.SHA256, Time: head.Time}
-	h, err := home.Setup(o.Data, begin, func(h *home.Home) error {
+	h, err := home.Init(o.Data, begin, func(h *home.Home) error {
 		if err := anchor.Create(vfs.Default, h.AnchorDir(), mark); err != nil {
 			return err
 		}

@@ -54,12 +54,8 @@ func (rec *recovery) migrateStream(ctx context.Context, mark anchor.Mark) error 
 	if err := n.dial(ctx); err != nil {
 		return err
 	}
-	js, err := n.connections.JetStream()
-	if err != nil {
-		return err
-	}
 	plan := n.dir.Home.MigrationFile()
-	m := &streamMigration{recovery: rec, js: js, step: n.dir.Options.Private.Step, plan: plan,
+	m := &streamMigration{recovery: rec, js: n.connections.JS, step: n.dir.Options.Private.Step, plan: plan,
 		copyFile: filepath.Join(n.dir.Home.Dir(), "archive-enable.jsonl.zst")}
 	if err := m.run(ctx, mark); err != nil {
 		if site.PathExists(plan) {
@@ -196,7 +192,7 @@ func (m *streamMigration) auditExport(ctx context.Context, file string) (last ui
 		return 0, err
 	}
 	m.marks = append(m.marks, others...)
-	return m.checkCopy(ctx, RecoverOptions{Entries: newExportEntrySource(file)})
+	return m.checkCopy(ctx, newExportEntrySource(file))
 }
 
 // restore creates the new stream, fills it from the copy, and records the migration.

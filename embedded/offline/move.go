@@ -173,11 +173,7 @@ func (n *offlineNode) copyToStagingDir(next, dir string) error {
 	if err := copyTree(next, n.dir.Home.Dir(), "lock", nodefile.Name, "place.json", checkpoints); err != nil {
 		return err
 	}
-	h, err := home.Open(next, "")
-	if err != nil {
-		return err
-	}
-	c, err := h.LoadConfig()
+	h, c, err := home.Load(next, "")
 	if err != nil {
 		return err
 	}

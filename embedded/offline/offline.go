@@ -84,11 +84,7 @@ func OpenLog(ctx context.Context, opts site.Options) (log eventlog.Log, release 
 }
 
 func (n *offlineNode) openDamagedLog(ctx context.Context, why *eventlog.Distrust) (*eventlog.Stream, error) {
-	js, err := n.connections.JetStream()
-	if err != nil {
-		return nil, err
-	}
-	log, err := eventlog.Salvage(ctx, js, site.WithArchive(eventlog.Config{LedgerID: n.dir.Home.LedgerID()}, n.dir.Config))
+	log, err := eventlog.Salvage(ctx, n.connections.JS, site.WithArchive(eventlog.Config{LedgerID: n.dir.Home.LedgerID()}, n.dir.Config))
 	if err != nil {
 		return nil, why
 	}
@@ -121,11 +117,7 @@ func (n *offlineNode) openLog(ctx context.Context) (_ *eventlog.Stream, err erro
 	if err != nil {
 		return nil, err
 	}
-	js, err := n.connections.JetStream()
-	if err != nil {
-		return nil, err
-	}
-	return eventlog.Attach(ctx, js, site.WithArchive(eventlog.Config{LedgerID: n.dir.Home.LedgerID(), Replicas: n.connections.Replicas(n.dir.Config)}, n.dir.Config))
+	return eventlog.Attach(ctx, n.connections.JS, site.WithArchive(eventlog.Config{LedgerID: n.dir.Home.LedgerID(), Replicas: n.connections.Replicas(n.dir.Config)}, n.dir.Config))
 }
 
 // dial connects to the external server that stores the log.

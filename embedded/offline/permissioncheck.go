@@ -40,11 +40,7 @@ type PermissionReport struct {
 // server's log.
 func CheckPermissions(ctx context.Context, o site.Options) (r PermissionReport, err error) {
 	o = site.WithDefaults(o)
-	h, err := home.Open(o.Data, o.Config)
-	if err != nil {
-		return r, err
-	}
-	cfg, err := h.LoadConfig()
+	h, cfg, err := home.Load(o.Data, o.Config)
 	if err != nil {
 		return r, err
 	}

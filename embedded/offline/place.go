@@ -117,7 +117,7 @@ func hasOwnBackup(h *home.Home) bool {
 		return false
 	}
 	if copied, _ := trust.PlanCopy(h, c); copied != nil {
-		return !slices.Contains(copied.Backups, site.AbsoluteLocation(c.Backup))
+		return !slices.Contains(copied.Backups, home.AbsoluteLocation(c.Backup))
 	}
 	return c.IsRestored()
 }

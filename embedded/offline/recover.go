@@ -38,6 +38,8 @@ type RecoverOptions struct {
 	// Beside is an optional backup directory from which missing payloads and queued requests are
 	// restored.
 	Beside string
+
+	backup backupSource // empty unless the copy is a continuous backup
 }
 
 // Recovered describes a completed recovery.
@@ -93,12 +95,7 @@ type Recovered struct {
 //
 // If o.NATSURL is set, Recover writes the copy to that server instead, and then behaves like
 // [Adopt].
-func Recover(ctx context.Context, o RecoverOptions) (Recovered, error) {
-	return recoverLog(ctx, o, backupSource{})
-}
-
-// recoverLog is [Recover]. The last argument is empty unless the copy is a continuous backup.
-func recoverLog(ctx context.Context, o RecoverOptions, backup backupSource) (r Recovered, err error) {
+func Recover(ctx context.Context, o RecoverOptions) (r Recovered, err error) {
 	if o.AcceptLoss {
 		if err := restoreHome(ctx, o); err != nil {
 			return r, fmt.Errorf("recover: %w", err)
@@ -110,7 +107,7 @@ func recoverLog(ctx context.Context, o RecoverOptions, backup backupSource) (r R
 		}
 	}
 	if o.NATSURL != "" {
-		return adopt(ctx, o, backup)
+		return adopt(ctx, o)
 	}
 	n, err := requestOffline(ctx, o.Options)
 	if err != nil {
@@ -121,7 +118,7 @@ func recoverLog(ctx context.Context, o RecoverOptions, backup backupSource) (r R
 	if err != nil {
 		return r, err
 	}
-	rec.begin(ctx, o.Beside, backup)
+	rec.begin(ctx, o.Beside, o.backup)
 	rec.dirs, err = prepareStoreDirs(n.dir.Home, mark.Fingerprint, rec.staleStreams()...)
 	if rec.dirs == nil {
 		return r, fmt.Errorf("recover: %w", err)
@@ -372,12 +369,8 @@ func (rec *recovery) openDamagedStore(ctx context.Context) (log *eventlog.Stream
 	if err != nil {
 		return nil, 0, err
 	}
-	js, err := conns.JetStream()
-	if err != nil {
-		return nil, 0, err
-	}
-	log, err = eventlog.Salvage(ctx, js, site.WithArchive(eventlog.Config{LedgerID: n.dir.Home.LedgerID()}, n.dir.Config))
-	return log, readStoreEnd(ctx, js, n.dir.Home.LedgerID()), err
+	log, err = eventlog.Salvage(ctx, conns.JS, site.WithArchive(eventlog.Config{LedgerID: n.dir.Home.LedgerID()}, n.dir.Config))
+	return log, readStoreEnd(ctx, conns.JS, n.dir.Home.LedgerID()), err
 }
 
 // salvage appends the next entries from the damaged store, up to its first damaged entry.

@@ -84,11 +84,11 @@ func (e incompleteError) Unwrap() []error { return []error{e.error, ErrIncomplet
 
 // checkCopy audits a copy of the log without writing anything, and returns the sequence number of
 // its last entry.
-func (rec *recovery) checkCopy(ctx context.Context, o RecoverOptions) (last uint64, err error) {
+func (rec *recovery) checkCopy(ctx context.Context, source entrySource) (last uint64, err error) {
 	trial := *rec
 	trial.logPass, trial.digests = newLogPass(home.ScratchStore()), nil
 	defer func() { err = errors.Join(err, trial.close()) }()
-	err = trial.auditCopy(ctx, o.Entries)
+	err = trial.auditCopy(ctx, source)
 	return trial.Last, err
 }
 

@@ -40,7 +40,7 @@ func restoreHome(ctx context.Context, o RecoverOptions) error {
 		return errors.Join(err, fmt.Errorf("%s is not a ledger's data directory, and the copy of the log does not contain "+
 			"any entries to recover", o.Data))
 	}
-	return home.RestoreWithConfig(o.Data, o.Config, of, site.Now().Wall)
+	return home.Restore(o.Data, o.Config, of, site.Now().Wall)
 }
 
 // staleStreams returns the names of the streams that must be rebuilt if log entries were lost.

@@ -94,7 +94,7 @@ func hasQueueCopy(location string) bool {
 	if location == "" {
 		return false
 	}
-	return objectstore.IsURL(location) || site.PathExists(filepath.Join(location, site.BackupRequestsFile))
+	return objectstore.IsURL(location) || site.PathExists(filepath.Join(location, backupstore.RequestsFile))
 }
 
 func readBackupQueue(ctx context.Context, location string) (backupstore.Queue, error) {
@@ -149,7 +149,7 @@ func (rec *recovery) recoverQueue(ctx context.Context, js jetstream.JetStream, k
 		return err
 	}
 	if !keepsStream && (isBackupCurrent || rec.isStoreBehind) {
-		if queued, err = site.ReadStreamMessages(ctx, js, wire.RequestStream, 1); err != nil {
+		if queued, err = intake.ReadQueue(ctx, js, 1); err != nil {
 			return err
 		}
 		queued = slices.DeleteFunc(queued, func(m archive.Message) bool { return !isOutdated(m, rec.isStoreBehind) })

@@ -99,7 +99,7 @@ func restore(ctx context.Context, opts site.Options, location string, s *spare) 
 		backup.resumedAt, r.SpareSeq = backup.resumed.Last, backup.resumed.Last
 		opts.Notice(fmt.Sprintf("Continuing from the spare at entry %d.", r.SpareSeq))
 	}
-	if r.Recovered, err = recoverFromBackup(ctx, RecoverOptions{Options: opts, AcceptLoss: true}, location, backup); err != nil {
+	if r.Recovered, err = RecoverFromBackup(ctx, RecoverOptions{Options: opts, AcceptLoss: true, backup: backup}, location); err != nil {
 		return r, fmt.Errorf("%w: %w", ErrRestoreUnfinished, err)
 	}
 	if err := h.UpdateRestoration(func(r *home.Restoration) { r.Finished, r.Server = true, opts.NATSURL }); err != nil {
@@ -154,7 +154,7 @@ func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location
 	case ring != nil && ring.LedgerID != rules.ledger:
 		return nil, nil, fmt.Errorf("the keyring in %s belongs to ledger %s, but the log belongs to ledger %s", location, ring.LedgerID, rules.ledger)
 	}
-	begin := home.RestoreOptions{Data: opts.Data, Config: opts.Config, LedgerID: rules.ledger, Backups: []string{site.AbsoluteLocation(location)}, External: isExternal, Now: site.Now().Wall,
+	begin := home.RestoreOptions{Data: opts.Data, Config: opts.Config, LedgerID: rules.ledger, Backups: []string{home.AbsoluteLocation(location)}, External: isExternal, Now: site.Now().Wall,
 		KeepConfig: opts.Private.KeepsConfig}
 	if ring != nil && ring.Settings != nil {
 		begin.Backups = append(begin.Backups, ring.Settings.Backup)
@@ -168,7 +168,7 @@ func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location
 		}
 		if !site.PathExists(h.ConfigFile()) && !opts.Private.KeepsConfig {
 			r.Settings = h.ConfigFile()
-			if err := atomicfile.Write(h.ConfigFile(), rules.minimalSettings(site.AbsoluteLocation(location)), 0o600); err != nil {
+			if err := atomicfile.Write(h.ConfigFile(), rules.minimalSettings(home.AbsoluteLocation(location)), 0o600); err != nil {
 				return err
 			}
 		}
@@ -178,18 +178,14 @@ func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location
 }
 
 // RecoverFromBackup is like [Recover], with the backup at a location as the copy of the log.
-func RecoverFromBackup(ctx context.Context, o RecoverOptions, location string) (Recovered, error) {
-	return recoverFromBackup(ctx, o, location, backupSource{})
-}
-
-func recoverFromBackup(ctx context.Context, o RecoverOptions, location string, backup backupSource) (r Recovered, err error) {
+func RecoverFromBackup(ctx context.Context, o RecoverOptions, location string) (r Recovered, err error) {
 	store, end, err := openExistingBackup(ctx, location)
 	if err != nil {
 		return r, err
 	}
-	backup.store, backup.end = store, end.Seq
+	o.backup.store, o.backup.end = store, end.Seq
 	o.From, o.Beside, o.Entries = "export", location, newBackupEntrySource(store, 1)
-	return recoverLog(ctx, o, backup)
+	return Recover(ctx, o)
 }
 
 func openExistingBackup(ctx context.Context, location string) (backupstore.Store, backupstore.End, error) {
@@ -298,7 +294,7 @@ func fillRestoredHome(h *home.Home, ring *keyring.Keyring, rules *loggedRules, k
 	if text, _ := os.ReadFile(h.ConfigFile()); err != nil || c.Backup == "" || ring != nil && ring.Settings != nil && !slices.Equal(text, ring.Settings.Text) {
 		return err
 	}
-	return h.UpdateRestoration(func(r *home.Restoration) { r.Backups = append(r.Backups, site.AbsoluteLocation(c.Backup)) })
+	return h.UpdateRestoration(func(r *home.Restoration) { r.Backups = append(r.Backups, home.AbsoluteLocation(c.Backup)) })
 }
 
 // minimalSettings returns an effectd.yaml with the only settings that a backup without a keyring
@@ -364,7 +360,7 @@ func (r *Restored) listMissing(h *home.Home, rules *loggedRules) {
 		}
 	}
 	contracts, _ := rulesync.LoadContracts(h, func(v rulesync.OperationVersion) events.Digest {
-		return rules.contracts[operationVersion{v.Name, v.Number}].Digest
+		return rules.contracts[v].Digest
 	})
 	secrets, roots := map[string]bool{}, map[string]bool{}
 	for _, c := range contracts {
@@ -405,10 +401,7 @@ func OpenLogAsOwner(ctx context.Context, opts site.Options) (log eventlog.Log, r
 	opts = site.WithDefaults(opts)
 	opts.Listen = "127.0.0.1:0"
 	d := &site.Directory{Options: opts}
-	if d.Home, err = home.Open(opts.Data, opts.Config); err != nil {
-		return nil, nil, err
-	}
-	if d.Config, err = d.Home.LoadConfig(); err != nil {
+	if d.Home, d.Config, err = home.Load(opts.Data, opts.Config); err != nil {
 		return nil, nil, err
 	}
 	release = func() {

@@ -5,20 +5,16 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/events"
 )
-
-type operationVersion struct {
-	Name   events.OperationName
-	Number int64
-}
 
 // loggedRules collects the newest rules in a log.
 type loggedRules struct {
 	ledger    events.LedgerID
 	access    events.AccessChanged
 	policy    events.PolicyChanged
-	contracts map[operationVersion]events.OperationRegistered
+	contracts map[rulesync.OperationVersion]events.OperationRegistered
 	retired   []home.Retired
 	keys      []events.KeyChanged
 	archive   string
@@ -62,7 +58,7 @@ func (l *loggedRules) addEvent(encoded events.Raw) error {
 	case events.PolicyChanged:
 		l.policy = d
 	case events.OperationRegistered:
-		l.contracts[operationVersion{ev.Operation, d.Version}] = d
+		l.contracts[rulesync.OperationVersion{Name: ev.Operation, Number: d.Version}] = d
 	case events.OperationRetired:
 		l.retired = append(l.retired, home.Retired{Operation: ev.Operation, Version: d.Version})
 	case events.Archived:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -26,7 +27,7 @@ type backupSurvey struct {
 
 // newBackupSurvey continues after a spare, which may be nil.
 func newBackupSurvey(saved *savedSpare) (*backupSurvey, error) {
-	s := &backupSurvey{loggedRules: &loggedRules{contracts: map[operationVersion]events.OperationRegistered{}}, sha256: events.ZeroDigest}
+	s := &backupSurvey{loggedRules: &loggedRules{contracts: map[rulesync.OperationVersion]events.OperationRegistered{}}, sha256: events.ZeroDigest}
 	if saved == nil {
 		return s, nil
 	}

@@ -31,11 +31,7 @@ const maxFullCheckBytes = 256 << 10
 // the entries of a large log only if `contents` is true.
 func CheckServers(ctx context.Context, o site.Options, contents bool) (r ServerReport, err error) {
 	o = site.WithDefaults(o)
-	h, err := home.Open(o.Data, o.Config)
-	if err != nil {
-		return r, err
-	}
-	cfg, err := h.LoadConfig()
+	h, cfg, err := home.Load(o.Data, o.Config)
 	if err != nil {
 		return r, err
 	}
@@ -49,18 +45,14 @@ func CheckServers(ctx context.Context, o site.Options, contents bool) (r ServerR
 			"that stream again", conns.Ledger.ConnectedServerName(), version, site.SoundServerVersion)
 	}
 	r.Compression = site.CheckCompression(conns.Ledger, site.StoreCompression(cfg.Compression))
-	js, err := conns.JetStream()
-	if err != nil {
-		return r, err
-	}
 	// A node that joined without the configuration files does not know the stream sizes.
 	if h.HoldsSettings(cfg) {
-		if err := checkAccountLimits(ctx, js, cfg); errors.Is(err, ErrAccountLimits) {
+		if err := checkAccountLimits(ctx, conns.JS, cfg); errors.Is(err, ErrAccountLimits) {
 			r.Limits = err
 		}
 	}
 	// Do not rely on the stream's leader, because its replica may be the damaged one.
-	log, err := eventlog.Salvage(ctx, js, eventlog.Config{LedgerID: h.LedgerID()})
+	log, err := eventlog.Salvage(ctx, conns.JS, eventlog.Config{LedgerID: h.LedgerID()})
 	if err != nil {
 		return r, err
 	}

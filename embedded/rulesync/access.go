@@ -66,9 +66,7 @@ func (s *Syncer) FollowUsers(ctx context.Context) {
 			}
 		}
 		wait.For(ctx, 100*time.Millisecond)
-		if l, ok := s.cfg.Ledger.(interface{ Adopted() <-chan struct{} }); ok {
-			wait.WhileIdle(ctx, l.Adopted, func() bool { return s.cfg.Ledger.State().AccessRevision() == known })
-		}
+		wait.WhileIdle(ctx, s.cfg.Ledger.Adopted, func() bool { return s.cfg.Ledger.State().AccessRevision() == known })
 	}
 }
 

@@ -45,7 +45,7 @@ func (s *Syncer) syncConsumers(ctx context.Context, users []events.User) error {
 	if err := setConsumers(ctx, js, known, wire.FeedStream, natsserver.AuditConsumers, readers); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return err
 	}
-	if !s.cfg.Queue.HasDenials() {
+	if !s.cfg.HasDenials() {
 		return nil
 	}
 	if _, err := heads.Make(ctx, js, s.cfg.Replicas); err != nil {

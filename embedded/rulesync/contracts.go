@@ -119,15 +119,11 @@ func isKnown(r home.Retired, contracts []*operation.Contract, registered Registr
 // digests. It compares each contract with the registered contracts and with those in the other
 // files.
 func CheckVersions(contracts []*operation.Contract, registered Registry) error {
-	type version struct {
-		name   events.OperationName
-		number int64
-	}
-	proposed := map[version]*operation.Contract{}
+	proposed := map[OperationVersion]*operation.Contract{}
 	var errs []error
 	for _, c := range contracts {
-		v := version{c.Name, c.Version}
-		if known := registered(OperationVersion{c.Name, c.Version}); known != "" && known != c.Digest {
+		v := OperationVersion{c.Name, c.Version}
+		if known := registered(v); known != "" && known != c.Digest {
 			errs = append(errs, fmt.Errorf("%s: operation %s version %d is already registered with a different contract; increase the "+
 				"version in this file", c.File, c.Name, c.Version))
 		} else if other, twice := proposed[v]; twice && other.Digest != c.Digest {

@@ -239,8 +239,7 @@ func ReadPolicy(contracts []*operation.Contract, file string) (*policy.Policy, e
 		return nil, err
 	}
 	p, err := policy.Parse(text, nil)
-	var errs policy.Faults
-	if errors.As(p.CheckQuorums(), &errs) {
+	if errs, ok := errors.AsType[policy.Faults](p.CheckQuorums()); ok {
 		return nil, errs.In(file)
 	}
 	return p, err
@@ -254,8 +253,7 @@ func loadPolicy(file string, operations []policy.Operation) ([]byte, error) {
 		return nil, fmt.Errorf("policy: %w", err)
 	}
 	_, err = policy.Parse(text, operations)
-	var errs policy.Faults
-	if errors.As(err, &errs) {
+	if errs, ok := errors.AsType[policy.Faults](err); ok {
 		err = errs.In(file)
 	}
 	return text, err

@@ -27,6 +27,7 @@ func (refusingLedger) DoSystem(context.Context, aggregate.Command) error { retur
 func (l refusingLedger) Now() (events.Instant, bool)                     { return l.world.At, true }
 func (refusingLedger) Distrusted() string                                { return "" }
 func (refusingLedger) HasWriter() bool                                   { return true }
+func (refusingLedger) Adopted() <-chan struct{}                          { return nil }
 
 type acceptingServer struct{}
 

@@ -28,7 +28,8 @@ type Config struct {
 	Self     events.Dispatcher // this node and its incarnation
 	Ledger   Ledger
 	Log      Log
-	Queue    Queue
+	// HasDenials reports whether the stream of denials is available.
+	HasDenials func() bool
 	// Index finds events without reading the log, in the entries up to `last`.
 	Index     func(context.Context) (_ replay.Lookup, last uint64)
 	Consumers *provision.Registry
@@ -67,17 +68,12 @@ type Ledger interface {
 	Now() (at events.Instant, trusted bool)
 	Distrusted() string
 	HasWriter() bool
+	Adopted() <-chan struct{}
 }
 
 // Log reads the ledger's entries.
 type Log interface {
 	Read(ctx context.Context, from uint64, limit int) ([]events.Stored, error)
-}
-
-// Queue provides information about the request queue and the stream that records its denials.
-type Queue interface {
-	// HasDenials reports whether the stream of denials is available.
-	HasDenials() bool
 }
 
 // Server authenticates users.

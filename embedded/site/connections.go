@@ -46,6 +46,7 @@ type Connections struct {
 	// PublicKey is the key with which the ledger connects to an external server.
 	PublicKey string
 	Ledger    *nats.Conn
+	JS        jetstream.JetStream // uses Ledger
 	// Feed connects as the same user as the ledger connection. It is separate so that feed traffic
 	// cannot delay the log.
 	Feed    *nats.Conn
@@ -97,6 +98,9 @@ func StartEmbedded(ctx context.Context, o Options, store string, cfg home.Config
 	}
 	if err == nil {
 		l.Replies, err = server.Conn(ctx, natsserver.Answer)
+	}
+	if err == nil {
+		l.JS, err = natsconn.JetStream(l.Ledger, "")
 	}
 	if err != nil {
 		return nil, errors.Join(err, l.Close(ctx))
@@ -153,6 +157,9 @@ func DialExternal(ctx context.Context, o Options, t home.TLSConfig) (*Connection
 	if err == nil {
 		l.Replies, err = l.Pool.DialCompanion(ctx, l.DialAnswer)
 	}
+	if err == nil {
+		l.JS, err = natsconn.JetStream(l.Ledger, l.Settings.Domain)
+	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrServer, err), l.Close(ctx))
 	}
@@ -182,11 +189,7 @@ func (c *Connections) WatchServers(ctx context.Context) {
 // server does not.
 func LetsIn(ctx context.Context, o Options) error {
 	o = WithDefaults(o)
-	h, err := home.Open(o.Data, o.Config)
-	if err != nil {
-		return err
-	}
-	c, err := h.LoadConfig()
+	_, c, err := home.Load(o.Data, o.Config)
 	if err != nil {
 		return err
 	}
@@ -195,11 +198,6 @@ func LetsIn(ctx context.Context, o Options) error {
 		return err
 	}
 	return l.Close(ctx)
-}
-
-// JetStream returns the JetStream API on the ledger's connection.
-func (c *Connections) JetStream() (jetstream.JetStream, error) {
-	return natsconn.JetStream(c.Ledger, c.Settings.Domain)
 }
 
 // IsShared reports whether the NATS server is external, in which case other nodes might be using

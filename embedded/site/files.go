@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/events/objectstore"
 )
 
@@ -26,28 +25,12 @@ func CheckBucket(url string) error {
 	return nil
 }
 
-// Names of the files in a backup directory.
-const (
-	BackupLogFile      = backupstore.LogFile
-	BackupPayloadsFile = backupstore.PayloadsFile
-	BackupRequestsFile = backupstore.RequestsFile
-)
-
 func FreeDiskSpace(dir string) int64 {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(dir, &disk); err != nil {
 		return math.MaxInt64
 	}
 	return int64(disk.Bavail) * int64(disk.Bsize) //nolint:unconvert // Bsize has 32 bits on macOS
-}
-
-// AbsoluteLocation returns the location of a backup in a form that does not depend on the working
-// directory.
-func AbsoluteLocation(location string) string {
-	if abs, err := filepath.Abs(location); err == nil && !objectstore.IsURL(location) {
-		return abs
-	}
-	return location
 }
 
 // RestoredRequestsFile returns the path of the file in which restored requests are stored until a

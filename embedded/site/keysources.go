@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -158,10 +159,7 @@ const KeyringTimeout = 5 * time.Second
 
 // NeedsPayloadKey reports whether an operation cannot do its work without the payload key.
 func NeedsPayloadKey(s *aggregate.State) bool {
-	for _, o := range s.Operations() {
-		if c := o.Contract; !o.Retired && (c.Payload == operation.PayloadProtected || c.ReturnResponse) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.Operations(), func(o *aggregate.Operation) bool {
+		return !o.Retired && (o.Contract.Payload == operation.PayloadProtected || o.Contract.ReturnResponse)
+	})
 }

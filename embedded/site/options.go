@@ -113,12 +113,7 @@ func WithDefaults(o Options) Options {
 }
 
 // AnchorDir returns the directory of the anchor.
-func AnchorDir(o Options, h *home.Home) string {
-	if o.Anchor != "" {
-		return o.Anchor
-	}
-	return h.AnchorDir()
-}
+func AnchorDir(o Options, h *home.Home) string { return cmp.Or(o.Anchor, h.AnchorDir()) }
 
 // A StepHook is called after each archiving or migration step. Tests return an error from the hook
 // to simulate an interruption at that step. A nil StepHook does nothing.

@@ -2,7 +2,6 @@ package site
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -14,7 +13,6 @@ import (
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/eventlog/beside"
-	"github.com/effectd/effectd/events/wire"
 )
 
 // StreamLimits returns the configuration from which the size limits of the auxiliary streams are
@@ -57,33 +55,6 @@ func LoadPayloadKey(h *home.Home) (*sealed.Key, error) {
 func WithArchive(c eventlog.Config, settings home.Config) eventlog.Config {
 	c.Archive, c.Purgeable = archive.NewSegments(settings.Archive.Dir), settings.Archive.Dir != ""
 	return c
-}
-
-// MaxBatchBytes limits the total size of the messages that are read from a stream and written to
-// the backup in one batch.
-const MaxBatchBytes = 16 << 20
-
-// ReadStreamMessages returns a batch of a stream's messages, starting at the given sequence number.
-// The request stream is always read in full.
-func ReadStreamMessages(ctx context.Context, js jetstream.JetStream, name string, from uint64) (all []archive.Message, err error) {
-	if name == wire.RequestStream {
-		return intake.ReadQueue(ctx, js, from)
-	}
-	stream, err := js.Stream(ctx, name)
-	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		return nil, nil // the ledger predates this stream
-	}
-	for size := 0; err == nil && size < MaxBatchBytes; {
-		var m *jetstream.RawStreamMsg
-		if m, err = stream.GetMsg(ctx, from, jetstream.WithGetMsgSubject(">")); err == nil {
-			all = append(all, archive.Message{Seq: m.Sequence, Time: events.InstantOf(m.Time), Subject: m.Subject, Header: m.Header, Data: m.Data})
-			from, size = m.Sequence+1, size+len(m.Data)
-		}
-	}
-	if errors.Is(err, jetstream.ErrMsgNotFound) {
-		err = nil
-	}
-	return all, err
 }
 
 // StoreCompression converts the compression setting to its JetStream value.

@@ -64,7 +64,7 @@ func PlanCopy(h *home.Home, c home.Config) (*home.Restoration, error) {
 func listOriginalBackups(h *home.Home, c home.Config) (all []string) {
 	memory, _ := marks.LoadMemory(h.Dir()) // the node reports a damaged file
 	if isOutside(h, memory.Backup) {
-		all = append(all, site.AbsoluteLocation(memory.Backup))
+		all = append(all, home.AbsoluteLocation(memory.Backup))
 	}
 	if !isOutside(h, c.Backup) || c.Backup == memory.Backup {
 		return all
@@ -73,7 +73,7 @@ func listOriginalBackups(h *home.Home, c home.Config) (all []string) {
 	if isOwn := memory.Backup != "" && err == nil && end.Seq == 0; isOwn {
 		return all
 	}
-	return append(all, site.AbsoluteLocation(c.Backup))
+	return append(all, home.AbsoluteLocation(c.Backup))
 }
 
 // isOutside reports whether a location is set, and was not copied with the data directory.
@@ -86,7 +86,7 @@ func isOutside(h *home.Home, location string) bool {
 }
 
 func resolveLinks(path string) string {
-	path = site.AbsoluteLocation(path)
+	path = home.AbsoluteLocation(path)
 	if resolved, err := filepath.EvalSymlinks(path); err == nil {
 		return resolved
 	}
@@ -116,5 +116,5 @@ func isCopyBeforeGap(h *home.Home) bool {
 // hasLeftToOriginal reports whether a backup that the directory has used now follows another history.
 func hasLeftToOriginal(h *home.Home, backup string) bool {
 	r, _ := h.Restoration()
-	return r != nil && r.Copied && r.Entry.Seq > 0 && slices.Contains(r.Backups, site.AbsoluteLocation(backup))
+	return r != nil && r.Copied && r.Entry.Seq > 0 && slices.Contains(r.Backups, home.AbsoluteLocation(backup))
 }

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/marks"
-	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
@@ -173,7 +173,7 @@ func (e *Evidence) mayLackStream() bool {
 func (e *Evidence) restoreCommand() string {
 	source := e.Backup.Location
 	if !objectstore.IsURL(source) {
-		source = filepath.Join(source, site.BackupLogFile)
+		source = filepath.Join(source, backupstore.LogFile)
 	}
 	// Without its anchor, a node cannot prove that any copy is complete.
 	if e.IsBackupShort || e.HasDiverged || e.AnchorErr != nil {

@@ -152,7 +152,7 @@ type ArchiveMarkReader struct {
 
 func NewArchiveMarkReader(d *site.Directory) *ArchiveMarkReader {
 	r := &ArchiveMarkReader{Ledger: d.Home.LedgerID(), home: d.Home, Dir: d.Config.Archive.Dir}
-	if d.Config.IsArchiveWithheld() {
+	if d.Config.Archive.IsWithheld() {
 		r.Withheld = &OwnershipCheck{Entry: d.Config.RestoredEntry()}
 	}
 	return r

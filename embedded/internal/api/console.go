@@ -26,7 +26,7 @@ func (cn consoleNode) Ask(r endpoint.Request) (any, *wire.Error) {
 	if !cn.IsRead(r.Verb) && cn.isStandby() {
 		return cn.forward(r)
 	}
-	return cn.requests.serveLocal(r)
+	return cn.requests.serveLocal(context.Background(), r)
 }
 
 // State implements [console.Node].

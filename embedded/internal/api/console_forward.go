@@ -94,7 +94,7 @@ func (a *API) serveConsoleRequest(m *nats.Msg, r wire.AskRequest) {
 	if user, known := a.Ledger.State().User(events.ActorOf(r.Tenant, r.Principal)); !known || user.Identity() != r.UserID {
 		reply.Refusal = wire.NotInTable()
 	} else {
-		answer, reply.Refusal = a.requests.serveLocal(endpoint.Request{Caller: endpoint.Caller{Tenant: r.Tenant, Principal: r.Principal}, Verb: r.Verb,
+		answer, reply.Refusal = a.requests.serveLocal(context.Background(), endpoint.Request{Caller: endpoint.Caller{Tenant: r.Tenant, Principal: r.Principal}, Verb: r.Verb,
 			Subject: wire.APISubject(r.Tenant, r.Principal, r.Verb), Body: r.Body})
 	}
 	if reply.Refusal == nil {

@@ -69,14 +69,14 @@ func (a httpNode) Serve(ctx context.Context, token events.Digest, r endpoint.Req
 		if refusal := a.catchUp(ctx); refusal != nil {
 			return nil, refusal
 		}
-		return a.serveAsTokenUser(ctx, token, r, a.requests.serveLocalContext)
+		return a.serveAsTokenUser(ctx, token, r, a.requests.serveInWallTime)
 	}
 	// A command keeps running even if the client disconnects, just as it does over NATS.
 	ctx = context.WithoutCancel(ctx)
 	if a.isStandby() {
 		return a.serveAsTokenUser(ctx, token, r, func(ctx context.Context, r endpoint.Request) (any, *wire.Error) { return a.forward(ctx, token, r) })
 	}
-	return a.serveAsTokenUser(ctx, token, r, a.requests.serveLocalContext)
+	return a.serveAsTokenUser(ctx, token, r, a.requests.serveInWallTime)
 }
 
 // serveAsTokenUser calls a handler with the token's user as the caller. If the token becomes

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json/v2"
 	"errors"
+	"maps"
 	"strings"
 	"time"
 
@@ -45,7 +46,7 @@ func (a httpNode) forward(ctx context.Context, token events.Digest, r endpoint.R
 			return reply, refusal
 		}
 	}
-	return a.requests.serveLocalContext(ctx, r)
+	return a.requests.serveInWallTime(ctx, r)
 }
 
 // sendToLeader sends a request to the leader once. It stops waiting for the reply if another
@@ -71,9 +72,7 @@ func (a httpNode) sendToLeader(ctx context.Context, token events.Digest, r endpo
 		}
 	}()
 	header := nats.Header{headerVerb: {string(r.Verb)}, headerTokenHash: {string(token)}}
-	for name, values := range tracecontext.Headers(tracecontext.Extract(context.Background(), r.Header)) {
-		header[name] = values
-	}
+	maps.Copy(header, tracecontext.Headers(tracecontext.Extract(context.Background(), r.Header)))
 	if process := events.ParseProcess(r.Header.Get(wire.HeaderProcess)); process != nil {
 		header.Set(wire.HeaderProcess, process.String())
 	}
@@ -116,7 +115,7 @@ func (a httpNode) serveForwarded(ctx context.Context, m *nats.Msg) {
 		}
 		return m.RespondMsg(&out)
 	}
-	err := respond(a.serveAsTokenUser(ctx, events.Digest(m.Header.Get(headerTokenHash)), r, a.requests.serveLocalContext))
+	err := respond(a.serveAsTokenUser(ctx, events.Digest(m.Header.Get(headerTokenHash)), r, a.requests.serveInWallTime))
 	if errors.Is(err, nats.ErrMaxPayload) {
 		err = respond(nil, endpoint.ReplyTooLarge())
 	}

@@ -297,17 +297,7 @@ func (rs *requestServer) serve(ctx context.Context, conn *nats.Conn, a Handlers,
 // serveLocal serves a request that did not arrive over NATS, using the same middleware as a NATS
 // request. It also checks that the user's role permits the verb, because the request bypassed the
 // NATS server's authorization.
-func (rs *requestServer) serveLocal(r endpoint.Request) (any, *wire.Error) {
-	return rs.serveInLedgerTime(context.Background(), r)
-}
-
-// serveLocalContext is like [requestServer.serveLocal], but stops waiting when ctx is canceled, and
-// replies with wall-clock times.
-func (rs *requestServer) serveLocalContext(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
-	return rs.inWallTime(rs.serveInLedgerTime)(ctx, r)
-}
-
-func (rs *requestServer) serveInLedgerTime(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+func (rs *requestServer) serveLocal(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 	u, known := rs.ledger.State().User(events.ActorOf(r.Tenant, r.Principal))
 	if !known {
 		return nil, wire.NotInTable()
@@ -319,6 +309,11 @@ func (rs *requestServer) serveInLedgerTime(ctx context.Context, r endpoint.Reque
 		return nil, wire.NewError(wire.Forbidden, string(r.Verb)+" is available only on NATS")
 	}
 	return rs.callHandler(ctx, rs.byVerb[r.Verb], r)
+}
+
+// serveInWallTime is like [requestServer.serveLocal], but replies with wall-clock times.
+func (rs *requestServer) serveInWallTime(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
+	return rs.inWallTime(rs.serveLocal)(ctx, r)
 }
 
 // callHandler calls a handler in-process, subject to the same limits as requests that arrive over

@@ -78,8 +78,7 @@ func (a *Archiver) requestPass(ctx context.Context, cutoff events.Instant) (more
 const Stopped = "archiving has stopped"
 
 func toArchiveRefusal(err error) *wire.Error {
-	var refusal *wire.Error
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*wire.Error](err); ok {
 		return refusal
 	}
 	return &wire.Error{Code: wire.LedgerUnavailable, Message: Stopped + ": " + err.Error(), DueTo: wire.CauseArchive}

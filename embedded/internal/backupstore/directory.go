@@ -86,9 +86,9 @@ func (d directory) End(context.Context) (End, error) {
 	return End{}, damaged(fmt.Errorf("the last line of %s is not an entry", f.Name()))
 }
 
-// Log stops at the entry that End returns, because a crash or a running node may have left an
+// wholeLog stops at the entry that End returns, because a crash or a running node may have left an
 // incomplete line after it.
-func (d directory) Log(ctx context.Context) (*archive.Reader, error) {
+func (d directory) wholeLog(ctx context.Context) (*archive.Reader, error) {
 	end, err := d.End(ctx)
 	if err != nil {
 		return nil, err

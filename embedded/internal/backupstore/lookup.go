@@ -38,7 +38,7 @@ func (d directory) Digest(ctx context.Context, seq uint64) (events.Digest, error
 // LogAfter stops at the entry that End returns, like [directory.Log].
 func (d directory) LogAfter(ctx context.Context, seq uint64) (*archive.Reader, error) {
 	if seq == 0 {
-		return d.Log(ctx)
+		return d.wholeLog(ctx)
 	}
 	end, err := d.End(ctx)
 	if err != nil {

@@ -100,8 +100,6 @@ func (s objects) readLogObject(ctx context.Context, o logObject) ([]byte, error)
 	}
 }
 
-func (s objects) Log(ctx context.Context) (*archive.Reader, error) { return s.LogAfter(ctx, 0) }
-
 func (s objects) LogAfter(ctx context.Context, seq uint64) (*archive.Reader, error) {
 	end, err := s.End(ctx)
 	if err != nil {

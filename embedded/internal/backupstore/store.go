@@ -32,9 +32,8 @@ type Store interface {
 	// Digest returns the digest of an entry of the newest generation, or "" if the backup ends before
 	// that entry. It does not read the whole log.
 	Digest(ctx context.Context, seq uint64) (events.Digest, error)
-	// Log opens the log of the newest generation. The caller must close the reader.
-	Log(ctx context.Context) (*archive.Reader, error)
-	// LogAfter is like Log, but does not read the entries up to the given one.
+	// LogAfter opens the log of the newest generation, and does not read the entries up to the given
+	// one. The caller must close the reader.
 	LogAfter(ctx context.Context, seq uint64) (*archive.Reader, error)
 	// Payloads calls `use` for each sealed payload. A payload may occur more than once.
 	Payloads(ctx context.Context, use func(archive.Message) error) error
@@ -84,12 +83,7 @@ func Open(location string) (Store, error) {
 	return objects{b}, nil
 }
 
-// Entries calls `use` for each entry of a backup's log, in order.
-func Entries(ctx context.Context, s Store, use func(events.Stored) error) error {
-	return EntriesAfter(ctx, s, 0, use)
-}
-
-// EntriesAfter is like [Entries], but skips the entries up to the given one.
+// EntriesAfter calls `use` for each entry of a backup's log after the given one, in order.
 func EntriesAfter(ctx context.Context, s Store, seq uint64, use func(events.Stored) error) error {
 	log, err := s.LogAfter(ctx, seq)
 	if err != nil {

@@ -195,7 +195,7 @@ func readBack(ctx context.Context, location string) (*model, error) {
 	if err != nil {
 		return nil, err
 	}
-	log, err := s.Log(ctx)
+	log, err := s.LogAfter(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -456,7 +456,7 @@ func TestLossOfTheNewestObjectsIsFound(t *testing.T) {
 func TestReaderFollowsACompaction(t *testing.T) {
 	t.Parallel()
 	b, m, w := newBackup(t, 3)
-	log, err := w.store.Log(t.Context())
+	log, err := w.store.LogAfter(t.Context(), 0)
 	check(t, err)
 	defer log.Close()
 	for i, want := range slices.Clone(m.log) {

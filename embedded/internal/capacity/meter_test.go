@@ -39,12 +39,8 @@ func newMeter(t *testing.T) (*Meter, *site.Directory) {
 		t.Fatal(err)
 	}
 	d.OnRelease(conns.Close)
-	js, err := conns.JetStream()
-	if err != nil {
-		t.Fatal(err)
-	}
 	authority, m := leadership.NewAuthority(site.Now, nil), monitor.New(nil)
-	s, err := store.Open(t.Context(), d, conns, js, authority, m)
+	s, err := store.Open(t.Context(), d, conns, conns.JS, authority, m)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -129,7 +129,7 @@ func TestReusedNameGetsNewConsumer(t *testing.T) {
 	if first, second := left(), left(); first != 1 || second != 2 {
 		t.Fatalf("read sequence %d, then %d, want 1 and 2", first, second)
 	}
-	rotated, err := h.Rotate("main", "auditor", "")
+	rotated, err := h.RotateUntil("main", "auditor", "", 0)
 	if err == nil {
 		err = rotated.Finish()
 	}

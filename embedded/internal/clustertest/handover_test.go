@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/effectd/effectd/embedded/internal/testhook"
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
@@ -81,7 +81,7 @@ func loseProjection(r *testnode.Fixture) (allow func()) {
 	r.Helper()
 	dir := r.OpenHome().ProjectionDir()
 	testnode.Must(r, errors.Join(os.Rename(dir, dir+".lost"), os.WriteFile(dir, nil, 0o600)))
-	testhook.Of(r.Node).ProjectionSnapshot().(interface{ ReportDamage(error) error }).ReportDamage(os.ErrNotExist)
+	embedded.HooksOf(r.Node).ProjectionSnapshot().(interface{ ReportDamage(error) error }).ReportDamage(os.ErrNotExist)
 	return func() { testnode.Must(r, os.Remove(dir)) }
 }
 
@@ -92,7 +92,7 @@ func TestLeaderHandsOverDuringRebuild(t *testing.T) {
 	id, producer := first.OpenHome().LedgerID(), first.UserClient("producer")
 	old := testnode.MustCall(t, testnode.NewSubmitCall(producer, "old"))
 	operator := first.UserClient("operator")
-	for round := 0; testhook.Of(first.Node).ProjectionSnapshot() == nil || testhook.Of(second.Node).ProjectionSnapshot() == nil; round++ {
+	for round := 0; embedded.HooksOf(first.Node).ProjectionSnapshot() == nil || embedded.HooksOf(second.Node).ProjectionSnapshot() == nil; round++ {
 		var opening sync.WaitGroup
 		errs := make([]error, 128)
 		for i := range errs {
@@ -104,14 +104,14 @@ func TestLeaderHandsOverDuringRebuild(t *testing.T) {
 		testnode.Must(t, errors.Join(errs...))
 	}
 
-	if testhook.Of(first.Node).IsLastChoice(first.Node) {
+	if embedded.HooksOf(first.Node).IsLastChoice(first.Node) {
 		t.Fatal("the healthy leader is the last choice, want it to be eligible")
 	}
 	allowFirst := loseProjection(first)
 	testnode.Eventually(t, "the standby leads", func() bool { return second.Node.Writes() && !first.Node.Writes() })
 	testnode.MustCall(t, testnode.NewSubmitCall(producer, "during"))
 	testnode.Eventually(t, "the first node is the last choice", func() bool {
-		return testhook.Of(first.Node).IsLastChoice(first.Node) && testhook.Of(second.Node).IsLastChoice(first.Node)
+		return embedded.HooksOf(first.Node).IsLastChoice(first.Node) && embedded.HooksOf(second.Node).IsLastChoice(first.Node)
 	})
 
 	leader := func() any { return testnode.FoldAndCheck(t, testnode.ReadAll(t, x.AttachLog(id))).Head().Writer() }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
@@ -227,7 +228,7 @@ func TestCopiedNodeIsRefused(t *testing.T) {
 		return err == nil
 	})
 	testnode.AwaitLeader(t, x.Connect().Conn(), r.OpenHome().LedgerID())
-	if n, err := embedded.Start(t.Context(), opts); !errors.Is(err, embedded.ErrTwin) {
+	if n, err := embedded.Start(t.Context(), opts); !errors.Is(err, leadership.ErrTwin) {
 		t.Errorf("a copy runs: %v %v", n, err)
 	}
 	close(unblock)
@@ -252,7 +253,7 @@ func TestLaterIncarnationInLogStopsWrites(t *testing.T) {
 	head := twin.State().Head()
 	testnode.MustDo(t, twin.Ledger, events.SystemActor, aggregate.OpenLedger{LedgerID: head.LedgerID, Writer: testnode.NewIncarnation(), Node: r.Node.Name(), Program: "twin",
 		Limits: head.Limits, Fingerprint: head.Fingerprint})
-	testnode.Eventually(t, "the first node stops writing", func() bool { return r.Node.Ready().Reason == embedded.ErrTwin.Error() })
+	testnode.Eventually(t, "the first node stops writing", func() bool { return r.Node.Ready().Reason == leadership.ErrTwin.Error() })
 }
 
 // A node that joined without a copy of the owner's settings does not change the streams' limits,

@@ -189,7 +189,7 @@ func TestKeyRotationSurvivesFailover(t *testing.T) {
 		return u
 	}
 	former := row().PublicKey
-	r, err := second.OpenHome().Rotate("main", "producer", "")
+	r, err := second.OpenHome().RotateUntil("main", "producer", "", 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/alerttest"
 	"github.com/effectd/effectd/events/testkit/certtest"
@@ -173,7 +174,7 @@ func TestEachFailureFiresOnlyItsOwnAlert(t *testing.T) {
 	r.Start()
 	p = startPrometheus(t, r)
 	p.Fires("the node starts with an untrusted log", "EffectdNotTrusted")
-	testnode.Eventually(t, "the log has been idle for 10 seconds", func() bool { return time.Since(testnode.ClockOrigin) > 10*time.Second })
+	testnode.Eventually(t, "the log has been idle for 10 seconds", func() bool { return time.Since(site.ProcessStart) > 10*time.Second })
 	p.Fires("an untrusted log is not reported as silent", "EffectdNotTrusted")
 }
 

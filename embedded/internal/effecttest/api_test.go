@@ -14,11 +14,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/certtest"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -27,7 +27,7 @@ import (
 
 func revokeToken(r *testnode.Fixture, user events.Actor, id string) {
 	r.Helper()
-	if err := r.OpenHome().RevokeToken(user, id); err != nil {
+	if err := r.OpenHome().QueueToken(wire.TokenChange{Token: events.Token{ID: id, User: user}, Remove: true}); err != nil {
 		r.Fatal(err)
 	}
 	r.Reload()
@@ -251,7 +251,7 @@ func TestHTTPRequestsFailWhenLeaderIsDisconnected(t *testing.T) {
 	if got := standby.Node.Ready().ConsoleURL; !strings.HasPrefix(got, "https://ledger.test:") {
 		t.Errorf("console URL = %q, want https://ledger.test", got)
 	}
-	trust, _ := home.TrustFile(ca.File)
+	trust, _ := natsconn.Settings{CA: ca.File}.TLS(nil)
 	url := standby.Node.Ready().APIURL
 	c, err := client.Open(t.Context(), client.Config{APIURL: url, Token: token, TLS: trust})
 	if err != nil || !strings.HasPrefix(url, "https://") {

@@ -15,7 +15,6 @@ import (
 	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/internal/testhook"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
@@ -122,7 +121,7 @@ func TestExecutorTimeoutIsUnknown(t *testing.T) {
 	asked, release := make(chan time.Time, 4), make(chan struct{})
 	var node atomic.Pointer[embedded.Node]
 	adapter := dispatcher.NATS{Now: time.Now, Connect: func(ctx context.Context, opts ...nats.Option) (*nats.Conn, error) {
-		return testhook.Of(node.Load()).ConnectAsDispatcher(ctx, opts...)
+		return embedded.HooksOf(node.Load()).ConnectAsDispatcher(ctx, opts...)
 	}}
 	r.Opts.Private.Adapters = map[string]dispatcher.Adapter{"nats": expiringAdapter{adapter, t, func() bool { return len(asked) > 0 }}}
 	r.Restart()

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/testnode"
-	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -29,7 +29,7 @@ func TestStoppingNodeServesResults(t *testing.T) {
 	r.WriteFile("effectd.yaml", fmt.Sprintf("backup: %q\nbackup_every: 24h\n", backup))
 	r.WriteFile("operations/refund.yaml", testnode.RefundContract)
 	r.Opts.Console, r.Opts.ShutdownBudget = "127.0.0.1:0", testnode.WaitTimeout
-	testnode.SetFinalBackupTimeout(&r.Opts, testnode.WaitTimeout)
+	r.Opts.Private.FinalBackupTimeout = testnode.WaitTimeout
 	r.Start()
 	r.OpenTask("shop", 100)
 	token, _ := r.IssueToken("producer")
@@ -79,7 +79,7 @@ func TestStoppingNodeServesResults(t *testing.T) {
 	if id := testnode.FoldAndCheck(t, r.ReadStoredLog()).LatestAttempt("main", "r", "queued"); id != "" {
 		t.Errorf("the queued request became effect %s, want it to stay in the queue", id)
 	}
-	copied, err := os.ReadFile(filepath.Join(backup, site.BackupLogFile))
+	copied, err := os.ReadFile(filepath.Join(backup, backupstore.LogFile))
 	if got := strings.Count(string(copied), `"type":"`+string(events.TypeSettled)+`"`); got != 3 {
 		t.Errorf("the backup has %d results (%v), want 3", got, err)
 	}

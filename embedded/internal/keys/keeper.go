@@ -181,7 +181,7 @@ func writeKeyring(ctx context.Context, store backupstore.Store, ring *keyring.Ke
 // skips an invalid file, with which a restored ledger could not start.
 func (k *Keeper) addSettings(ring *keyring.Keyring) (changed bool) {
 	text, err := os.ReadFile(k.Dir.Home.ConfigFile())
-	s := &keyring.Settings{Text: text, Backup: site.AbsoluteLocation(k.Dir.Config.Backup)}
+	s := &keyring.Settings{Text: text, Backup: home.AbsoluteLocation(k.Dir.Config.Backup)}
 	if err != nil || ring.Settings != nil && bytes.Equal(ring.Settings.Text, s.Text) && ring.Settings.Backup == s.Backup {
 		return false
 	}

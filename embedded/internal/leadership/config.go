@@ -57,14 +57,8 @@ func (c Config) withDefaults() Config {
 	if c.Clock == nil {
 		c.Clock = systemClock{}
 	}
-	if c.OnTakeOver == nil {
-		c.OnTakeOver = func(context.Context) {}
-	}
 	if c.IsLastChoice == nil {
 		c.IsLastChoice = func(events.Incarnation) bool { return false }
-	}
-	if c.FlushRequests == nil {
-		c.FlushRequests = func(time.Duration) error { return nil }
 	}
 	return c
 }

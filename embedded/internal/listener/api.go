@@ -52,8 +52,7 @@ func (l *Set) serveAPI() error {
 		c.TLS = l.Certificate().Config()
 	}
 	s, err := web.Start(c)
-	var cause *net.OpError
-	if errors.As(err, &cause) {
+	if cause, ok := errors.AsType[*net.OpError](err); ok {
 		return fmt.Errorf("%w: %w", ErrAPIListen, cause)
 	}
 	if err != nil {

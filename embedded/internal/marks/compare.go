@@ -3,6 +3,7 @@ package marks
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/effectd/effectd/events"
 )
@@ -132,10 +133,5 @@ func Compare(ctx context.Context, log History, all ...Mark) (r Result, err error
 
 // Supersedes reports whether a mark of the given kind that this process read is superseded.
 func (r Result) Supersedes(kind Kind, location string) bool {
-	for _, m := range r.Superseded {
-		if m.Kind == kind && m.Location == location && m.Node == "" && !m.Disputed {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.Superseded, func(m Mark) bool { return m.Kind == kind && m.Location == location && m.Node == "" && !m.Disputed })
 }

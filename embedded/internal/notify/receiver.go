@@ -96,8 +96,7 @@ func (r *receiver) send(ctx context.Context, n *Notice) (retryAfter time.Duratio
 	request.Header = headers
 	request.Close = true // a kept connection would outlast a change of the receiver's address
 	response, err := r.client.Do(request)
-	var failed *url.Error
-	if errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
 		return 0, fmt.Errorf("post to %s: %w", request.URL.Host, failed.Err)
 	}
 	if err != nil {

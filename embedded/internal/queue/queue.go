@@ -64,7 +64,7 @@ func (q *Queue) Open(ctx context.Context, cfg intake.Config, commands *ledger.En
 	}
 }
 
-// HasDenials implements [rulesync.Queue].
+// HasDenials reports whether the stream of denials is available.
 func (q *Queue) HasDenials() bool { return q.Denials.Off() == "" }
 
 // Repair reports and repairs a stopped queue until ctx is canceled.

@@ -243,12 +243,12 @@ var errCrash = errors.New("crash")
 // returned flag is set once the step is reached.
 func (a *archivingFixture) injectCrash(step string) *atomic.Bool {
 	reached := new(atomic.Bool)
-	testnode.OnStep(&a.Opts, func(at string) error {
+	a.Opts.Private.Step = func(at string) error {
 		if at == step || reached.Load() { // keep failing, because a crashed node would not retry
 			reached.Store(true)
 			return errCrash
 		}
 		return nil
-	})
+	}
 	return reached
 }

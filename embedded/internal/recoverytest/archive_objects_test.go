@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
@@ -210,7 +211,8 @@ func TestStartSendsFewRequestsAtAnyAge(t *testing.T) {
 	}
 	countRequests := func() int {
 		before := backup.Requests() + segments.Requests()
-		count, err := testnode.CountDuringAssembly(t.Context(), a.Opts, func() int { return backup.Requests() + segments.Requests() })
+		var count int
+		err := embedded.AssembleForTest(t.Context(), a.Opts, func() { count = backup.Requests() + segments.Requests() })
 		if err != nil {
 			t.Fatal(err)
 		}

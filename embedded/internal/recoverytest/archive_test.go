@@ -93,7 +93,7 @@ func TestArchivingResumesAtEveryStep(t *testing.T) {
 				t.Fatalf("%s: entries were removed: %+v", step, after)
 			}
 			a.readWholeLog()
-			testnode.OnStep(&a.Opts, nil)
+			a.Opts.Private.Step = nil
 			a.Restart()
 			a.checkRepeats()
 			s := a.archiveAll()
@@ -133,7 +133,7 @@ func TestMigrationResumesAtEveryStep(t *testing.T) {
 			if _, err := offline.EnableArchive(t.Context(), a.Opts); !errors.Is(err, errCrash) || !reached.Load() {
 				t.Fatalf("%s: EnableArchive = %v, want it interrupted at this step", step, err)
 			}
-			testnode.OnStep(&a.Opts, nil)
+			a.Opts.Private.Step = nil
 			if a.Opts.NATSURL == "" { // both the old and the new store are complete
 				a.Start()
 				a.checkRepeats()

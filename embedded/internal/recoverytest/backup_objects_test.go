@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/effectd/effectd/embedded/internal/testhook"
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/embedded/trust"
@@ -57,7 +57,7 @@ func TestArchivingToObjectsResumesAtEveryStep(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	a, backup, segments := startLedgerWithBuckets(t)
-	testnode.SetFinalBackupTimeout(&a.Opts, testnode.WaitTimeout)
+	a.Opts.Private.FinalBackupTimeout = testnode.WaitTimeout
 	for _, step := range []string{"stored", "published", "recorded"} {
 		reached := a.injectCrash(step)
 		a.Restart()
@@ -65,7 +65,7 @@ func TestArchivingToObjectsResumesAtEveryStep(t *testing.T) {
 		if _, err := a.tryArchive(); err == nil || !reached.Load() {
 			t.Fatalf("%s: archiving returned %v, want the injected failure", step, err)
 		}
-		testnode.OnStep(&a.Opts, nil)
+		a.Opts.Private.Step = nil
 		a.Restart()
 		a.sendCharges(1)
 		s, size := a.archiveAll(), 0
@@ -208,7 +208,7 @@ func TestForgottenBackupReturns(t *testing.T) {
 	backup.Set(strings.Join(fields, "_"), []byte("another history"))
 	before := backup.Objects("")
 	backup.Inject(nil)
-	if err := testhook.Of(a.Node).BackUp(t.Context()); err == nil || a.Node.Ready().Trusted {
+	if err := embedded.HooksOf(a.Node).BackUp(t.Context()); err == nil || a.Node.Ready().Trusted {
 		t.Errorf("backup = %v, ready = %+v, want a conflict that stops the node", err, a.Node.Ready())
 	}
 	if a.Stop(); !maps.EqualFunc(backup.Objects(""), before, bytes.Equal) {

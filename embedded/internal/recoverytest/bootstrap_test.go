@@ -14,7 +14,6 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/internal/testhook"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
@@ -65,7 +64,7 @@ func TestBootstrapNeverReplacesALedger(t *testing.T) {
 	if ready := first.Node.Ready(); !ready.Trusted {
 		t.Fatalf("the new ledger is not trusted: %s", ready.Reason)
 	}
-	testnode.Must(t, testhook.Of(first.Node).BackUp(t.Context()))
+	testnode.Must(t, embedded.HooksOf(first.Node).BackUp(t.Context()))
 	testnode.Must(t, bootstrapOnce(t.Context(), first.Opts, true))
 	first.Stop()
 
@@ -178,7 +177,7 @@ func TestNodesCreateOneLedger(t *testing.T) {
 			l := newUnbornLedger(t, s, []home.RootKeys{testRootKeys, {}}[steps%2])
 			if lost, left := l.newNode(), steps; steps > 0 {
 				killed := errors.New("killed")
-				testnode.OnStep(&lost.Opts, func(step string) error {
+				lost.Opts.Private.Step = func(step string) error {
 					if step == "look for an earlier ledger" {
 						return nil // nothing has been written yet
 					}
@@ -187,7 +186,7 @@ func TestNodesCreateOneLedger(t *testing.T) {
 						return killed
 					}
 					return nil
-				})
+				}
 				if err := bootstrapOnce(t.Context(), lost.Opts, true); !errors.Is(err, killed) {
 					t.Fatalf("error = %v, want the interruption", err)
 				}
@@ -214,7 +213,7 @@ func TestNodesAreInterchangeable(t *testing.T) {
 	nodes := l.bootstrapTogether(2)
 	l.openTask()
 	before := l.charge("1")
-	testnode.Must(t, testhook.Of(nodes[0].Node).BackUp(t.Context()))
+	testnode.Must(t, embedded.HooksOf(nodes[0].Node).BackUp(t.Context()))
 
 	payloads, err := nodes[1].OpenHome().RotatePayloads()
 	testnode.Must(t, err)
@@ -227,7 +226,7 @@ func TestNodesAreInterchangeable(t *testing.T) {
 	})
 	l.charge("2")
 	nodes[0].Stop()
-	testnode.Must(t, testhook.Of(nodes[1].Node).BackUp(t.Context()))
+	testnode.Must(t, embedded.HooksOf(nodes[1].Node).BackUp(t.Context()))
 	nodes[1].Stop()
 
 	wrong := l.newNode()
@@ -242,7 +241,7 @@ func TestNodesAreInterchangeable(t *testing.T) {
 	}
 	l.charge("3")
 	s.CheckSends(t, 3)
-	testnode.Must(t, testhook.Of(replacement.Node).BackUp(t.Context()))
+	testnode.Must(t, embedded.HooksOf(replacement.Node).BackUp(t.Context()))
 
 	// The server loses everything. Neither a running node nor a single stream allows a new ledger.
 	js := l.server.Connect()
@@ -307,7 +306,7 @@ func TestOneLedgerClaimsBackupLocation(t *testing.T) {
 
 	// The second node creates its ledger after the first one has found the location empty.
 	bucket.Inject(nil)
-	testnode.OnStep(&nodes[0].Opts, func(string) error { return bootstrapOnce(t.Context(), nodes[1].Opts, true) })
+	nodes[0].Opts.Private.Step = func(string) error { return bootstrapOnce(t.Context(), nodes[1].Opts, true) }
 	if err := bootstrapOnce(t.Context(), nodes[0].Opts, true); err == nil || !strings.Contains(err.Error(), "has been claimed by ledger") {
 		t.Errorf("error = %v, want the other node's claim", err)
 	}
@@ -318,7 +317,7 @@ func TestOneLedgerClaimsBackupLocation(t *testing.T) {
 	// The ledger has no backup yet when its disk is lost.
 	wantNothingPrepared(t, newEmptyNode(t, options).Opts, true, "has been claimed by ledger")
 	nodes[1].Start()
-	testnode.Must(t, testhook.Of(nodes[1].Node).BackUp(t.Context()))
+	testnode.Must(t, embedded.HooksOf(nodes[1].Node).BackUp(t.Context()))
 	if err := bootstrapOnce(t.Context(), nodes[0].Opts, true); err == nil || !strings.Contains(err.Error(), "use an empty data directory") {
 		t.Errorf("error = %v, want the node that lost to stop, and to say why", err)
 	}
@@ -342,14 +341,14 @@ func TestEmptyNodeInheritsBackupAsMark(t *testing.T) {
 			l.opts.Backup = backup
 			first, store := l.bootstrapTogether(1)[0], l.server.Options.StoreDir
 			l.openTask()
-			testnode.Must(t, testhook.Of(first.Node).BackUp(t.Context()))
+			testnode.Must(t, embedded.HooksOf(first.Node).BackUp(t.Context()))
 			first.Stop()
 			l.server.Stop()
 			testnode.Must(t, os.CopyFS(snapshot, os.DirFS(store)))
 			l.server.Start()
 			first.Start()
 			l.charge("1")
-			testnode.Must(t, testhook.Of(first.Node).BackUp(t.Context()))
+			testnode.Must(t, embedded.HooksOf(first.Node).BackUp(t.Context()))
 			first.Stop()
 			l.server.Stop()
 			testnode.Must(t, errors.Join(os.RemoveAll(store), os.CopyFS(store, os.DirFS(snapshot))))

@@ -40,12 +40,12 @@ func TestRepeatWithDifferentContextLeavesEffectUnchanged(t *testing.T) {
 	r := testnode.Start(t, testnode.NewService(t))
 	p := r.UserClient("producer")
 	request := testnode.NewChargeRequest("r", "c", 5)
-	request.Service = testnode.Ptr("billing")
+	request.Service = new("billing")
 	held, err := p.Prepare(t.Context(), request)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, service := range []*string{nil, testnode.Ptr("other")} {
+	for _, service := range []*string{nil, new("other")} {
 		request.Service = service
 		again, err := p.Submit(t.Context(), wire.SubmitRequest{PrepareRequest: request, Wait: wire.WaitTerminal, TimeoutMS: 600_000})
 		if err != nil || again.EffectID != held.EffectID || again.State != wire.StatePermitted || !again.Repeat {

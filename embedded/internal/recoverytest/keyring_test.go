@@ -13,7 +13,6 @@ import (
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/keyring"
-	"github.com/effectd/effectd/embedded/internal/testhook"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
@@ -135,7 +134,7 @@ func TestLateWriteOfKeyringLosesNoKey(t *testing.T) {
 	testnode.Must(t, err)
 	r.Start()
 	testnode.Eventually(t, "the log has the new key", func() bool { return hasLoggedKey(r, change.PublicKey) })
-	testnode.Must(t, testhook.Of(r.Node).BackUp(t.Context()))
+	testnode.Must(t, embedded.HooksOf(r.Node).BackUp(t.Context()))
 	r.Stop()
 	copies := bucket.Objects("keyrings/")
 	if len(copies) != 1 {

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/internal/testhook"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
@@ -303,7 +302,7 @@ func (w *simWorld) stop(n *deployedNode) {
 	n.CloseClients()
 	isTrusted := n.Node.Ready().Trusted
 	if isTrusted {
-		_ = testhook.Of(n.Node).BackUp(context.Background()) // the last backup of a stop can time out on a busy machine
+		_ = embedded.HooksOf(n.Node).BackUp(context.Background()) // the last backup of a stop can time out on a busy machine
 	}
 	if err := n.Node.Stop(context.Background()); err != nil && !errors.Is(err, embedded.ErrConfirmed) {
 		w.Errorf("stop %s: %v", n.data.name, err)

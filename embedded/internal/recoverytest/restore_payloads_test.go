@@ -16,9 +16,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/embedded"
+	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/offline"
-	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/testkit/s3test"
@@ -100,11 +100,16 @@ func (l *protectedLedger) stopAndReadPayloads(of ...wire.Effect) (payloads map[s
 
 func readPayloads(t testing.TB, js jetstream.JetStream) map[string]string {
 	t.Helper()
-	messages, err := site.ReadStreamMessages(t.Context(), js, wire.PayloadStream, 1)
-	testnode.Must(t, err)
 	payloads := map[string]string{}
-	for _, m := range messages {
-		payloads[m.Subject] = string(m.Data)
+	stream, err := js.Stream(t.Context(), wire.PayloadStream)
+	for next := uint64(1); err == nil; {
+		var m *jetstream.RawStreamMsg
+		if m, err = stream.GetMsg(t.Context(), next, jetstream.WithGetMsgSubject(">")); err == nil {
+			payloads[m.Subject], next = string(m.Data), m.Sequence+1
+		}
+	}
+	if !errors.Is(err, jetstream.ErrMsgNotFound) && !errors.Is(err, jetstream.ErrStreamNotFound) {
+		t.Fatal(err)
 	}
 	return payloads
 }
@@ -214,7 +219,7 @@ func TestRestoreReportsPayloadsThatTheBackupLacks(t *testing.T) {
 	l := startProtectedLedger(t, t.TempDir())
 	kept, again := l.charge("kept"), l.chargeRejected("again")
 	l.BackUp()
-	file := filepath.Join(l.backup, site.BackupPayloadsFile)
+	file := filepath.Join(l.backup, backupstore.PayloadsFile)
 	early, err := os.ReadFile(file)
 	testnode.Must(t, err)
 	l.shred(again)

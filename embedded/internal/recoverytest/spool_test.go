@@ -19,6 +19,7 @@ import (
 	"github.com/effectd/effectd/dispatcher"
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -51,7 +52,7 @@ func newSpoolFixture(t testing.TB, s *testnode.Service, shortTimeout bool) *spoo
 		}
 		return nil
 	}
-	l, stop := testnode.StartStoppableWriter(t, ledger.Config{Read: testnode.ReadSystemClock}, b.log)
+	l, stop := testnode.StartStoppableWriter(t, ledger.Config{Read: site.Now}, b.log)
 	testnode.BootstrapWithServiceURL(t, l, s.URL, "producer")
 	stop()
 	b.start()
@@ -62,7 +63,7 @@ func newSpoolFixture(t testing.TB, s *testnode.Service, shortTimeout bool) *spoo
 func (sr *spoolFixture) start() {
 	sr.Helper()
 	clock := func() ledger.Reading {
-		r := testnode.ReadSystemClock()
+		r := site.Now()
 		r.Wall = r.Wall.Add(time.Duration(sr.ahead.Load()))
 		return r
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
@@ -157,7 +158,7 @@ func TestNodeFollowsAnotherWriter(t *testing.T) {
 	r.Stop()
 	x := r.SwitchToExternalServer()
 	r.Start()
-	l := testnode.StartWriter(t, ledger.Config{Read: testnode.ReadSystemClock, Shared: true}, x.AttachLog(r.OpenHome().LedgerID()))
+	l := testnode.StartWriter(t, ledger.Config{Read: site.Now, Shared: true}, x.AttachLog(r.OpenHome().LedgerID()))
 	for _, causal := range []string{"a", "b", "c"} {
 		theirs := testnode.MustDo(t, l, testnode.Producer.Actor(), testnode.NewPrepareCommand(t, testnode.Producer, testnode.NewChargeRequest("r", causal, 5), true))
 		ours := r.Submit("r", causal)

@@ -15,7 +15,6 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
-	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
@@ -164,7 +163,7 @@ func (b *Backup) write(ctx context.Context) error {
 	if err := os.MkdirAll(b.dir, 0o700); err != nil {
 		return err
 	}
-	log := filepath.Join(b.dir, site.BackupLogFile)
+	log := filepath.Join(b.dir, backupstore.LogFile)
 	// Check the log file first, because the directory may contain another ledger's backup.
 	if !b.logFile.stamp.matches(log) {
 		b.logFile.noteChange()

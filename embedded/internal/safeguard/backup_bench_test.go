@@ -16,6 +16,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
@@ -52,7 +53,7 @@ func BenchmarkUpdate(b *testing.B) {
 func measureUpdates(b *testing.B, kind string, stored int) map[string]time.Duration {
 	location := b.TempDir()
 	store := func(lines []byte, _, _ uint64) {
-		f, err := os.OpenFile(filepath.Join(location, site.BackupPayloadsFile), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+		f, err := os.OpenFile(filepath.Join(location, backupstore.PayloadsFile), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 		testnode.Must(b, err)
 		testnode.Must(b, errors.Join(site.DiscardResult(f.Write(lines)), f.Close()))
 	}

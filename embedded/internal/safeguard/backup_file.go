@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/effectd/effectd/embedded/site"
+	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/events/eventlog"
@@ -43,7 +43,7 @@ func (f *trackedFile) noteChange() { f.stamp, f.changes = fileStamp{}, f.changes
 func (b *Backup) checkFiles(ctx context.Context, update func(context.Context) error) error {
 	b.writing.Lock()
 	log, payloads := b.logFile, b.payloadFile
-	isCurrent := payloads.isUnchanged(filepath.Join(b.dir, site.BackupPayloadsFile))
+	isCurrent := payloads.isUnchanged(filepath.Join(b.dir, backupstore.PayloadsFile))
 	b.writing.Unlock()
 	logErr := b.logCheck.run(log.changes, func() error { return b.checkLogFile(ctx) })
 	requestErr := b.requestCheck.run(0, func() error { return b.checkRequestFile(ctx) })
@@ -74,7 +74,7 @@ func (b *Backup) checkLogEnd(ctx context.Context, path string) (uint64, error) {
 // checkLogFile verifies the hash chain of the exported log, and rewrites a damaged file from the live
 // log. Updates append to the damaged file until the new one has caught up.
 func (b *Backup) checkLogFile(ctx context.Context) error {
-	path := filepath.Join(b.dir, site.BackupLogFile)
+	path := filepath.Join(b.dir, backupstore.LogFile)
 	fresh := path + ".new"
 	if err := os.RemoveAll(fresh); err != nil {
 		return err

@@ -20,7 +20,7 @@ import (
 
 // backupFiles lists the files of a backup directory. The log is last, so that an interrupted
 // [Backup.setAside] is repeated.
-var backupFiles = []string{site.BackupRequestsFile, site.BackupPayloadsFile, backupstore.ExpiryFile, site.BackupLogFile}
+var backupFiles = []string{backupstore.RequestsFile, backupstore.PayloadsFile, backupstore.ExpiryFile, backupstore.LogFile}
 
 func hasBackupFiles(dir string) bool {
 	return slices.ContainsFunc(backupFiles, func(name string) bool { return site.PathExists(filepath.Join(dir, name)) })
@@ -72,7 +72,7 @@ func (b *Backup) writeGuarded(ctx context.Context) error {
 // that can be restored or searched.
 func (b *Backup) setAside() error {
 	kept := filepath.Join(b.dir, "before-"+b.guard.ledger.State().Head().Generation().Time().UTC().Format("20060102T150405.000Z"))
-	for site.PathExists(filepath.Join(kept, site.BackupLogFile)) {
+	for site.PathExists(filepath.Join(kept, backupstore.LogFile)) {
 		kept += "+"
 	}
 	b.logger.Warn("starting a new backup, because the previous one contains entries whose loss an operator has accepted", "previous", kept)
@@ -85,7 +85,7 @@ func (b *Backup) setAside() error {
 		}
 		// An empty queue takes the place of the old one at once, so that the directory never looks
 		// like an unused mount point.
-		if name == site.BackupRequestsFile {
+		if name == backupstore.RequestsFile {
 			if err := atomicfile.Write(filepath.Join(b.dir, name), nil, 0o600); err != nil {
 				return err
 			}

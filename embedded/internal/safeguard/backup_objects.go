@@ -95,8 +95,7 @@ func (o *objectBackup) upkeep(ctx context.Context) error {
 
 // compareForeignEntry returns a writer's error, or the conflict that it has revealed.
 func (o *objectBackup) compareForeignEntry(ctx context.Context, err error) error {
-	var foreign *backupstore.ForeignEntryError
-	if errors.As(err, &foreign) { // only the comparison decides whether the log is distrusted
+	if foreign, ok := errors.AsType[*backupstore.ForeignEntryError](err); ok { // only the comparison decides whether the log is distrusted
 		end := foreign.End
 		o.backup.guard.foreign.Store(&marks.Mark{Kind: marks.Backup, Location: o.backup.dir, Seq: end.Seq, SHA256: end.SHA256, Time: end.Time})
 		if _, distrust := o.backup.guard.check(ctx, false); errors.Is(distrust, eventlog.ErrUntrusted) {

@@ -11,9 +11,11 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/embedded/internal/backupstore"
-	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/archive"
 )
+
+// maxBatchBytes limits the total size of the payloads that are written to the file at once.
+const maxBatchBytes = 16 << 20
 
 // A payloadFile is the state of a directory's file of payloads.
 type payloadFile struct {
@@ -29,7 +31,7 @@ func (p *payloadFile) isUnchanged(path string) bool {
 // appendPayloads appends the payloads that were added since the last call, without unsealing them.
 // It also records which payloads have expired.
 func (b *Backup) appendPayloads(ctx context.Context) error {
-	path, file := filepath.Join(b.dir, site.BackupPayloadsFile), &b.payloadFile
+	path, file := filepath.Join(b.dir, backupstore.PayloadsFile), &b.payloadFile
 	s, err := b.payloads.PayloadState(ctx)
 	if s == nil {
 		return err
@@ -62,7 +64,7 @@ func (b *Backup) appendPayloads(ctx context.Context) error {
 	}
 	err = backupstore.EachPayload(ctx, b.payloads, file.last.Seq+1, s.Last, func(m archive.Message) error {
 		batch, size = append(batch, m), size+len(m.Data)
-		if size < site.MaxBatchBytes {
+		if size < maxBatchBytes {
 			return nil
 		}
 		return flush()

@@ -16,9 +16,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/safeguard"
-	"github.com/effectd/effectd/embedded/internal/testhook"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
@@ -124,7 +124,7 @@ func readFile(t *testing.T, path string) []byte {
 func TestDirectoryDropsOnlyUnneededPayloadsAndOnlyDaily(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	file := filepath.Join(dir, site.BackupPayloadsFile)
+	file := filepath.Join(dir, backupstore.PayloadsFile)
 	l := startProtectedLedger(t, dir)
 	l.finish("expired", "overdue")
 	l.skip(payloadKeep + time.Minute)
@@ -195,7 +195,7 @@ func TestShreddedPayloadLeavesObjectsAfterARestart(t *testing.T) {
 func TestBackupWithoutNewPayloadsHasTheLogAndFails(t *testing.T) {
 	t.Parallel()
 	dir, b := t.TempDir(), s3test.New(t)
-	file := filepath.Join(dir, site.BackupPayloadsFile)
+	file := filepath.Join(dir, backupstore.PayloadsFile)
 	for location, block := range map[string]func() (unblock func()){
 		dir: func() func() {
 			testnode.Must(t, errors.Join(os.Rename(file, file+".away"), os.Mkdir(file, 0o700)))
@@ -217,7 +217,7 @@ func TestBackupWithoutNewPayloadsHasTheLogAndFails(t *testing.T) {
 		unblock := block()
 		l.finish("second")
 		before, _ := l.store.End(t.Context())
-		err := testhook.Of(l.Node).BackUp(t.Context())
+		err := embedded.HooksOf(l.Node).BackUp(t.Context())
 		if end, _ := l.store.End(t.Context()); end.Seq <= before.Seq || !errors.Is(err, backupstore.ErrPayloadsBehind) {
 			t.Errorf("%s ends at entry %d after the error %v, want more than %d and %v", location, end.Seq, err, before.Seq, backupstore.ErrPayloadsBehind)
 		}
@@ -231,7 +231,7 @@ func TestBackupWithoutNewPayloadsHasTheLogAndFails(t *testing.T) {
 func TestRewriteOfPayloadsIsAtomicAndHoldsNoLock(t *testing.T) {
 	t.Parallel()
 	n, dir, sealed := newStoppedLedger(t), t.TempDir(), 0
-	file := filepath.Join(dir, site.BackupPayloadsFile)
+	file := filepath.Join(dir, backupstore.PayloadsFile)
 	seal := func() {
 		sealed++
 		testnode.Must(t, site.DiscardResult(n.js.Publish(t.Context(), fmt.Sprintf("%smain.p%d", wire.PayloadPrefix, sealed), []byte("sealed"))))
@@ -251,7 +251,7 @@ func TestRewriteOfPayloadsIsAtomicAndHoldsNoLock(t *testing.T) {
 	testnode.Must(t, safeguard.NewUnguardedWriter(dir, n.log, n.js, n.state, func(update func() error) error { seal(); return update() })(t.Context()))
 	fresh := t.TempDir()
 	testnode.Must(t, n.newBackup(fresh).write(t.Context()))
-	if got, want := readFile(t, file), readFile(t, filepath.Join(fresh, site.BackupPayloadsFile)); !bytes.Equal(got, want) || sealed != 5 {
+	if got, want := readFile(t, file), readFile(t, filepath.Join(fresh, backupstore.PayloadsFile)); !bytes.Equal(got, want) || sealed != 5 {
 		t.Errorf("the file is\n%s\nwant five payloads:\n%s", got, want)
 	}
 }
@@ -273,7 +273,7 @@ func (js watchedStreams) Stream(ctx context.Context, name string) (jetstream.Str
 func TestDirectoryGetsPayloadsBeforeTheLog(t *testing.T) {
 	t.Parallel()
 	n, dir := newStoppedLedger(t), t.TempDir()
-	log := filepath.Join(dir, site.BackupLogFile)
+	log := filepath.Join(dir, backupstore.LogFile)
 	var logSizes []int
 	n.js = watchedStreams{n.js, func() {
 		text, _ := os.ReadFile(log) // it may not exist yet

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/embedded/internal/backupstore"
-	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/base/atomicfile"
 )
@@ -40,7 +39,7 @@ type rewritePlan struct {
 // due. All other lines keep their bytes and their order, because every version resumes from the last.
 // `update` must bring the backup's log up to date.
 func (b *Backup) checkPayloadFile(ctx context.Context, seen payloadFile, update func(context.Context) error) error {
-	path := filepath.Join(b.dir, site.BackupPayloadsFile)
+	path := filepath.Join(b.dir, backupstore.PayloadsFile)
 	fresh := path + ".new"
 	if err := os.RemoveAll(fresh); err != nil {
 		return err

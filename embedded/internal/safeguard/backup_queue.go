@@ -56,7 +56,7 @@ func (b *Backup) readQueueChange(ctx context.Context, since queuediff.Cursor) (b
 
 // checkRequestFile makes the next update replace the file of queued requests if it is damaged.
 func (b *Backup) checkRequestFile(ctx context.Context) error {
-	_, err := archive.ReadMessages(filepath.Join(b.dir, site.BackupRequestsFile), func(archive.Message) error { return ctx.Err() })
+	_, err := archive.ReadMessages(filepath.Join(b.dir, backupstore.RequestsFile), func(archive.Message) error { return ctx.Err() })
 	if !errors.Is(err, archive.ErrDamaged) {
 		return err
 	}
@@ -68,7 +68,7 @@ func (b *Backup) checkRequestFile(ctx context.Context) error {
 
 // saveRequests updates the file of queued requests. If the queue cannot be read, the file keeps its requests.
 func (b *Backup) saveRequests(ctx context.Context) error {
-	file := filepath.Join(b.dir, site.BackupRequestsFile)
+	file := filepath.Join(b.dir, backupstore.RequestsFile)
 	if !b.requestStamp.matches(file) {
 		b.queue.journal = backupstore.QueueJournal{}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/safeguard"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/site"
@@ -92,18 +93,18 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 			check(os.RemoveAll(b.dir))
 			check(os.Rename(b.dir+".away", b.dir))
 		},
-		"payloads are truncated": edit(site.BackupPayloadsFile, halve),
-		"payloads have zeros":    edit(site.BackupPayloadsFile, zero),
-		"log is truncated":       edit(site.BackupLogFile, halve),
-		"log has zeros":          edit(site.BackupLogFile, zero),
-		"requests are replaced":  edit(site.BackupRequestsFile, func([]byte) []byte { return []byte("{}\n") }),
+		"payloads are truncated": edit(backupstore.PayloadsFile, halve),
+		"payloads have zeros":    edit(backupstore.PayloadsFile, zero),
+		"log is truncated":       edit(backupstore.LogFile, halve),
+		"log has zeros":          edit(backupstore.LogFile, zero),
+		"requests are replaced":  edit(backupstore.RequestsFile, func([]byte) []byte { return []byte("{}\n") }),
 	} {
 		b, want := newBackup(), newBackup()
 		sealAndWrite(b)
 		damage(b)
 		sealAndWrite(b)
 		check(want.write(t.Context()))
-		for _, file := range []string{site.BackupLogFile, site.BackupPayloadsFile, site.BackupRequestsFile} {
+		for _, file := range []string{backupstore.LogFile, backupstore.PayloadsFile, backupstore.RequestsFile} {
 			if !bytes.Equal(read(b.dir, file), read(want.dir, file)) {
 				t.Errorf("%s: %s differs from a new backup", name, file)
 			}
@@ -113,9 +114,9 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 	b := newBackup()
 	check(b.write(t.Context()))
 	other := newStoppedLedger(t)
-	before := read(b.dir, site.BackupRequestsFile)
+	before := read(b.dir, backupstore.RequestsFile)
 	foreign := other.newBackup(b.dir)
-	if err := foreign.write(t.Context()); err == nil || !strings.Contains(err.Error(), "different log") || !bytes.Equal(read(b.dir, site.BackupRequestsFile), before) {
+	if err := foreign.write(t.Context()); err == nil || !strings.Contains(err.Error(), "different log") || !bytes.Equal(read(b.dir, backupstore.RequestsFile), before) {
 		t.Errorf("a write to another ledger's backup: %v", err)
 	}
 
@@ -126,7 +127,7 @@ func TestBackupRepairsItsFiles(t *testing.T) {
 	check(site.DiscardResult(n.js.CreateStream(t.Context(), stream.CachedInfo().Config)))
 	sealAndWrite(n.newBackup(b.dir))
 	var subjects []string
-	check(site.DiscardResult(archive.ReadMessages(filepath.Join(b.dir, site.BackupPayloadsFile), func(m archive.Message) error {
+	check(site.DiscardResult(archive.ReadMessages(filepath.Join(b.dir, backupstore.PayloadsFile), func(m archive.Message) error {
 		subjects = append(subjects, m.Subject)
 		return nil
 	})))

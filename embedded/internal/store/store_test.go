@@ -37,12 +37,8 @@ func openNewLedger(t *testing.T) (*Store, *site.Directory) {
 		t.Fatal(err)
 	}
 	d.OnRelease(conns.Close)
-	js, err := conns.JetStream()
-	if err != nil {
-		t.Fatal(err)
-	}
 	authority, m := leadership.NewAuthority(site.Now, nil), monitor.New(nil)
-	s, err := Open(t.Context(), d, conns, js, authority, m)
+	s, err := Open(t.Context(), d, conns, conns.JS, authority, m)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,7 +16,6 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/porttest"
@@ -97,9 +95,6 @@ func (c *Cluster) Start(i int) {
 	c.Helper()
 	m := c.Members[i]
 	m.Cmd, m.exited = exec.Command(testkit.NATSBinary(c), "-c", m.Config), make(chan struct{})
-	if testing.Verbose() {
-		m.Cmd.Stderr = io.Discard
-	}
 	if err := m.Cmd.Start(); err != nil {
 		c.Fatal(err)
 	}
@@ -168,20 +163,7 @@ func (c *Cluster) connectToOtherServer(i int) jetstream.JetStream {
 
 func (c *Cluster) DialJetStream(url string) jetstream.JetStream {
 	c.Helper()
-	keys, err := home.LoadServiceKeys(c.KeyFile)
-	if err != nil {
-		c.Fatal(err)
-	}
-	conn, err := natsserver.Dial(c.Context(), url, natsserver.Ledger, keys[natsserver.Ledger], NewLogger())
-	if err != nil {
-		c.Fatal(err)
-	}
-	c.Cleanup(conn.Close)
-	js, err := jetstream.New(conn)
-	if err != nil {
-		c.Fatal(err)
-	}
-	return js
+	return dialAsLedger(c, url, c.KeyFile)
 }
 
 // Leader returns the index of the server that is the leader of the log's stream, as reported by the

@@ -30,10 +30,8 @@ func NewTaskOpenRequest(id events.TaskID, cents int64) wire.TaskOpenRequest {
 		Holders: []events.Actor{"main/producer"}, ExpiresAt: time.Now().Add(24 * time.Hour).UTC().Format(time.RFC3339)}
 }
 
-func Ptr[T any](v T) *T { return &v }
-
 func NewSealedContext(run, causal string) wire.SealedContext {
-	return wire.SealedContext{RunID: Ptr(events.RunID(run)), CausalID: Ptr(events.CausalID(causal))}
+	return wire.SealedContext{RunID: new(events.RunID(run)), CausalID: new(events.CausalID(causal))}
 }
 
 func NewChargeRequest(run, causal string, amount int) wire.PrepareRequest {
@@ -79,11 +77,7 @@ func (r *Fixture) GetEffect(id events.EffectID) wire.Effect {
 // AwaitOutcome waits until the effect is terminal or unknown.
 func (r *Fixture) AwaitOutcome(id events.EffectID) wire.Effect {
 	r.Helper()
-	e, err := r.UserClient("operator").Get(r.Context(), wire.GetRequest{EffectID: id, Wait: wire.WaitTerminal, TimeoutMS: WaitTimeout.Milliseconds()})
-	if err != nil {
-		r.Fatal(err)
-	}
-	return e
+	return AwaitOutcome(r, r.UserClient("operator"), id)
 }
 
 // WantUnknown fails the test unless e is in the `unknown` state with the given reason.
@@ -136,8 +130,7 @@ func (r *Fixture) Status() wire.Status {
 
 // RefusalCode returns the code of a refusal, or "" if err is not a refusal.
 func RefusalCode(err error) wire.Code {
-	var refusal *wire.Error
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*wire.Error](err); ok {
 		return refusal.Code
 	}
 	return ""
@@ -179,7 +172,7 @@ func NewProtectedCharge(run, causal string) wire.PrepareRequest {
 
 func (r *Fixture) SubmitProtectedCharge(run, causal string) (wire.Effect, error) {
 	r.Helper()
-	return r.UserClient("producer").Submit(r.Context(), wire.SubmitRequest{PrepareRequest: NewProtectedCharge(run, causal), Wait: wire.WaitTerminal, TimeoutMS: WaitTimeout.Milliseconds()})
+	return r.TrySubmit(NewProtectedCharge(run, causal), wire.WaitTerminal)
 }
 
 // MustAudit audits the entries as the `verify` command does, and fails the test if the audit finds

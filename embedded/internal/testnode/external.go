@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/testkit"
@@ -73,18 +74,23 @@ func (es *ExternalServer) Stop() { es.Server.Stop() }
 // Connect connects to JetStream as the ledger's user.
 func (es *ExternalServer) Connect() jetstream.JetStream {
 	es.Helper()
-	keys, err := home.LoadServiceKeys(es.KeyFile)
+	return dialAsLedger(es, es.Server.ClientURL(), es.KeyFile)
+}
+
+func dialAsLedger(t testing.TB, url, keyFile string) jetstream.JetStream {
+	t.Helper()
+	keys, err := home.LoadServiceKeys(keyFile)
 	if err != nil {
-		es.Fatal(err)
+		t.Fatal(err)
 	}
-	conn, err := natsserver.Dial(es.Context(), es.Server.ClientURL(), natsserver.Ledger, keys[natsserver.Ledger], NewLogger())
+	conn, err := natsserver.Dial(t.Context(), url, natsserver.Ledger, keys[natsserver.Ledger], NewLogger())
 	if err != nil {
-		es.Fatal(err)
+		t.Fatal(err)
 	}
-	es.Cleanup(conn.Close)
+	t.Cleanup(conn.Close)
 	js, err := jetstream.New(conn)
 	if err != nil {
-		es.Fatal(err)
+		t.Fatal(err)
 	}
 	return js
 }
@@ -107,18 +113,11 @@ type SharedWriter struct {
 	Self events.Dispatcher
 }
 
-func ReadSystemClock() ledger.Reading {
-	t := time.Now()
-	return ledger.Reading{Wall: events.InstantOf(t), Mono: t.Sub(ClockOrigin)}
-}
-
-var ClockOrigin = time.Now()
-
 // NewWriter starts a writer on the log.
 func (es *ExternalServer) NewWriter(id events.LedgerID, name string) *SharedWriter {
 	es.Helper()
 	p := &SharedWriter{Log: es.AttachLog(id), Self: events.Dispatcher{Node: name, Incarnation: NewIncarnation()}}
-	p.Ledger = StartWriter(es, ledger.Config{Read: ReadSystemClock, Shared: true}, p.Log)
+	p.Ledger = StartWriter(es, ledger.Config{Read: site.Now, Shared: true}, p.Log)
 	return p
 }
 

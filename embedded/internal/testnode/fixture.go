@@ -14,7 +14,6 @@ import (
 
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/internal/testhook"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 )
@@ -136,7 +135,7 @@ func (r *Fixture) Stop() {
 // BackUp updates the node's backup. A stop does that too, but gives up after a few seconds.
 func (r *Fixture) BackUp() {
 	r.Helper()
-	Must(r, testhook.Of(r.Node).BackUp(r.Context()))
+	Must(r, embedded.HooksOf(r.Node).BackUp(r.Context()))
 }
 
 func (r *Fixture) Restart() {

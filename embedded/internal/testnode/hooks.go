@@ -1,19 +1,13 @@
 package testnode
 
 import (
-	"context"
 	"sync/atomic"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/internal/testhook"
 	"github.com/effectd/effectd/embedded/site"
 )
-
-// OnStep registers f to be called after each step of archiving, migration or creation. If f returns an error,
-// the operation stops.
-func OnStep(o *embedded.Options, f func(step string) error) { o.Private.Step = f }
 
 // UseSkippingClock gives the ledger a clock that `skip` advances, as if the machine had slept.
 // It takes effect at the next start. Sends and queries still time out by the real clock.
@@ -33,18 +27,13 @@ func (r *Fixture) UseSkippingClock() (skip func(time.Duration)) {
 	return func(d time.Duration) {
 		move(d)
 		if r.Node != nil {
-			Must(r, testhook.Of(r.Node).AwaitWriter(r.Context()))
+			Must(r, embedded.HooksOf(r.Node).AwaitWriter(r.Context()))
 		}
 	}
 }
 
 // UseWrongClock sets the ledger's wall clock ahead, from the next start on.
-func UseWrongClock(o *embedded.Options, ahead time.Duration) {
-	o.Private.Clock = func() ledger.Reading {
-		r := site.Now()
-		return ledger.Reading{Wall: r.Wall.Add(ahead), Mono: r.Mono}
-	}
-}
+func UseWrongClock(o *embedded.Options, ahead time.Duration) { UseSteppingClock(o)(ahead) }
 
 // UseSteppingClock gives the ledger a wall clock that `step` moves, from the next start on.
 func UseSteppingClock(o *embedded.Options) (step func(time.Duration)) {
@@ -54,16 +43,4 @@ func UseSteppingClock(o *embedded.Options) (step func(time.Duration)) {
 		return ledger.Reading{Wall: r.Wall.Add(time.Duration(stepped.Load())), Mono: r.Mono}
 	}
 	return func(d time.Duration) { stepped.Add(int64(d)) }
-}
-
-// SetFinalBackupTimeout sets how long a stopping node may take to update its backup.
-func SetFinalBackupTimeout(o *embedded.Options, d time.Duration) {
-	o.Private.FinalBackupTimeout = d
-}
-
-// CountDuringAssembly returns the value of `count` once a node has compared its log with its marks.
-// The node is never run, so that no background task changes the count.
-func CountDuringAssembly(ctx context.Context, opts embedded.Options, count func() int) (n int, err error) {
-	err = testhook.Assemble(ctx, opts, func() { n = count() })
-	return n, err
 }

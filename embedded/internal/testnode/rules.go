@@ -72,9 +72,7 @@ func (r *Fixture) Approve(p wire.Pending) (wire.Effect, error) {
 func (r *Fixture) AddUserAndReload(name events.Principal, role events.Role) {
 	r.Helper()
 	r.AddUser(name, role)
-	if err := r.Node.Reload(r.Context()); err != nil {
-		r.Fatal(err)
-	}
+	r.Reload()
 }
 
 func (r *Fixture) AddUser(name events.Principal, role events.Role) {

@@ -82,20 +82,16 @@ func (s *Service) serveQuery(w http.ResponseWriter, r *http.Request) {
 // receives a value each time a query arrives.
 func (s *Service) MakeQueriesHang() (observed chan struct{}) {
 	observed = make(chan struct{}, 64)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.query = func(_ http.ResponseWriter, r *http.Request) {
+	s.SetQueryHandler(func(_ http.ResponseWriter, r *http.Request) {
 		observed <- struct{}{}
 		<-r.Context().Done()
-	}
+	})
 	return observed
 }
 
 // HideCharges makes the service respond "not found" to every query.
 func (s *Service) HideCharges() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.query = func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"items":[]}`) }
+	s.SetQueryHandler(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"items":[]}`) })
 }
 
 // lookUpCharge responds to a reconciliation query.

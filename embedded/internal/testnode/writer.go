@@ -9,20 +9,18 @@ import (
 	"time"
 
 	"github.com/nats-io/nkeys"
-	"github.com/oklog/ulid/v2"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
 
-func NewIncarnation() events.Incarnation {
-	return events.Incarnation(ulid.MustNew(ulid.Now(), rand.Reader).String())
-}
+func NewIncarnation() events.Incarnation { return events.Incarnation(site.NewID()) }
 
 // StartWriter runs a writer on a log until the test ends, starting from the log's current state.
 func StartWriter(t testing.TB, cfg ledger.Config, log eventlog.Log) *ledger.Ledger {
