@@ -11,13 +11,9 @@ import (
 func (r *Fixture) IssueToken(who string) (token, id string) {
 	r.Helper()
 	users, err := r.OpenHome().Users()
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	token, t, err := r.OpenHome().IssueToken(users[slices.IndexFunc(users, func(u events.User) bool { return string(u.Principal) == who })], 0)
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	r.Reload()
 	return token, t.ID
 }
@@ -26,9 +22,7 @@ func (r *Fixture) IssueToken(who string) (token, id string) {
 func (r *Fixture) NewHTTPAPIClient(token string) *client.Client {
 	r.Helper()
 	c, err := client.Open(r.Context(), client.Config{APIURL: r.Node.Ready().APIURL, Token: token})
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	r.Cleanup(c.Close)
 	return c
 }

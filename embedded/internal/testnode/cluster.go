@@ -51,9 +51,7 @@ func newCluster(t testing.TB, h *home.Home, stores [3]string, announces bool) *C
 	t.Helper()
 	c := &Cluster{TB: t}
 	roundTrip, err := time.ParseDuration(cmp.Or(os.Getenv("EFFECTD_BENCH_ROUND_TRIP"), "0"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	if c.KeyFile, err = h.LedgerKeyFile(); err != nil {
 		t.Fatal(err)
 	}
@@ -72,15 +70,11 @@ func newCluster(t testing.TB, h *home.Home, stores [3]string, announces bool) *C
 			}
 		}
 		text, err := h.ServerConfig(c.KeyFile, cmp.Or(stores[i], t.TempDir()))
-		if err != nil {
-			t.Fatal(err)
-		}
+		Must(t, err)
 		text += fmt.Sprintf("\nserver_name: s%d\nlisten: \"127.0.0.1:%d\"\ncluster {\n  name: c\n  listen: \"127.0.0.1:%d\"\n  advertise: \"127.0.0.1:%d\"\n  no_advertise: %t\n  pool_size: -1\n  routes: [%s]\n}\n",
 			i, m.Client, m.peer, unusedEndpoint, !announces, strings.Join(routes, ", "))
 		m.Config = filepath.Join(t.TempDir(), "server.conf")
-		if err := os.WriteFile(m.Config, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		Must(t, os.WriteFile(m.Config, []byte(text), 0o600))
 		c.Start(i)
 	}
 	t.Cleanup(func() {
@@ -95,9 +89,7 @@ func (c *Cluster) Start(i int) {
 	c.Helper()
 	m := c.Members[i]
 	m.Cmd, m.exited = exec.Command(testkit.NATSBinary(c), "-c", m.Config), make(chan struct{})
-	if err := m.Cmd.Start(); err != nil {
-		c.Fatal(err)
-	}
+	Must(c, m.Cmd.Start())
 	go func() { _ = m.Cmd.Wait(); close(m.exited) }()
 }
 
@@ -233,9 +225,7 @@ func newClusterFixture(t testing.TB, stores [3]string, announces bool, s *Servic
 		t.Fatal(err)
 	}
 	h, err := home.OpenBegun(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	c := newCluster(t, h, stores, announces)
 	begin.NATSURL, begin.NKeyFile = c.URLs(0), c.KeyFile
 	Eventually(t, "init succeeds on the cluster", func() bool {

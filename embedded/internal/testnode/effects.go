@@ -49,9 +49,7 @@ func (r *Fixture) TrySubmit(request wire.PrepareRequest, wait string) (wire.Effe
 func (r *Fixture) Submit(run, causal string) wire.Effect {
 	r.Helper()
 	e, err := r.TrySubmit(NewChargeRequest(run, causal, 5), wire.WaitTerminal)
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	return e
 }
 
@@ -59,18 +57,14 @@ func (r *Fixture) Submit(run, causal string) wire.Effect {
 func (r *Fixture) SubmitNoWait(run, causal string) wire.Effect {
 	r.Helper()
 	e, err := r.TrySubmit(NewChargeRequest(run, causal, 5), wire.WaitNone)
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	return e
 }
 
 func (r *Fixture) GetEffect(id events.EffectID) wire.Effect {
 	r.Helper()
 	e, err := r.UserClient("operator").Get(r.Context(), wire.GetRequest{EffectID: id})
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	return e
 }
 
@@ -113,18 +107,14 @@ func (r *Fixture) CheckBudget(reserved, spent, unknown int64) {
 func (r *Fixture) GetTask(id events.TaskID) wire.Task {
 	r.Helper()
 	task, err := r.UserClient("operator").TaskGet(r.Context(), wire.TaskGetRequest{TaskID: id, MinPosition: fmt.Sprint(r.LastSeq())})
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	return task
 }
 
 func (r *Fixture) Status() wire.Status {
 	r.Helper()
 	s, err := r.UserClient("auditor").Status(r.Context())
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	return s
 }
 

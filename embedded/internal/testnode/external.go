@@ -51,15 +51,11 @@ func NewExternalServer(t testing.TB, h *home.Home, store string, edits ...func(s
 		t.Fatal(err)
 	}
 	text, err := h.ServerConfig(x.KeyFile, store)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	for _, edit := range edits {
 		text = edit(text)
 	}
-	if err := x.Options.ProcessConfigString(text); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, x.Options.ProcessConfigString(text))
 	x.Options.Port = porttest.Free(t)
 	x.Options.AuthTimeout, x.Options.DisableShortFirstPing = WaitTimeout.Seconds(), true
 	x.Server = testkit.StartNATS(t, x.Options)
@@ -80,18 +76,12 @@ func (es *ExternalServer) Connect() jetstream.JetStream {
 func dialAsLedger(t testing.TB, url, keyFile string) jetstream.JetStream {
 	t.Helper()
 	keys, err := home.LoadServiceKeys(keyFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	conn, err := natsserver.Dial(t.Context(), url, natsserver.Ledger, keys[natsserver.Ledger], NewLogger())
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	t.Cleanup(conn.Close)
 	js, err := jetstream.New(conn)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return js
 }
 
@@ -99,9 +89,7 @@ func dialAsLedger(t testing.TB, url, keyFile string) jetstream.JetStream {
 func (es *ExternalServer) AttachLog(id events.LedgerID) *eventlog.Stream {
 	es.Helper()
 	log, err := eventlog.Attach(es.Context(), es.Connect(), eventlog.Config{LedgerID: id})
-	if err != nil {
-		es.Fatal(err)
-	}
+	Must(es, err)
 	return log
 }
 
@@ -125,9 +113,7 @@ func (es *ExternalServer) NewWriter(id events.LedgerID, name string) *SharedWrit
 func (sw *SharedWriter) StartDispatcher(t testing.TB, name string) {
 	t.Helper()
 	sp, err := spool.Open(vfs.Default, filepath.Join(t.TempDir(), "spool"), 1<<20)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	d := dispatcher.New(dispatcher.Config{Self: sw.Self, Now: time.Now, Entropy: rand.Reader, Logger: NewLogger(),
 		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, sw.Ledger, NoopAnchor{}, sp)
 	deliveries := sw.Log.Follow(name, 1)

@@ -37,9 +37,7 @@ func (es *ExternalServer) Join(r *Fixture) *Fixture {
 	}
 	dir := filepath.Join(es.TempDir(), "joined")
 	joined, err := offline.Join(es.Context(), offline.JoinOptions{Data: dir, NATSURL: es.Server.ClientURL(), NKeyFile: es.KeyFile, Logger: NewLogger()})
-	if err != nil {
-		es.Fatal(err)
-	}
+	Must(es, err)
 	if joined.LedgerID != string(r.OpenHome().LedgerID()) || joined.Checked.Seq == 0 {
 		es.Fatalf("joined %+v", joined)
 	}
@@ -96,9 +94,7 @@ func RetryAcrossFailover[T any](t testing.TB, call func(context.Context) (T, err
 func MustCall[T any](t testing.TB, call func(context.Context) (T, error)) T {
 	t.Helper()
 	got, err := call(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return got
 }
 
@@ -111,9 +107,7 @@ func NewSubmitCall(c *client.Client, causal string) func(context.Context) (wire.
 func AwaitOutcome(t testing.TB, c *client.Client, id events.EffectID) wire.Effect {
 	t.Helper()
 	e, err := c.Get(t.Context(), wire.GetRequest{EffectID: id, Wait: wire.WaitTerminal, TimeoutMS: WaitTimeout.Milliseconds()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return e
 }
 
@@ -136,28 +130,20 @@ func (es *ExternalServer) AwaitRouting(standby *Fixture) {
 func (es *ExternalServer) awaitHeartbeat(r *Fixture) {
 	r.Helper()
 	beats, err := es.Connect().Conn().SubscribeSync(wire.NodeSubject(r.OpenHome().LedgerID(), wire.NodeBeatVerb))
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	for beat := (wire.NodeBeat{}); beat.Node != r.Node.Name(); {
 		m, err := beats.NextMsg(WaitTimeout)
-		if err != nil {
-			r.Fatal(err)
-		}
+		Must(r, err)
 		beat, _ = wire.Decode[wire.NodeBeat](m.Data)
 	}
-	if err := beats.Unsubscribe(); err != nil {
-		r.Fatal(err)
-	}
+	Must(r, beats.Unsubscribe())
 }
 
 func (r *Fixture) TakeOver() {
 	r.Helper()
 	ctx, cancel := context.WithTimeout(r.Context(), WaitTimeout)
 	defer cancel()
-	if err := r.Node.TakeOver(ctx); err != nil {
-		r.Fatal(err)
-	}
+	Must(r, r.Node.TakeOver(ctx))
 }
 
 // FailOver stops the leader, and waits until the `next` node has taken over.

@@ -19,19 +19,13 @@ func (r *Fixture) CheckFeed() string {
 	r.Helper()
 	known := AwaitFeed(r, r.UserClient("auditor"), ReadAll(r, r.AttachLog()))
 	js, err := jetstream.New(r.UserClient("auditor").Conn())
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	stream, err := js.Stream(r.Context(), wire.FeedStream)
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	var have []FeedMessage
 	for state := stream.CachedInfo().State; uint64(len(have)) < state.LastSeq; {
 		m, err := stream.GetMsg(r.Context(), uint64(len(have))+1)
-		if err != nil {
-			r.Fatal(err)
-		}
+		Must(r, err)
 		have = append(have, FeedMessage{m.Header, m.Data})
 	}
 	CompareFeed(r, ReadAll(r, r.AttachLog()), have, known)
@@ -65,24 +59,16 @@ type FeedMessage struct {
 func ReadFeed(t testing.TB, js jetstream.JetStream) (have []FeedMessage) {
 	t.Helper()
 	stream, err := js.Stream(t.Context(), wire.FeedStream)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	last := stream.CachedInfo().State.LastSeq
 	consumer, err := stream.OrderedConsumer(t.Context(), jetstream.OrderedConsumerConfig{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	messages, err := consumer.Messages()
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	defer messages.Stop()
 	for uint64(len(have)) < last {
 		m, err := messages.Next(jetstream.NextMaxWait(WaitTimeout))
-		if err != nil {
-			t.Fatal(err)
-		}
+		Must(t, err)
 		if meta, err := m.Metadata(); err != nil || meta.Sequence.Stream != uint64(len(have))+1 {
 			t.Fatalf("message %d is missing: %v", len(have)+1, err)
 		}

@@ -101,12 +101,8 @@ func NewLogger() *slog.Logger {
 func (r *Fixture) WriteFile(name, text string) {
 	r.Helper()
 	file := filepath.Join(r.Dir, name)
-	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-		r.Fatal(err)
-	}
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		r.Fatal(err)
-	}
+	Must(r, os.MkdirAll(filepath.Dir(file), 0o700))
+	Must(r, os.WriteFile(file, []byte(text), 0o600))
 }
 
 func (r *Fixture) Start() {
@@ -180,9 +176,7 @@ func Dial(t testing.TB, url, dir, who string) *client.Client {
 	t.Helper()
 	observed := &TrafficRecorder{}
 	c, err := client.Dial(url, filepath.Join(dir, "keys", who+".nk"), "main", events.Principal(who), nats.SetCustomDialer(observed), nats.Timeout(WaitTimeout))
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	t.Cleanup(func() { c.Close(); observed.CheckReplies(t) })
 	return c
 }
@@ -190,9 +184,7 @@ func Dial(t testing.TB, url, dir, who string) *client.Client {
 func (r *Fixture) OpenHome() *home.Home {
 	r.Helper()
 	h, err := home.Open(r.Dir, "")
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	return h
 }
 
@@ -228,9 +220,7 @@ func (r *Fixture) Remove(names ...string) {
 		if _, err := os.Stat(path); err != nil {
 			r.Fatal("nothing to damage: ", err)
 		}
-		if err := os.RemoveAll(path); err != nil {
-			r.Fatal(err)
-		}
+		Must(r, os.RemoveAll(path))
 	}
 }
 

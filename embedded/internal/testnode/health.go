@@ -13,14 +13,10 @@ import (
 func (r *Fixture) HTTPGet(path string) (status int, text string) {
 	r.Helper()
 	answer, err := http.Get(strings.TrimSuffix(r.Node.Ready().MetricsURL, "/metrics") + path)
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	defer answer.Body.Close()
 	body, err := io.ReadAll(answer.Body)
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	return answer.StatusCode, string(body)
 }
 

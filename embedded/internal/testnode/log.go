@@ -18,22 +18,16 @@ import (
 func (r *Fixture) AttachLog() *eventlog.Stream {
 	r.Helper()
 	js, err := jetstream.New(r.UserClient("auditor").Conn())
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	log, err := eventlog.Attach(r.Context(), js, eventlog.Config{LedgerID: r.OpenHome().LedgerID()})
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	return log
 }
 
 func (r *Fixture) LastSeq() uint64 {
 	r.Helper()
 	last, err := r.AttachLog().Last(r.Context())
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	return last
 }
 
@@ -42,19 +36,13 @@ func (r *Fixture) LastSeq() uint64 {
 func (r *Fixture) WithStore(f func(js jetstream.JetStream)) {
 	r.Helper()
 	server, err := natsserver.Start(r.Context(), natsserver.Options{StoreDir: r.OpenHome().NATSDir(), Logger: NewLogger()})
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	defer func() { _ = server.Shutdown(context.Background()) }()
 	conn, err := server.Conn(r.Context(), natsserver.Ledger)
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	defer conn.Close()
 	js, err := jetstream.New(conn)
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	f(js)
 }
 
@@ -63,9 +51,7 @@ func (r *Fixture) ReadStoredLog() (entries []events.Stored) {
 	r.Helper()
 	r.WithStore(func(js jetstream.JetStream) {
 		log, err := eventlog.Attach(r.Context(), js, eventlog.Config{LedgerID: r.OpenHome().LedgerID()})
-		if err != nil {
-			r.Fatal(err)
-		}
+		Must(r, err)
 		entries = ReadAll(r, log)
 	})
 	return entries
@@ -74,13 +60,9 @@ func (r *Fixture) ReadStoredLog() (entries []events.Stored) {
 func ReadAll(t testing.TB, log eventlog.Log) []events.Stored {
 	t.Helper()
 	last, err := log.Last(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	entries, err := ReadLogPrefix(t.Context(), log, last)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return entries
 }
 
@@ -101,17 +83,13 @@ func CheckProjection(t testing.TB, r *Fixture) {
 	t.Helper()
 	entries := r.ReadStoredLog()
 	fresh := mustOpenProjection(t, t.TempDir())
-	if err := fresh.ApplyMany(t.Context(), entries); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, fresh.ApplyMany(t.Context(), entries))
 	kept := mustOpenProjection(t, r.OpenHome().ProjectionDir())
 	seq := kept.State().Seq()
 	if seq == 0 || seq > uint64(len(entries)) {
 		t.Fatalf("the projection ends at %d, the log at %d", seq, len(entries))
 	}
-	if err := kept.ApplyMany(t.Context(), entries[seq:]); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, kept.ApplyMany(t.Context(), entries[seq:]))
 	// The state reads its evicted records from the store, so that must still be open.
 	if got, want := kept.State().Digest(), FoldAndCheck(t, entries).Digest(); got != want {
 		t.Fatalf("digest of the state %s, a fresh fold has %s", got, want)
@@ -124,9 +102,7 @@ func CheckProjection(t testing.TB, r *Fixture) {
 func mustOpenProjection(t testing.TB, dir string) *projector.Projection {
 	t.Helper()
 	p, err := projector.Open(dir, projector.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	return p
 }
@@ -137,9 +113,7 @@ func digestAndClose(t testing.TB, p *projector.Projection) events.Digest {
 	if err == nil {
 		err = p.Close()
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return d
 }
 
@@ -149,9 +123,7 @@ func FoldAndCheck(t testing.TB, entries []events.Stored) *aggregate.State {
 	t.Helper()
 	s := aggregate.New()
 	for i := range entries {
-		if err := aggregate.Follows(s, &entries[i]); err != nil {
-			t.Fatal(err)
-		}
+		Must(t, aggregate.Follows(s, &entries[i]))
 		s.Apply(&entries[i])
 	}
 	if faults := s.Check(); len(faults) > 0 {

@@ -81,9 +81,7 @@ func (r *Fixture) LaunchCommand(argv []string) *Process {
 	if err == nil {
 		err = p.Start()
 	}
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	go func() {
 		defer close(p.exited)
 		lines := bufio.NewScanner(out)
@@ -127,9 +125,7 @@ func (p *Process) Kill() {
 // Terminate stops the process gracefully.
 func (p *Process) Terminate(t testing.TB) {
 	t.Helper()
-	if err := p.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, p.Process.Signal(syscall.SIGTERM))
 	select {
 	case <-p.exited:
 	case <-time.After(WaitTimeout):

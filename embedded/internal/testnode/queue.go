@@ -16,9 +16,7 @@ func NewQueuedChargeRequest(run string, n int) wire.SubmitRequest {
 func (r *Fixture) Enqueue(who string, request wire.SubmitRequest) wire.Queued {
 	r.Helper()
 	q, err := r.UserClient(who).Queue(r.Context(), request)
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	return q
 }
 
@@ -84,8 +82,6 @@ func SequentialIDs(n int) (ids []string) {
 func (r *Fixture) ListDenials() []wire.Denial {
 	r.Helper()
 	page, err := r.UserClient("operator").Denials(r.Context(), wire.DenialListRequest{Limit: 500})
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	return page.Items
 }

@@ -18,9 +18,7 @@ const (
 
 func (r *Fixture) Reload() {
 	r.Helper()
-	if err := r.Node.Reload(r.Context()); err != nil {
-		r.Fatal(err)
-	}
+	Must(r, r.Node.Reload(r.Context()))
 }
 
 // LargeChargePolicy lets any user commit a charge of up to $10.00, and requires approval for larger
@@ -35,9 +33,7 @@ permit (principal, action in [Action::"observe", Action::"reconcile"], resource)
 func (r *Fixture) ListPending(who string) []wire.Pending {
 	r.Helper()
 	l, err := r.UserClient(who).Pending(r.Context(), wire.PendingRequest{})
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	return l.Pending
 }
 
@@ -45,13 +41,9 @@ func (r *Fixture) ListPending(who string) []wire.Pending {
 func (r *Fixture) Sign(who, text string) policy.Signed {
 	r.Helper()
 	seed, err := os.ReadFile(filepath.Join(r.Dir, "keys", who+".nk"))
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	signed, err := policy.Sign(seed, text)
-	if err != nil {
-		r.Fatal(err)
-	}
+	Must(r, err)
 	return signed
 }
 

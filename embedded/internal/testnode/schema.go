@@ -53,9 +53,7 @@ var compiledSchemas = sync.OnceValues(func() (map[string]*jsonschema.Schema, err
 func checkSchema(t testing.TB, name string, body []byte) {
 	t.Helper()
 	all, err := compiledSchemas()
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	v, err := jsonschema.UnmarshalJSON(bytes.NewReader(body))
 	if err == nil {
 		err = all[name].Validate(v)

@@ -45,9 +45,7 @@ func StartStoppableWriter(t testing.TB, cfg ledger.Config, log eventlog.Log) (l 
 func MustDo(t testing.TB, l *ledger.Ledger, who events.Actor, c aggregate.Command) ledger.Outcome {
 	t.Helper()
 	o, err := l.Do(t.Context(), who, c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	if o.Refusal != nil {
 		t.Fatal(o.Refusal)
 	}
@@ -70,9 +68,7 @@ func BootstrapWithServiceURL(t testing.TB, l *ledger.Ledger, url string, produce
 		holders = append(holders, events.ActorOf("main", p))
 	}
 	contract, err := operation.Compile("charge.yaml", []byte(strings.ReplaceAll(ChargeContract, "URL", url)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	for _, c := range []aggregate.Command{
 		aggregate.OpenLedger{LedgerID: "01LEDGER", Writer: NewIncarnation(), Node: "test", Program: "test", Fingerprint: events.ZeroDigest},
 		aggregate.ChangeAccess{Users: users},
@@ -89,13 +85,9 @@ func BootstrapWithServiceURL(t testing.TB, l *ledger.Ledger, url string, produce
 func newPublicKey(t testing.TB) string {
 	t.Helper()
 	key, err := nkeys.CreateUser()
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	pub, err := key.PublicKey()
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return pub
 }
 
@@ -103,8 +95,6 @@ func newPublicKey(t testing.TB) string {
 func NewPrepareCommand(t testing.TB, c aggregate.Caller, r wire.PrepareRequest, admit bool) aggregate.Prepare {
 	t.Helper()
 	payload, err := operation.ParsePayload(r.Payload)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return aggregate.Prepare{Caller: c, Request: r, RequestSHA256: r.Digest(), Payload: payload, Admit: admit}
 }
