@@ -84,7 +84,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	}
 	n.listeners = &listener.Set{Dir: d, Connections: n.connections, Monitor: n.monitor, State: n.store.Projection.State}
 	n.announcer = &announcer{dir: d, connections: n.connections, ledger: n.ledger, keyring: n.keyring, listeners: n.listeners}
-	n.marks, err = safeguard.NewGuard(safeguard.Config{Dir: d, Node: n.self.Node, Connections: n.connections, JetStream: n.connections.JS,
+	n.marks, err = safeguard.NewGuard(safeguard.Config{Dir: d, Node: n.self.Node, Connections: n.connections,
 		Ledger: n.ledger, Problems: &n.monitor.Problems, Publish: n.announcer.publishVerdict, Store: n.store.Guarded()})
 	if err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	}
 	n.incarnation = &incarnation{olderNodes: n.listOlderNodes, self: n.self, home: d.Home, config: d.Config, log: log, describe: n.connections.DescribeStore, ledger: n.ledger, marks: n.marks,
 		logger: n.logger}
-	n.queue = &queue.Queue{Dir: d, Connections: n.connections, JetStream: n.connections.JS, Ledger: n.ledger, Store: n.store, Monitor: n.monitor, Denials: denials}
+	n.queue = &queue.Queue{Dir: d, Connections: n.connections, Ledger: n.ledger, Store: n.store, Monitor: n.monitor, Denials: denials}
 	consumers := provision.Load(d.Home.Dir(), n.logger)
 	n.rules = n.newRuleSyncer(consumers)
 	if n.sending, err = n.newSender(results); err != nil {
@@ -134,7 +134,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	n.health = n.newHealth(attention, consumers, growth)
 	n.notifier = n.newNotifier(consumers)
 	n.queries = projector.NewQueries(projection, n.store.Reader(), n.standing())
-	n.api = api.New(api.Config{Self: n.self.Incarnation, Dir: d, Connections: n.connections, JetStream: n.connections.JS, Ledger: n.ledger, Store: n.store,
+	n.api = api.New(api.Config{Self: n.self.Incarnation, Dir: d, Connections: n.connections, Ledger: n.ledger, Store: n.store,
 		Queries: n.queries, Queue: n.queue, Rules: n.rules, Monitor: n.monitor, Tracer: tracer(d.Options),
 		HasStoppedWork: n.life.hasStoppedWork, AwaitsBackup: n.backups.awaitsGeneration, ConsoleHealth: n.health.describeForConsole})
 	n.assistant = n.newAssistant(commands.Serve()[wire.TaskOpen])

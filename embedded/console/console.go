@@ -42,7 +42,14 @@ type Node interface {
 	Health(aggregate.Caller) Health
 	// Await blocks until State includes entry seq. It returns an error if that can never happen.
 	Await(ctx context.Context, seq uint64) error
-	registrar
+	// Invited returns the user that an invitation is for, without consuming the invitation.
+	Invited(secret string) (Invited, bool)
+	// Register consumes the invitation and registers the passkey. It returns once the passkey is
+	// visible in the node's state.
+	Register(ctx context.Context, secret string, p events.Passkey) error
+	// PinAccount binds the user who has an email address to an account. It returns once the account
+	// is visible in the node's state.
+	PinAccount(ctx context.Context, email string, a events.Account) error
 	// Read returns log entries, starting at the given sequence number.
 	Read(ctx context.Context, from uint64, most int) ([]events.Stored, error)
 }

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"context"
 	"encoding/json/v2"
 	"net"
 	"net/http"
@@ -20,18 +19,6 @@ type Invited struct {
 	By   string // description of the inviter
 	// SignInOnly is set if the passkey will not be able to sign statements.
 	SignInOnly bool
-}
-
-// A registrar records the means by which users sign in.
-type registrar interface {
-	// Invited returns the user that an invitation is for, without consuming the invitation.
-	Invited(secret string) (Invited, bool)
-	// Register consumes the invitation and registers the passkey. It returns once the passkey is
-	// visible in the node's state.
-	Register(ctx context.Context, secret string, p events.Passkey) error
-	// PinAccount binds the user who has an email address to an account. It returns once the account
-	// is visible in the node's state.
-	PinAccount(ctx context.Context, email string, a events.Account) error
 }
 
 const invalidInvitationMessage = "This invitation has already been used, is more than an hour old, or was created on another node. Ask the " +

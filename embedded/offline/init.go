@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
@@ -84,10 +85,7 @@ func choosePolicy(data string) (string, error) {
 	if err != nil {
 		return policy.Default, nil //nolint:nilerr // home.Init refuses the directory
 	}
-	if text, _ := home.ReadPolicy(h.PolicyFile()); string(text) == policy.Default {
-		return policy.Default, nil
-	}
-	if !site.PathExists(h.PolicyFile()) {
+	if text, _ := home.ReadPolicy(h.PolicyFile()); string(text) == policy.Default || !site.PathExists(h.PolicyFile()) {
 		return policy.Default, nil
 	}
 	text, err := readFirstPolicy(h)
@@ -221,7 +219,7 @@ func establishLedger(ctx context.Context, conns *site.Connections, h *home.Home,
 	fingerprint := status.Fingerprint(h.LedgerID())
 	writer := events.Incarnation(site.NewID())
 	l := ledger.New(ledger.Config{Writer: writer, Read: site.Now, Entropy: rand.Reader}, log, aggregate.New())
-	defer runWriter(ctx, l)()
+	defer leadership.Spawn(ctx, l.Run)()
 	for _, c := range []aggregate.Command{
 		aggregate.OpenLedger{LedgerID: h.LedgerID(), Writer: writer, Node: h.Node(cfg), Program: site.Program, Limits: cfg.LedgerLimits(), Fingerprint: fingerprint,
 			Store: conns.DescribeStore(status)},
@@ -245,13 +243,4 @@ func establishLedger(ctx context.Context, conns *site.Connections, h *home.Home,
 	head := l.State().Head()
 	return anchor.Create(vfs.Default, h.AnchorDir(), anchor.Mark{LedgerID: h.LedgerID(), Fingerprint: fingerprint, Seq: head.Seq, SHA256: head.SHA256,
 		Time: events.InstantOf(time.Now())})
-}
-
-// runWriter runs the ledger's writer in a new goroutine, for use while the node itself is not
-// running. The returned function cancels the writer and waits for it to exit.
-func runWriter(ctx context.Context, l *ledger.Ledger) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() { defer close(done); _ = l.Run(ctx) }() // Run always returns nil.
-	return func() { cancel(); <-done }
 }

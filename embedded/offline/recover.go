@@ -448,7 +448,7 @@ func (rec *recovery) recordRecovery(ctx context.Context) (m anchor.Mark, err err
 		ahead := max(0, (newest+1).Sub(site.Now().Wall)-state.Head().Clock.Offset())
 		read := func() ledger.Reading { r := site.Now(); r.Wall = r.Wall.Add(ahead); return r }
 		l := ledger.New(ledger.Config{Writer: writer, Read: read, Entropy: rand.Reader}, rec.log, state)
-		defer runWriter(context.WithoutCancel(ctx), l)()
+		defer leadership.Spawn(context.WithoutCancel(ctx), l.Run)()
 		for _, c := range commands {
 			if err := leadership.AsError(l.Do(ctx, events.SystemActor, c)); err != nil {
 				return m, fmt.Errorf("recover: %w", err)

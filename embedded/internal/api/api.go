@@ -14,7 +14,6 @@ import (
 	"context"
 	"encoding/json/v2"
 
-	"github.com/nats-io/nats.go/jetstream"
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/effectd/effectd/aggregate"
@@ -36,7 +35,6 @@ type Config struct {
 	Self        events.Incarnation
 	Dir         *site.Directory
 	Connections *site.Connections
-	JetStream   jetstream.JetStream
 	Ledger      *leadership.Authority
 	Store       *store.Store
 	Queries     *projector.Queries

@@ -57,7 +57,7 @@ func (a *API) LogReader() endpoint.Serve {
 		user:     func(who events.Actor) (events.User, bool) { return a.Store.NewestState().User(who) },
 		open: func(ctx context.Context) (eventlog.Log, error) {
 			c := eventlog.Config{LedgerID: a.Dir.Home.LedgerID(), Replicas: a.Connections.Replicas(a.Dir.Config)}
-			return eventlog.Attach(ctx, a.JetStream, site.WithArchive(c, a.Dir.Config))
+			return eventlog.Attach(ctx, a.Connections.JS, site.WithArchive(c, a.Dir.Config))
 		}}
 	return s.serve
 }

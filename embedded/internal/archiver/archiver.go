@@ -24,6 +24,7 @@ import (
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/objectstore"
+	"github.com/effectd/effectd/projector"
 )
 
 // An Archiver moves old entries from the log's stream to the archive while this node is the leader
@@ -59,12 +60,6 @@ type Archiver struct {
 	}
 }
 
-// A Projection must have stored the entries that are purged from the stream.
-type Projection interface {
-	AwaitPosition(context.Context, events.Position) error
-	Sync() error
-}
-
 // Config contains the dependencies of an [Archiver].
 type Config struct {
 	Home       *home.Home
@@ -73,7 +68,7 @@ type Config struct {
 	Ledger     *leadership.Authority
 	Log        *eventlog.Stream
 	Segments   *archive.Segments
-	Projection Projection
+	Projection *projector.Projection // must have stored the entries that are purged from the stream
 	Problems   *monitor.Problems
 	Step       site.StepHook
 

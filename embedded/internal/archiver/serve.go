@@ -56,8 +56,7 @@ func (a *Archiver) ServeRun(ctx context.Context, r endpoint.Request) (any, *wire
 // requestPass asks the archiver to run one pass. The `more` result is true if the pass did not
 // finish before the timeout.
 func (a *Archiver) requestPass(ctx context.Context, cutoff events.Instant) (more bool, err error) {
-	timeout := time.NewTimer(archiveReplyTimeout)
-	defer timeout.Stop()
+	timeout := time.After(archiveReplyTimeout)
 	r := archiveRequest{cutoff, make(chan error, 1)}
 	for requests := a.requests; ; {
 		select {
@@ -65,7 +64,7 @@ func (a *Archiver) requestPass(ctx context.Context, cutoff events.Instant) (more
 			requests = nil
 		case err := <-r.done:
 			return false, err
-		case <-timeout.C:
+		case <-timeout:
 			return true, nil
 		case <-ctx.Done():
 			return false, ctx.Err()

@@ -26,17 +26,9 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// Projection is the part of [projector.Projection] that a report needs.
-type Projection interface {
-	State() *aggregate.State
-	Concerns(context.Context, *aggregate.Caller, func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait) (
-		[]projector.ConcernGroup, *aggregate.State, error)
-	SettledSends(ctx context.Context, t events.Tenant, name events.OperationName, perResource int) ([]*aggregate.Effect, error)
-}
-
 // Sources are the places in which a node can have work. Only Projection and Now are required.
 type Sources struct {
-	Projection Projection
+	Projection *projector.Projection
 	Now        events.Instant
 	// Waits tells why admitted effects wait, and Fingerprint with which secrets they would be sent.
 	Waits       func(*aggregate.State, events.Instant) func(*aggregate.Effect) aggregate.Wait

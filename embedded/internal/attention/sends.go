@@ -9,6 +9,7 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/projector"
 )
 
 // A Send is an effect whose send has a result that says something about its service.
@@ -21,7 +22,7 @@ type Send struct {
 
 // RecentSends returns a sample of an operation's sends in a tenant, in the order of their claims. It
 // has the unknown ones, and those of [projector.Projection.SettledSends].
-func RecentSends(ctx context.Context, p Projection, s *aggregate.State, t events.Tenant, name events.OperationName, perResource int) ([]Send, error) {
+func RecentSends(ctx context.Context, p *projector.Projection, s *aggregate.State, t events.Tenant, name events.OperationName, perResource int) ([]Send, error) {
 	effects, err := p.SettledSends(ctx, t, name, perResource)
 	if err != nil {
 		return nil, err

@@ -85,5 +85,5 @@ func (m *Member) stepDown() {
 	remote := m.newRemote(m.ledger.State().Branch())
 	m.ledger.useRemote(remote)
 	m.stopDeciding()
-	m.stopDeciding = spawn(remote.Run)
+	m.stopDeciding = Spawn(context.Background(), remote.Run)
 }

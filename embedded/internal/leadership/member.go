@@ -80,10 +80,10 @@ func New(ctx context.Context, cfg Config, authority *Authority, distrust error) 
 func (m *Member) Start(ctx context.Context) error {
 	writer := m.ledger.Writer()
 	if writer == nil {
-		m.stopDeciding = spawn(m.ledger.remote.Load().Run)
+		m.stopDeciding = Spawn(context.Background(), m.ledger.remote.Load().Run)
 		return nil
 	}
-	m.stopDeciding = spawn(writer.Run)
+	m.stopDeciding = Spawn(context.Background(), writer.Run)
 	if !m.isTrusted() {
 		return nil
 	}
@@ -170,13 +170,13 @@ func (m *Member) subject(verb wire.NodeVerb) string {
 	return wire.NodeSubject(m.cfg.Self.LedgerID, verb)
 }
 
-// spawn runs a function in a new goroutine. It returns a stop function that cancels the goroutine's
+// Spawn runs a function in a new goroutine. It returns a stop function that cancels the goroutine's
 // context and waits for it to exit.
 //
 // The function's error is ignored, because a writer or remote fails only when the log cannot be
 // trusted, and in that case it has already recorded the reason.
-func spawn(run func(context.Context) error) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
+func Spawn(ctx context.Context, run func(context.Context) error) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() { defer close(done); _ = run(ctx) }()
 	return func() { cancel(); <-done }

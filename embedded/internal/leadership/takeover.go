@@ -167,7 +167,7 @@ func (m *Member) becomeLeader(ctx context.Context, t takeOverReason) {
 	log := m.newWriter(m.ledger.State().Branch())
 	log.isPromoting.Store(true)
 	defer log.isPromoting.Store(false)
-	stopWriter := spawn(log.writer.Run)
+	stopWriter := Spawn(context.Background(), log.writer.Run)
 	var open aggregate.OpenLedger
 	if t.handOver != nil {
 		open.HandedOverBy = t.handOver.From

@@ -56,7 +56,7 @@ func (q *Queue) Check(ctx context.Context) *Outage {
 	state := intake.QueueState{IsInService: true}
 	if q.Ledger.Distrusted() == "" {
 		var err error
-		if state, err = intake.InspectQueue(ctx, q.JetStream); err != nil {
+		if state, err = intake.InspectQueue(ctx, q.Connections.JS); err != nil {
 			return q.outage.Load()
 		}
 	}
@@ -95,12 +95,12 @@ func (q *Queue) findQueueFault(ctx context.Context) *defect {
 	unchanged := intake.Config{RequestBytes: beside.AsItIs, DenialBytes: beside.AsItIs}
 	for _, want := range []jetstream.StreamConfig{unchanged.RequestStream(), unchanged.DenialStream()} {
 		want.MaxMsgsPerSubject = 0
-		_, err := beside.Open(ctx, q.JetStream, want, q.Dir.Options.Logger)
+		_, err := beside.Open(ctx, q.Connections.JS, want, q.Dir.Options.Logger)
 		if err == nil || errors.Is(err, beside.ErrAway) {
 			continue
 		}
 		first, recovery := q.describeRecovery()
-		if _, err := q.JetStream.Stream(ctx, want.Name); errors.Is(err, jetstream.ErrStreamNotFound) {
+		if _, err := q.Connections.JS.Stream(ctx, want.Name); errors.Is(err, jetstream.ErrStreamNotFound) {
 			return &defect{consequence, "the stream " + want.Name + " is missing",
 				wire.AttentionChoice{Text: "to recreate it, " + first + " and run", Command: recovery}}
 		}

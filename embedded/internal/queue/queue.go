@@ -33,7 +33,6 @@ import (
 type Queue struct {
 	Dir         *site.Directory
 	Connections *site.Connections
-	JetStream   jetstream.JetStream
 	Ledger      *leadership.Authority
 	Store       *store.Store
 	Monitor     *monitor.Monitor
@@ -53,7 +52,7 @@ func (q *Queue) Open(ctx context.Context, cfg intake.Config, commands *ledger.En
 	if own != nil {
 		cfg.Listener, cfg.Purger = q.Connections.Replies, own
 	}
-	q.Intake = intake.New(ctx, q.JetStream, cfg, commands, q.Denials, logger)
+	q.Intake = intake.New(ctx, q.Connections.JS, cfg, commands, q.Denials, logger)
 	q.indexRestoredRequests()
 	q.loadRefusals()
 	if own != nil {

@@ -28,12 +28,10 @@ func hasBackupFiles(dir string) bool {
 
 // awaitNextWrite blocks until the next write is due. It returns false if ctx is canceled first.
 func (b *Backup) awaitNextWrite(ctx context.Context) bool {
-	timer := time.NewTimer(b.interval)
-	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 	case <-b.guard.backUpNow:
-	case <-timer.C:
+	case <-time.After(b.interval):
 	}
 	return ctx.Err() == nil
 }

@@ -32,7 +32,6 @@ type Config struct {
 	Dir         *site.Directory
 	Node        string // the node's name
 	Connections *site.Connections
-	JetStream   jetstream.JetStream
 	Ledger      *leadership.Authority
 	Store       Store
 	Problems    *monitor.Problems
@@ -90,7 +89,7 @@ type Guard struct {
 // NewGuard returns a guard, which has no verdict until [Guard.JudgeAtStart].
 func NewGuard(c Config) (g *Guard, err error) {
 	d := c.Dir
-	g = &Guard{dir: d, node: c.Node, connections: c.Connections, ledger: c.Ledger, store: c.Store, js: c.JetStream, problems: c.Problems,
+	g = &Guard{dir: d, node: c.Node, connections: c.Connections, ledger: c.Ledger, store: c.Store, js: c.Connections.JS, problems: c.Problems,
 		compareNow: make(chan struct{}, 1), backUpNow: make(chan struct{}, 1),
 		sources: trust.SourcesOf(d, marks.Memory{}), verdicts: verdictKeeper{ledger: c.Ledger, publish: c.Publish}}
 	g.sources.JS = g.js

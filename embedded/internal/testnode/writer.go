@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
@@ -35,10 +36,7 @@ func StartStoppableWriter(t testing.TB, cfg ledger.Config, log eventlog.Log) (l 
 	cfg.Writer, cfg.Entropy, cfg.Logger = NewIncarnation(), rand.Reader, NewLogger()
 	cfg.CommitTimeout = cmp.Or(cfg.CommitTimeout, WaitTimeout)
 	l = ledger.New(cfg, log, FoldAndCheck(t, ReadAll(t, log)))
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() { defer close(done); _ = l.Run(ctx) }()
-	return l, func() { cancel(); <-done }
+	return l, leadership.Spawn(context.Background(), l.Run)
 }
 
 // MustDo submits a command and fails the test unless the command is accepted.
