@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
@@ -84,10 +85,7 @@ func choosePolicy(data string) (string, error) {
 	if err != nil {
 		return policy.Default, nil //nolint:nilerr // home.Init refuses the directory
 	}
-	if text, _ := home.ReadPolicy(h.PolicyFile()); string(text) == policy.Default {
-		return policy.Default, nil
-	}
-	if !site.PathExists(h.PolicyFile()) {
+	if text, _ := home.ReadPolicy(h.PolicyFile()); string(text) == policy.Default || !site.PathExists(h.PolicyFile()) {
 		return policy.Default, nil
 	}
 	text, err := readFirstPolicy(h)
@@ -122,7 +120,9 @@ func findExistingDir(dir string) string {
 // PrepareKeys creates the keys and files of a ledger that does not exist yet, from which an external
 // server can be configured. [Init] later creates the ledger with them.
 func PrepareKeys(data, config string) (*home.Home, error) {
-	return home.Prepare(data, home.SetupOptions{InitOptions: newLedgerFiles(data, home.ProfileService, true), Config: config, Unattended: true})
+	o := newLedgerFiles(data, home.ProfileService, true)
+	o.Config, o.Unattended = config, true
+	return home.Prepare(data, o)
 }
 
 // initLedger connects to the server, and creates the streams, the first entries and the anchor.
@@ -163,8 +163,7 @@ func createLog(ctx context.Context, js jetstream.JetStream, c eventlog.Config) (
 // wrapReplicasError wraps err in [ErrReplicas] if err indicates that the server is not clustered or
 // that its cluster is too small. Other errors are returned unchanged.
 func wrapReplicasError(err error, replicas int) error {
-	var refused *jetstream.APIError
-	if errors.As(err, &refused) && (refused.ErrorCode == errNotClustered || refused.ErrorCode == errNoPeers) {
+	if refused, ok := errors.AsType[*jetstream.APIError](err); ok && (refused.ErrorCode == errNotClustered || refused.ErrorCode == errNoPeers) {
 		return fmt.Errorf("%w: %d: %w", ErrReplicas, replicas, err)
 	}
 	return err
@@ -181,10 +180,7 @@ func newLogConfig(id events.LedgerID, replicas int, cfg home.Config) eventlog.Co
 }
 
 func establishLedger(ctx context.Context, conns *site.Connections, h *home.Home, cfg home.Config, firstPolicy string, step site.StepHook) error {
-	js, err := conns.JetStream()
-	if err != nil {
-		return err
-	}
+	js := conns.JS
 	if conns.IsShared() {
 		// Only an account limit error is returned here. For any other problem, creating the log
 		// below fails with a more specific error.
@@ -223,7 +219,7 @@ func establishLedger(ctx context.Context, conns *site.Connections, h *home.Home,
 	fingerprint := status.Fingerprint(h.LedgerID())
 	writer := events.Incarnation(site.NewID())
 	l := ledger.New(ledger.Config{Writer: writer, Read: site.Now, Entropy: rand.Reader}, log, aggregate.New())
-	defer runWriter(ctx, l)()
+	defer leadership.Spawn(ctx, l.Run)()
 	for _, c := range []aggregate.Command{
 		aggregate.OpenLedger{LedgerID: h.LedgerID(), Writer: writer, Node: h.Node(cfg), Program: site.Program, Limits: cfg.LedgerLimits(), Fingerprint: fingerprint,
 			Store: conns.DescribeStore(status)},
@@ -247,13 +243,4 @@ func establishLedger(ctx context.Context, conns *site.Connections, h *home.Home,
 	head := l.State().Head()
 	return anchor.Create(vfs.Default, h.AnchorDir(), anchor.Mark{LedgerID: h.LedgerID(), Fingerprint: fingerprint, Seq: head.Seq, SHA256: head.SHA256,
 		Time: events.InstantOf(time.Now())})
-}
-
-// runWriter runs the ledger's writer in a new goroutine, for use while the node itself is not
-// running. The returned function cancels the writer and waits for it to exit.
-func runWriter(ctx context.Context, l *ledger.Ledger) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() { defer close(done); _ = l.Run(ctx) }() // Run always returns nil.
-	return func() { cancel(); <-done }
 }

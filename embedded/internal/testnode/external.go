@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/natsserver"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/testkit"
@@ -50,15 +51,11 @@ func NewExternalServer(t testing.TB, h *home.Home, store string, edits ...func(s
 		t.Fatal(err)
 	}
 	text, err := h.ServerConfig(x.KeyFile, store)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	for _, edit := range edits {
 		text = edit(text)
 	}
-	if err := x.Options.ProcessConfigString(text); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, x.Options.ProcessConfigString(text))
 	x.Options.Port = porttest.Free(t)
 	x.Options.AuthTimeout, x.Options.DisableShortFirstPing = WaitTimeout.Seconds(), true
 	x.Server = testkit.StartNATS(t, x.Options)
@@ -73,19 +70,18 @@ func (es *ExternalServer) Stop() { es.Server.Stop() }
 // Connect connects to JetStream as the ledger's user.
 func (es *ExternalServer) Connect() jetstream.JetStream {
 	es.Helper()
-	keys, err := home.LoadServiceKeys(es.KeyFile)
-	if err != nil {
-		es.Fatal(err)
-	}
-	conn, err := natsserver.Dial(es.Context(), es.Server.ClientURL(), natsserver.Ledger, keys[natsserver.Ledger], NewLogger())
-	if err != nil {
-		es.Fatal(err)
-	}
-	es.Cleanup(conn.Close)
+	return dialAsLedger(es, es.Server.ClientURL(), es.KeyFile)
+}
+
+func dialAsLedger(t testing.TB, url, keyFile string) jetstream.JetStream {
+	t.Helper()
+	keys, err := home.LoadServiceKeys(keyFile)
+	Must(t, err)
+	conn, err := natsserver.Dial(t.Context(), url, natsserver.Ledger, keys[natsserver.Ledger], NewLogger())
+	Must(t, err)
+	t.Cleanup(conn.Close)
 	js, err := jetstream.New(conn)
-	if err != nil {
-		es.Fatal(err)
-	}
+	Must(t, err)
 	return js
 }
 
@@ -93,9 +89,7 @@ func (es *ExternalServer) Connect() jetstream.JetStream {
 func (es *ExternalServer) AttachLog(id events.LedgerID) *eventlog.Stream {
 	es.Helper()
 	log, err := eventlog.Attach(es.Context(), es.Connect(), eventlog.Config{LedgerID: id})
-	if err != nil {
-		es.Fatal(err)
-	}
+	Must(es, err)
 	return log
 }
 
@@ -107,18 +101,11 @@ type SharedWriter struct {
 	Self events.Dispatcher
 }
 
-func ReadSystemClock() ledger.Reading {
-	t := time.Now()
-	return ledger.Reading{Wall: events.InstantOf(t), Mono: t.Sub(ClockOrigin)}
-}
-
-var ClockOrigin = time.Now()
-
 // NewWriter starts a writer on the log.
 func (es *ExternalServer) NewWriter(id events.LedgerID, name string) *SharedWriter {
 	es.Helper()
 	p := &SharedWriter{Log: es.AttachLog(id), Self: events.Dispatcher{Node: name, Incarnation: NewIncarnation()}}
-	p.Ledger = StartWriter(es, ledger.Config{Read: ReadSystemClock, Shared: true}, p.Log)
+	p.Ledger = StartWriter(es, ledger.Config{Read: site.Now, Shared: true}, p.Log)
 	return p
 }
 
@@ -126,9 +113,7 @@ func (es *ExternalServer) NewWriter(id events.LedgerID, name string) *SharedWrit
 func (sw *SharedWriter) StartDispatcher(t testing.TB, name string) {
 	t.Helper()
 	sp, err := spool.Open(vfs.Default, filepath.Join(t.TempDir(), "spool"), 1<<20)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	d := dispatcher.New(dispatcher.Config{Self: sw.Self, Now: time.Now, Entropy: rand.Reader, Logger: NewLogger(),
 		Adapters: map[string]dispatcher.Adapter{"http": dispatcher.HTTP{Now: time.Now}}}, sw.Ledger, NoopAnchor{}, sp)
 	deliveries := sw.Log.Follow(name, 1)

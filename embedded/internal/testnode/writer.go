@@ -9,20 +9,19 @@ import (
 	"time"
 
 	"github.com/nats-io/nkeys"
-	"github.com/oklog/ulid/v2"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
+	"github.com/effectd/effectd/embedded/internal/leadership"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
 
-func NewIncarnation() events.Incarnation {
-	return events.Incarnation(ulid.MustNew(ulid.Now(), rand.Reader).String())
-}
+func NewIncarnation() events.Incarnation { return events.Incarnation(site.NewID()) }
 
 // StartWriter runs a writer on a log until the test ends, starting from the log's current state.
 func StartWriter(t testing.TB, cfg ledger.Config, log eventlog.Log) *ledger.Ledger {
@@ -37,19 +36,14 @@ func StartStoppableWriter(t testing.TB, cfg ledger.Config, log eventlog.Log) (l 
 	cfg.Writer, cfg.Entropy, cfg.Logger = NewIncarnation(), rand.Reader, NewLogger()
 	cfg.CommitTimeout = cmp.Or(cfg.CommitTimeout, WaitTimeout)
 	l = ledger.New(cfg, log, FoldAndCheck(t, ReadAll(t, log)))
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() { defer close(done); _ = l.Run(ctx) }()
-	return l, func() { cancel(); <-done }
+	return l, leadership.Spawn(context.Background(), l.Run)
 }
 
 // MustDo submits a command and fails the test unless the command is accepted.
 func MustDo(t testing.TB, l *ledger.Ledger, who events.Actor, c aggregate.Command) ledger.Outcome {
 	t.Helper()
 	o, err := l.Do(t.Context(), who, c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	if o.Refusal != nil {
 		t.Fatal(o.Refusal)
 	}
@@ -72,9 +66,7 @@ func BootstrapWithServiceURL(t testing.TB, l *ledger.Ledger, url string, produce
 		holders = append(holders, events.ActorOf("main", p))
 	}
 	contract, err := operation.Compile("charge.yaml", []byte(strings.ReplaceAll(ChargeContract, "URL", url)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	for _, c := range []aggregate.Command{
 		aggregate.OpenLedger{LedgerID: "01LEDGER", Writer: NewIncarnation(), Node: "test", Program: "test", Fingerprint: events.ZeroDigest},
 		aggregate.ChangeAccess{Users: users},
@@ -91,13 +83,9 @@ func BootstrapWithServiceURL(t testing.TB, l *ledger.Ledger, url string, produce
 func newPublicKey(t testing.TB) string {
 	t.Helper()
 	key, err := nkeys.CreateUser()
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	pub, err := key.PublicKey()
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return pub
 }
 
@@ -105,8 +93,6 @@ func newPublicKey(t testing.TB) string {
 func NewPrepareCommand(t testing.TB, c aggregate.Caller, r wire.PrepareRequest, admit bool) aggregate.Prepare {
 	t.Helper()
 	payload, err := operation.ParsePayload(r.Payload)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return aggregate.Prepare{Caller: c, Request: r, RequestSHA256: r.Digest(), Payload: payload, Admit: admit}
 }
