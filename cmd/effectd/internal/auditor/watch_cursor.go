@@ -44,7 +44,7 @@ func lockCursor(file string) (unlock func(), err error) {
 	case err != nil:
 		return nil, fmt.Errorf("--cursor-file: lock %s: %w", file, err)
 	case !isLocked:
-		return nil, clierr.Hint(fmt.Errorf("--cursor-file: another effectd watch is using %s", file), "give each reader its own file")
+		return nil, clierr.Hint(fmt.Errorf("--cursor-file: another watch command is using %s", file), "give each reader its own file")
 	}
 	return func() { _ = lock.Unlock() }, nil
 }

@@ -179,7 +179,7 @@ func TestWatchContinuesAfterItsCursor(t *testing.T) {
 	var second cmdResult
 	meanwhile := writerFunc(func(p []byte) (int, error) { second = watch("-n", "1"); return len(p), nil })
 	(invocation{}).execute(t.Context(), nil, meanwhile, io.Discard, []string{"watch", "--json", "--cursor-file", file, "-n", "1", "--data", b.dir})
-	second.want(t, 1).wantStderr(t, "another effectd watch")
+	second.want(t, 1).wantStderr(t, "another watch command is using "+file)
 
 	intact, err := os.ReadFile(file)
 	if err != nil {
