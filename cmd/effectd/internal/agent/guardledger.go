@@ -23,11 +23,6 @@ func setUpGuardLedger(e *cli.Env, dir string) (invitation string, err error) {
 	if err != nil {
 		return "", err
 	}
-	return inviteApprover(e, h, dir)
-}
-
-// inviteApprover returns an invitation for the approver, unless some approver has a passkey.
-func inviteApprover(e *cli.Env, h *home.Home, dir string) (link string, err error) {
 	users, err := h.Users()
 	node, nodeErr := connect.Node(h)
 	if err := errors.Join(err, nodeErr); err != nil {

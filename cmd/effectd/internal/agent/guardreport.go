@@ -129,7 +129,7 @@ func (run *guardRun) reportGuard(e *cli.Env) error {
 	for _, r := range run.Files {
 		for _, s := range r.Servers {
 			if !s.Guarded {
-				left = append(left, "  "+run.label(r, s)+": "+s.Reason)
+				left = append(left, run.label(r, s)+": "+s.Reason)
 				isMissed = isMissed || slices.Contains(run.only, s.Name)
 			}
 		}
@@ -143,15 +143,9 @@ func (run *guardRun) reportGuard(e *cli.Env) error {
 			p.Line("No server was guarded, so nothing was changed.")
 		}
 		for _, other := range run.Others {
-			left = append(left, "  "+strings.Join(other.Servers, ", ")+" in "+other.File+": a client may load this too, but --all does not change it; guard it separately")
+			left = append(left, strings.Join(other.Servers, ", ")+" in "+other.File+": a client may load this too, but --all does not change it; guard it separately")
 		}
-		if len(left) > 0 {
-			p.Line("")
-			p.Line("These servers are not guarded:")
-		}
-		for _, line := range left {
-			p.Line(line)
-		}
+		printList(p, "These servers are not guarded:", left)
 	})
 }
 

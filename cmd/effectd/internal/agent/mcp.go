@@ -56,11 +56,10 @@ func (c *MCPCmd) Run(e *cli.Env) error {
 		run, prefix = mcpserver.RunOf(who.Principal, events.TaskID(c.Task)), mcpserver.RunPrefixOf(who.Principal)
 	}
 	server, err := mcpserver.New(mcpserver.Config{Client: ledger, Task: events.TaskID(c.Task), Run: run, RunPrefix: prefix, Profile: c.Profile,
-		Version: site.Version, Logger: slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: level}))})
+		BeforeRequest: restart, Version: site.Version, Logger: slog.New(slog.NewTextHandler(e.Err, &slog.HandlerOptions{Level: level}))})
 	if err != nil {
 		return clierr.Usage(err.Error(), "effectd mcp --help")
 	}
-	server.BeforeRequest(restart)
 	// A failed check is not fatal, because the task may be opened later.
 	if err := server.Check(e.Ctx); err != nil && !errors.Is(err, client.ErrUnreachable) {
 		refusal, _ := cli.ClassifyError(err)
@@ -74,12 +73,8 @@ func (c *MCPCmd) Run(e *cli.Env) error {
 
 // printMCPReady prints the address of the MCP server.
 func printMCPReady(e *cli.Env, url string) {
-	if e.JSON {
-		e.PrintJSON(struct {
-			Ready bool   `json:"ready"`
-			URL   string `json:"url"`
-		}{true, url})
-		return
-	}
-	e.Printf("effectd serves agents on %s", url)
+	e.Show(struct {
+		Ready bool   `json:"ready"`
+		URL   string `json:"url"`
+	}{true, url}, func(*cli.Page) { e.Printf("effectd serves agents on %s", url) })
 }

@@ -101,8 +101,7 @@ func (c *ExportCmd) Run(e *cli.Env) error {
 // explainDamagedCopy adds a hint if damage to a copy of the log has cut its export short. The usual
 // hint is about the node, whose own log may be intact.
 func explainDamagedCopy(entries *logsource.Entries, done exportResult, err error) error {
-	var damage *eventlog.Distrust
-	if entries.File == nil || done.Entries == 0 || !errors.As(err, &damage) || damage.Newer {
+	if damage, ok := errors.AsType[*eventlog.Distrust](err); !ok || damage.Newer || entries.File == nil || done.Entries == 0 {
 		return err
 	}
 	return clierr.Hint(err, "the copy is damaged, so the output ends with entry %d; any later entries need another copy", done.Last)
@@ -165,10 +164,7 @@ func (c *ExportCmd) writeEntries(e *cli.Env, entries *logsource.Entries, from ui
 			return err
 		}
 		done.Entries++
-		if done.First == 0 {
-			done.First = s.Seq
-		}
-		done.Last = s.Seq
+		done.First, done.Last = cmp.Or(done.First, s.Seq), s.Seq
 		return nil
 	})
 }

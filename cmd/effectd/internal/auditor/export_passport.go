@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
@@ -24,7 +24,7 @@ func (c *ExportCmd) exportPassports(e *cli.Env) error {
 	if cmp.Or(c.Backup, c.Export, c.From, c.Until, c.Tenant) != "" {
 		return clierr.Usage("--effect, --run-id and --step cannot be used with --backup, --export, --from, --until or --tenant", "effectd export --effect ID -o FILE")
 	}
-	if err := cli.ValidateEffectRef(c.Effect, c.RunID, c.Step); err != nil {
+	if err := (&cli.EffectRef{Effect: c.Effect, RunID: c.RunID, CausalID: c.Step}).Validate(); err != nil {
 		return err
 	}
 	if c.Effect == "" && c.Out == "" {
@@ -45,12 +45,8 @@ func (c *ExportCmd) exportEffect(ctx context.Context, e *cli.Env, l *client.Clie
 		return err
 	}
 	if x, err := l.Get(ctx, wire.GetRequest{EffectID: id}); err == nil && x.LatestAttempt != "" {
-		step := x.CausalID
-		if x.RetryNumber > 0 {
-			step = step[:strings.LastIndex(string(step), "#")]
-		}
 		e.Note("note: this step has a later attempt, %s, which the passport does not cover; to export every attempt, run: effectd export --run-id %s --step %s --out DIR",
-			x.LatestAttempt, hint.Quote(string(x.RunID)), hint.Quote(string(step)))
+			x.LatestAttempt, hint.Quote(string(x.RunID)), hint.Quote(display.OriginalCausalID(&x)))
 	}
 	if c.Out == "" {
 		e.Printf("%s", events.CanonicalOf(p)) // the same bytes that --out would write to a file

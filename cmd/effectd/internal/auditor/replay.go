@@ -8,7 +8,6 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -76,20 +75,7 @@ func printReplay(p *cli.Page, r *wire.Replay) {
 	p.Field("policy", "revision "+words.Number(r.Policy.Revision)+", "+string(r.Policy.PolicySHA256))
 	p.Field("operations", formatOperationNames(r.Operations))
 	view.PrintPauses(p, "paused", r.Pauses, now)
-	for i, u := range r.Users {
-		name := ""
-		if i == 0 {
-			name = "users"
-		}
-		p.Row(name, string(events.ActorOf(u.Tenant, u.Principal))+", "+view.DescribeRole(u))
-	}
-	for _, tenant := range view.GroupByTenant(r.Tasks) {
-		p.Line("")
-		if tenant.Name != "main" {
-			p.Line("Tenant " + string(tenant.Name))
-		}
-		view.PrintTaskTree(p, tenant.Tasks, now)
-	}
+	view.PrintUsersAndTasks(p, r.Users, r.Tasks, now)
 	if len(r.Effects) == 0 {
 		p.Line("")
 		p.Line("No effects.")

@@ -3,6 +3,7 @@ package auditor
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -36,7 +37,7 @@ func (c *ReplayCmd) replayPolicy(e *cli.Env, choice *cli.EffectChoice, until rep
 		return err
 	}
 	trial := replay.Try(other, until, part)
-	m, damage, err := c.FoldLog(e, trial.Fold)
+	m, damage, err := c.FoldLog(e, trial.Fold, func(*events.Stored) {})
 	if err != nil {
 		return err
 	}
@@ -82,8 +83,7 @@ func parseProposedPolicy(file string, text []byte, registered []*aggregate.Opera
 	if err == nil {
 		err = p.CheckQuorums()
 	}
-	var faults policy.Faults
-	if errors.As(err, &faults) {
+	if faults, ok := errors.AsType[policy.Faults](err); ok {
 		err = faults.In(file)
 	}
 	return p, err
@@ -126,18 +126,14 @@ func describeDecision(v wire.Verdict) string {
 // of each kind, for example ": 3 from commit to deny".
 func summarizeChanges(all []wire.Otherwise) string {
 	counts := map[string]int{}
-	var order []string
 	for _, o := range all {
 		change := "from " + o.Logged.Decision + " to " + o.Other.Decision
 		if o.Logged.Decision == o.Other.Decision {
 			change = "with different required approvals"
 		}
 		counts[change]++
-		if counts[change] == 1 {
-			order = append(order, change)
-		}
 	}
-	slices.Sort(order)
+	order := slices.Sorted(maps.Keys(counts))
 	for i, change := range order {
 		order[i] = words.Number(int64(counts[change])) + " " + change
 	}

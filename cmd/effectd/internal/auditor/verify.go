@@ -113,7 +113,7 @@ func (c *VerifyCmd) Run(e *cli.Env) error {
 
 // audit verifies the source's entries. For a data directory, it also checks the log against the
 // anchor.
-func (c *VerifyCmd) audit(e *cli.Env) (audit.Report, error) {
+func (c *VerifyCmd) audit(e *cli.Env) (_ audit.Report, err error) {
 	cli.RaiseMemoryLimitForReplay()
 	headFlag := "--head"
 	if c.FromHead != "" {
@@ -122,9 +122,11 @@ func (c *VerifyCmd) audit(e *cli.Env) (audit.Report, error) {
 		}
 		c.Head, headFlag = c.FromHead, "--from-head"
 	}
-	head, err := c.loadSignedHead(e, headFlag)
-	if err != nil {
-		return audit.New().Report(), err
+	var o verify.Options
+	if c.Head != "" {
+		if o.Head, err = c.LoadSignedHead(e, headFlag, c.Head, c.Key, c.Anchor); err != nil {
+			return audit.New().Report(), err
+		}
 	}
 	entries, err := c.openEntries(e)
 	if errors.Is(err, eventlog.ErrUntrusted) {
@@ -134,9 +136,8 @@ func (c *VerifyCmd) audit(e *cli.Env) (audit.Report, error) {
 		return audit.New().Report(), err
 	}
 	defer entries.Close()
-	o := verify.Options{Head: head}
 	if c.FromHead != "" && c.Verified == "" {
-		c.Verified = ensureResumeCacheDir(e, head.LedgerID)
+		c.Verified = ensureResumeCacheDir(e, o.Head.LedgerID)
 	}
 	if c.Verified != "" {
 		if o.Resume, err = verify.OpenResumeDir(c.Verified, describeCurrentBuild()); err != nil {

@@ -8,7 +8,6 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/verify"
-	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -64,13 +63,4 @@ func (c *VerifyCmd) checkPassport(e *cli.Env, file string) error {
 		return cli.ExitRefused
 	}
 	return nil
-}
-
-// loadSignedHead returns the signed head that the log should be verified against. If the user did
-// not specify a head, it returns an empty head of size 0.
-func (c *VerifyCmd) loadSignedHead(e *cli.Env, flag string) (head checkpoint.Head, err error) {
-	if c.Head == "" {
-		return head, nil
-	}
-	return c.LoadSignedHead(e, flag, c.Head, c.Key, c.Anchor)
 }

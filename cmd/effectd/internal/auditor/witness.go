@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/events/base/hint"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/checkpoint"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -51,17 +52,14 @@ func (c *WitnessCmd) Run(e *cli.Env) error {
 	}
 	for {
 		err := c.poll(e, key)
-		var contradicted cli.ExitStatus
-		if c.Once || errors.As(err, &contradicted) {
+		if _, isContradicted := errors.AsType[cli.ExitStatus](err); c.Once || isContradicted {
 			return err
 		}
 		if err != nil { // keep polling while the ledger is unavailable
 			e.Note("effectd: %s", cli.Sanitize(err.Error()))
 		}
-		select {
-		case <-e.Ctx.Done():
+		if !wait.For(e.Ctx, c.Every) {
 			return nil
-		case <-time.After(c.Every):
 		}
 	}
 }

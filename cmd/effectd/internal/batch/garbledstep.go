@@ -24,7 +24,7 @@ func FindGarbledStep(ctx context.Context, l *client.Client, r wire.PrepareReques
 		}
 	}
 	for _, name := range names {
-		x, err := findLatestAttempt(ctx, l, *r.RunID, events.CausalID(name))
+		x, err := FindLatestAttempt(ctx, l, *r.RunID, events.CausalID(name))
 		if err != nil {
 			return nil, err
 		}
@@ -34,7 +34,7 @@ func FindGarbledStep(ctx context.Context, l *client.Client, r wire.PrepareReques
 		if a := t.newAttempt(x); !a.isOrMayBePaid() || !a.isCollected() && a.operation != r.Operation {
 			continue
 		}
-		own, err := findLatestAttempt(ctx, l, *r.RunID, *r.CausalID)
+		own, err := FindLatestAttempt(ctx, l, *r.RunID, *r.CausalID)
 		if err != nil || own != nil && t.newAttempt(own).mayHappen() {
 			return nil, err
 		}
@@ -43,8 +43,8 @@ func FindGarbledStep(ctx context.Context, l *client.Client, r wire.PrepareReques
 	return nil, nil
 }
 
-// findLatestAttempt returns nil if the step does not exist.
-func findLatestAttempt(ctx context.Context, l *client.Client, run events.RunID, step events.CausalID) (*wire.Effect, error) {
+// FindLatestAttempt returns nil if the step does not exist.
+func FindLatestAttempt(ctx context.Context, l *client.Client, run events.RunID, step events.CausalID) (*wire.Effect, error) {
 	if isValid := wire.CheckID("step", step) == nil; !isValid {
 		return nil, nil
 	}

@@ -2,15 +2,13 @@ package batch
 
 import (
 	"context"
-	"strconv"
-	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/paging"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
-
-const pageSize = 500
 
 // An attempt has the members of an effect that a row is compared with. A collected effect has no
 // task, operation or cost.
@@ -54,7 +52,7 @@ func (a *attempt) mayHappen() bool { return !a.isNotDone() && a.advice != wire.A
 func (a *attempt) isCollected() bool { return a.operation == "" }
 
 func (t *terms) newAttempt(x *wire.Effect) *attempt {
-	a := &attempt{id: x.EffectID, producer: x.Principal, run: x.RunID, step: string(x.CausalID), number: x.RetryNumber,
+	a := &attempt{id: x.EffectID, producer: x.Principal, run: x.RunID, step: display.OriginalCausalID(x), number: x.RetryNumber,
 		task: x.TaskID, operation: x.Operation, version: x.Version, advice: x.AdviceOrFallback(), createdAt: x.CreatedAt,
 		resource: x.Resource, updatedAt: x.UpdatedAt, isDismissed: x.Dismissed != nil,
 		obstacle: x.NotReplaceable, isReplaceable: x.Replaceable, isWithdrawn: x.Reason == events.ReasonWithdrawn || x.StepEnded != nil}
@@ -64,9 +62,6 @@ func (t *terms) newAttempt(x *wire.Effect) *attempt {
 	a.fate, a.key, a.next, a.hasLaterAttempt = x.Fate, x.BusinessKey, nextStep(x), x.LatestAttempt != ""
 	isCorrectedTooLate := x.Verdict != nil && x.Verdict.Attention == wire.AttentionCause(events.ReasonSuperseded)
 	a.isSuperseded, a.isReissuable = x.Fate == wire.FateSuperseded || isCorrectedTooLate, x.Verdict.Remedy(wire.EffectRetry, true) != nil
-	if a.number > 0 {
-		a.step = strings.TrimSuffix(a.step, "#"+strconv.Itoa(a.number))
-	}
 	if t.hasCost && !a.isCollected() {
 		a.cost = t.costOf(x.MaxCost)
 	}
@@ -76,7 +71,7 @@ func (t *terms) newAttempt(x *wire.Effect) *attempt {
 // scanOwn visits the producer's effects of the operation, and possibly others, at least once. It uses
 // `effect.changes`, because `effect.list` omits collected effects.
 func (p *Plan) scanOwn(ctx context.Context, visit func(*wire.Effect)) error {
-	r := wire.ChangesRequest{Limit: pageSize, TimeoutMS: 1}
+	r := wire.ChangesRequest{Limit: paging.MaxRows, TimeoutMS: 1}
 	var start events.Position
 	for {
 		page, err := client.Call[wire.ChangesRequest, wire.Changes](ctx, p.ledger, wire.EffectChanges, r)
@@ -110,14 +105,5 @@ func (p *Plan) scanOwn(ctx context.Context, visit func(*wire.Effect)) error {
 
 // scanLive visits the operation's effects that a user can see, except for the collected ones.
 func (p *Plan) scanLive(ctx context.Context, l *client.Client, visit func(*wire.Effect)) error {
-	for r := (wire.ListRequest{Operation: p.terms.Name, Limit: pageSize}); ; {
-		page, err := l.List(ctx, r)
-		for i := range page.Items {
-			visit(&page.Items[i])
-		}
-		r.Cursor = page.Cursor
-		if err != nil || r.Cursor == "" {
-			return err
-		}
-	}
+	return paging.EachEffect(ctx, l, wire.ListRequest{Operation: p.terms.Name}, visit)
 }

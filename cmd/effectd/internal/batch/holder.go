@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/paging"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -74,32 +75,25 @@ func (p *Plan) findKeyHolder(ctx context.Context, r *row) (holder *Holder, _ err
 	if r.key == "" {
 		return nil, nil
 	}
-	query := wire.ListRequest{Operation: p.terms.Name, Limit: pageSize}
+	query := wire.ListRequest{Operation: p.terms.Name}
 	if wire.CheckID("search", r.key) == nil { // a key can be longer than a search
 		query.Search = r.key
 	}
-	for {
-		page, err := p.ledger.List(ctx, query)
-		if err != nil {
-			return nil, err
+	err := paging.EachEffect(ctx, p.ledger, query, func(x *wire.Effect) {
+		if x.BusinessKey != r.key || x.LatestAttempt != "" || !p.terms.isKeyHolder(x) {
+			return
 		}
-		for i := range page.Items {
-			x := &page.Items[i]
-			if x.BusinessKey != r.key || x.LatestAttempt != "" || !p.terms.isKeyHolder(x) {
-				continue
-			}
-			if x.AdviceOrFallback() == wire.AdviceDone && holder != nil && holder.Latest.AdviceOrFallback() != wire.AdviceDone {
-				continue
-			}
-			if h := p.terms.newHolder(x); x.RunID != *p.options.Request.RunID || h.Step != r.step {
-				holder = h
-			}
+		if x.AdviceOrFallback() == wire.AdviceDone && holder != nil && holder.Latest.AdviceOrFallback() != wire.AdviceDone {
+			return
 		}
-		if page.Cursor == "" {
-			return holder, nil
+		if h := p.terms.newHolder(x); x.RunID != *p.options.Request.RunID || h.Step != r.step {
+			holder = h
 		}
-		query.Cursor = page.Cursor
+	})
+	if err != nil {
+		return nil, err
 	}
+	return holder, nil
 }
 
 // findRespelledStep returns a step that is or may be paid, at any cost, and whose name or business key r respells.

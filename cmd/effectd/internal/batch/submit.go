@@ -214,8 +214,7 @@ func (p *Plan) getAttempt(ctx context.Context, r wire.GetRequest) (wire.Effect, 
 	}
 	// Only a read that waits follows the step.
 	x, err = p.ledger.Get(ctx, wire.GetRequest{EffectID: x.EffectID, Wait: wire.WaitAdmitted, TimeoutMS: time.Second.Milliseconds()})
-	var timeout *wire.Error
-	if errors.As(err, &timeout) && timeout.Effect != nil {
+	if timeout, ok := errors.AsType[*wire.Error](err); ok && timeout.Effect != nil {
 		return *timeout.Effect, nil
 	}
 	return x, err

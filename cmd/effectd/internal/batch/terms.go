@@ -5,8 +5,10 @@ import (
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -139,10 +141,5 @@ func (t *terms) unitOf(field string) events.Unit {
 }
 
 func (t *terms) isCostField(field string) bool {
-	for _, text := range t.Cost {
-		if strings.Contains(text, "payload."+field) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(slices.Collect(maps.Values(t.Cost)), func(text string) bool { return strings.Contains(text, "payload."+field) })
 }

@@ -2,7 +2,7 @@ package bench
 
 import (
 	"context"
-	"fmt"
+	"slices"
 
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -29,17 +29,16 @@ type APIRow struct {
 //
 // The last ratios were 1.03, 1.04 and 0.82, with 1, 64 and 512 requests in flight.
 func RunAPI(ctx context.Context, o Options) (APIResult, error) {
-	if err := o.Validate(); err != nil {
-		return APIResult{}, err
-	}
-	b := &bench{Options: o.withDefaults()}
-	b.all = len(b.InFlight) * 2 * rounds
+	return runBench(ctx, o, 0, (*bench).runAPI)
+}
+
+func (b *bench) runAPI(ctx context.Context) (APIResult, error) {
 	var result APIResult
 	for _, n := range b.InFlight {
 		var byHTTP, byNATS tally
 		err := alternate(func() error { return b.runAPIRound(ctx, true, n, &byHTTP) }, func() error { return b.runAPIRound(ctx, false, n, &byNATS) })
 		if err != nil {
-			return APIResult{}, fmt.Errorf("bench: %w", err)
+			return APIResult{}, err
 		}
 		row := APIRow{
 			InFlight:      n,
@@ -73,13 +72,8 @@ func issueProducerToken(h *home.Home) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	var user events.User
-	for _, u := range users {
-		if u.Principal == producer {
-			user = u
-		}
-	}
-	token, _, err := h.IssueToken(user, 0)
+	i := slices.IndexFunc(users, func(u events.User) bool { return u.Principal == producer }) // init has created it
+	token, _, err := h.IssueToken(users[i], 0)
 	return token, err
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -54,22 +53,15 @@ const (
 //
 // At 100,000 effects, the last ratio of the rates was 0.85. The stream stayed below 26 MiB, the archive had 491
 // bytes for each effect, and a start after a kill took no longer than at 10,000.
-func GrowArchived(ctx context.Context, o GrowthOptions) (result ArchiveGrowth, err error) {
-	o.InFlight = cmp.Or(o.InFlight, 256)
-	if err := o.validate(); err != nil {
-		return result, err
-	}
-	dir, remove, err := Options{Dir: o.Dir}.createScratchDir()
-	if err != nil {
-		return result, err
-	}
-	a := &archiveRun{with: o.newRun(&ledgerPipeline{data: filepath.Join(dir, "with"), settings: boundedFeedSetting + archiveSetting, archives: true}),
-		without: o.newRun(&ledgerPipeline{data: filepath.Join(dir, "without"), settings: boundedFeedSetting})}
-	a.out.InFlight = o.InFlight
-	if err = errors.Join(a.run(ctx), a.with.close(ctx), a.without.close(ctx), remove()); err != nil {
-		return result, fmt.Errorf("bench: %w", err)
-	}
-	return a.out, nil
+func GrowArchived(ctx context.Context, o GrowthOptions) (_ ArchiveGrowth, err error) {
+	o.InFlight = cmp.Or(o.InFlight, defaultGrowthInFlight)
+	a := &archiveRun{out: ArchiveGrowth{InFlight: o.InFlight}}
+	err = o.withScratchDir(func(dir string) error {
+		a.with = o.newRun(&ledgerPipeline{data: filepath.Join(dir, "with"), settings: boundedFeedSetting + archiveSetting, archives: true})
+		a.without = o.newRun(&ledgerPipeline{data: filepath.Join(dir, "without"), settings: boundedFeedSetting})
+		return errors.Join(a.run(ctx), a.with.close(ctx), a.without.close(ctx))
+	})
+	return a.out, err
 }
 
 type archiveRun struct {
@@ -107,12 +99,7 @@ func (a *archiveRun) run(ctx context.Context) error {
 	}
 	out.ArchiveBytesPerEffect = roundedRatio(float64(sizes[0]), float64(g.settled), 1)
 	out.OtherBytesPerEffect = roundedRatio(float64(sizes[1]+sizes[2]), float64(g.settled), 1)
-	began := time.Now()
-	if output, err := exec.CommandContext(ctx, g.Program, "verify", "--data", g.data).CombinedOutput(); err != nil {
-		return fmt.Errorf("verify: %w: %s", err, output)
-	}
-	out.VerifyMS = milliseconds(time.Since(began))
-	return nil
+	return g.measureVerify(ctx, &out.VerifyMS)
 }
 
 func (a *archiveRun) growUnarchived(ctx context.Context, n int) error {

@@ -52,7 +52,7 @@ type barePipeline struct {
 }
 
 func openBarePipeline(ctx context.Context, dir string, s effectTemplate) (*barePipeline, error) {
-	b := &barePipeline{shape: s, waiting: map[events.EffectID]chan struct{}{}, queue: newQueue(),
+	b := &barePipeline{shape: s, waiting: map[events.EffectID]chan struct{}{}, queue: commandQueue{ready: make(chan struct{}, 1)},
 		last: events.Stored{SHA256: events.ZeroDigest}}
 	if err := b.open(ctx, dir); err != nil {
 		return nil, errors.Join(fmt.Errorf("bare pipeline: %w", err), b.close(ctx))

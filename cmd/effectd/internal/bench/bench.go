@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"runtime"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/oklog/ulid/v2"
+
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -33,14 +36,19 @@ type bench struct {
 
 // Run runs the benchmark in temporary directories and removes them afterwards.
 func Run(ctx context.Context, o Options) (Result, error) {
+	return runBench(ctx, o, 3, (*bench).run)
+}
+
+// runBench runs a benchmark that has the given number of steps besides its rounds.
+func runBench[R any](ctx context.Context, o Options, steps int, run func(*bench, context.Context) (R, error)) (none R, _ error) {
 	if err := o.Validate(); err != nil {
-		return Result{}, err
+		return none, err
 	}
 	b := &bench{Options: o.withDefaults()}
-	b.all = 3 + len(b.InFlight)*2*rounds
-	result, err := b.run(ctx)
+	b.all = steps + len(b.InFlight)*2*rounds
+	result, err := run(b, ctx)
 	if err != nil {
-		return Result{}, fmt.Errorf("bench: %w", err)
+		return none, fmt.Errorf("bench: %w", err)
 	}
 	return result, nil
 }
@@ -50,7 +58,12 @@ func (b *bench) run(ctx context.Context) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if err := b.captureShape(ctx); err != nil {
+	// The events of one effect on a real ledger are the templates for the bare pipeline.
+	b.reportStep("sampling one effect")
+	if err := b.withLedger(ctx, &ledgerPipeline{}, func(r *ledgerPipeline) (err error) {
+		b.shape, err = captureShape(ctx, r)
+		return err
+	}); err != nil {
 		return Result{}, err
 	}
 	var result Result
@@ -65,7 +78,7 @@ func (b *bench) run(ctx context.Context) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	result.RawPublishPerS = rate(first.published+last.published, first.elapsed+last.elapsed)
+	result.RawPublishPerS = rate(first.within+last.within, first.elapsed+last.elapsed)
 	return result, nil
 }
 
@@ -73,17 +86,6 @@ func (b *bench) run(ctx context.Context) (Result, error) {
 func (b *bench) reportStep(format string, args ...any) {
 	b.Progress(fmt.Sprintf(format, args...), b.done, b.all)
 	b.done++
-}
-
-// withScratchDir runs f in a temporary directory.
-func (b *bench) withScratchDir(f func(dir string) error) error {
-	dir, remove, err := b.createScratchDir()
-	if err != nil {
-		return err
-	}
-	err = errors.Join(f(dir), remove())
-	runtime.GC() // collect this round's garbage so that it does not affect the next round
-	return err
 }
 
 // withLedger opens lp in a temporary directory, and runs f on it.
@@ -95,16 +97,6 @@ func (b *bench) withLedger(ctx context.Context, lp *ledgerPipeline, f func(*ledg
 			err = f(lp)
 		}
 		return errors.Join(err, lp.close(ctx))
-	})
-}
-
-// captureShape settles one effect on a real ledger and records its events as templates for the bare
-// pipeline.
-func (b *bench) captureShape(ctx context.Context) error {
-	b.reportStep("sampling one effect")
-	return b.withLedger(ctx, &ledgerPipeline{}, func(r *ledgerPipeline) (err error) {
-		b.shape, err = captureShape(ctx, r)
-		return err
 	})
 }
 
@@ -209,15 +201,9 @@ func (b *bench) measureSettlement(ctx context.Context, s pipeline, n int, t *tal
 	return sample.all, nil
 }
 
-// publishResult is the result of a raw publish measurement.
-type publishResult struct {
-	published int
-	elapsed   time.Duration
-}
-
 // measureRawPublish measures how fast 1 KiB messages can be durably published to a stream, one at a
 // time.
-func (b *bench) measureRawPublish(ctx context.Context) (out publishResult, err error) {
+func (b *bench) measureRawPublish(ctx context.Context) (out sample, err error) {
 	b.reportStep("durable publishes")
 	err = b.withScratchDir(func(dir string) error {
 		server, err := openServer(ctx, dir)
@@ -230,21 +216,27 @@ func (b *bench) measureRawPublish(ctx context.Context) (out publishResult, err e
 	return out, err
 }
 
-func (b *bench) runPublishLoop(ctx context.Context, server *server) (publishResult, error) {
-	s, err := openStream(ctx, server.ledger)
+// runPublishLoop publishes to a stream that has the same configuration as a ledger's log.
+func (b *bench) runPublishLoop(ctx context.Context, server *server) (sample, error) {
+	js, err := jetstream.New(server.ledger, jetstream.WithDefaultTimeout(replyTimeout))
+	if err == nil {
+		_, err = js.CreateStream(ctx, eventlog.Config{MaxBytes: 64 << 30}.StreamConfig())
+	}
 	if err != nil {
-		return publishResult{}, err
+		return sample{}, fmt.Errorf("create the stream: %w", err)
 	}
 	body := make([]byte, 1<<10)
 	begin := time.Now().Add(b.WarmUp / 4)
 	end := begin.Add(b.Duration / 4)
-	var out publishResult
-	for now := time.Now(); now.Before(end) || out.published == 0; now = time.Now() {
-		if err := s.append(ctx, body); err != nil {
-			return publishResult{}, err
+	var out sample
+	ack := &jetstream.PubAck{}
+	for now := time.Now(); now.Before(end) || out.within == 0; now = time.Now() {
+		ack, err = js.Publish(ctx, wire.LogSubject, body, jetstream.WithMsgID(ulid.Make().String()), jetstream.WithExpectLastSequence(ack.Sequence))
+		if err != nil {
+			return sample{}, fmt.Errorf("publish: %w", err)
 		}
 		if !now.Before(begin) {
-			out.published++
+			out.within++
 		}
 	}
 	out.elapsed = time.Since(begin)

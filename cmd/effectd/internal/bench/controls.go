@@ -48,23 +48,16 @@ var invoiceContract = strings.NewReplacer("memo: {type: string}", "invoice: {typ
 // The last ratio was 0.86.
 func RunControls(ctx context.Context, o GrowthOptions) (result Controls, err error) {
 	o.Effects, o.InFlight = cmp.Or(o.Effects, defaultControlsEffects), cmp.Or(o.InFlight, defaultGrowthInFlight)
-	if err := o.validate(); err != nil {
-		return result, err
-	}
-	dir, remove, err := Options{Dir: o.Dir}.createScratchDir()
-	if err != nil {
-		return result, err
-	}
-	without := o.newRun(&ledgerPipeline{data: filepath.Join(dir, "without"), contract: invoiceContract + keepTrying})
-	with := o.newRun(&ledgerPipeline{data: filepath.Join(dir, "with"),
-		contract: invoiceContract + keepTrying + `unique: {key: "invoice/${payload.invoice}", within: 30d}` + "\n",
-		limits:   []events.TaskLimit{{Unit: "usd_cents", Max: chargeAmount, Window: "24h", Per: events.PerResource}}})
-	with.distinct, without.distinct = true, true
-	result, err = compareControls(ctx, with, without)
-	if err = errors.Join(err, with.close(ctx), without.close(ctx), remove()); err != nil {
-		return result, fmt.Errorf("bench: %w", err)
-	}
-	return result, nil
+	err = o.withScratchDir(func(dir string) (err error) {
+		without := o.newRun(&ledgerPipeline{data: filepath.Join(dir, "without"), contract: invoiceContract + keepTrying})
+		with := o.newRun(&ledgerPipeline{data: filepath.Join(dir, "with"),
+			contract: invoiceContract + keepTrying + `unique: {key: "invoice/${payload.invoice}", within: 30d}` + "\n",
+			limits:   []events.TaskLimit{{Unit: "usd_cents", Max: chargeAmount, Window: "24h", Per: events.PerResource}}})
+		with.distinct, without.distinct = true, true
+		result, err = compareControls(ctx, with, without)
+		return errors.Join(err, with.close(ctx), without.close(ctx))
+	})
+	return result, err
 }
 
 func compareControls(ctx context.Context, with, without *growthRun) (out Controls, err error) {

@@ -64,12 +64,16 @@ const (
 	defaultGrowthInFlight = 256
 )
 
-func (o GrowthOptions) validate() error {
+// withScratchDir validates the options, and runs f in a temporary directory.
+func (o GrowthOptions) withScratchDir(f func(dir string) error) error {
 	if o.Effects < tenths || o.InFlight < 1 || o.InFlight > MaxInFlight {
 		return fmt.Errorf("the benchmark requires at least %d effects and between 1 and %d requests in flight", tenths, MaxInFlight)
 	}
 	if o.Program == "" {
 		return errors.New("the benchmark requires the path of the effectd binary")
+	}
+	if err := (Options{Dir: o.Dir}).withScratchDir(f); err != nil {
+		return fmt.Errorf("bench: %w", err)
 	}
 	return nil
 }
@@ -79,19 +83,12 @@ func (o GrowthOptions) validate() error {
 // node takes to restart.
 func Grow(ctx context.Context, o GrowthOptions) (result Growth, err error) {
 	o.InFlight = cmp.Or(o.InFlight, defaultGrowthInFlight)
-	if err := o.validate(); err != nil {
-		return result, err
-	}
-	dir, remove, err := Options{Dir: o.Dir}.createScratchDir()
-	if err != nil {
-		return result, err
-	}
-	g := o.newRun(&ledgerPipeline{data: filepath.Join(dir, "data")})
-	result, err = g.run(ctx)
-	if err = errors.Join(err, g.close(ctx), remove()); err != nil {
-		return result, fmt.Errorf("bench: %w", err)
-	}
-	return result, nil
+	err = o.withScratchDir(func(dir string) (err error) {
+		g := o.newRun(&ledgerPipeline{data: filepath.Join(dir, "data")})
+		result, err = g.run(ctx)
+		return errors.Join(err, g.close(ctx))
+	})
+	return result, err
 }
 
 // A growthRun fills a ledger whose node is a child process.
@@ -207,11 +204,15 @@ func (g *growthRun) measureRestart(ctx context.Context, out *Growth) error {
 	}
 	out.StartMS = milliseconds(time.Since(began))
 	g.kill()
-	began = time.Now()
+	return g.measureVerify(ctx, &out.VerifyMS)
+}
+
+func (g *growthRun) measureVerify(ctx context.Context, ms *float64) error {
+	began := time.Now()
 	if output, err := exec.CommandContext(ctx, g.Program, "verify", "--data", g.data).CombinedOutput(); err != nil {
 		return fmt.Errorf("verify: %w: %s", err, output)
 	}
-	out.VerifyMS = milliseconds(time.Since(began))
+	*ms = milliseconds(time.Since(began))
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"runtime"
 	"slices"
 	"time"
 )
@@ -45,11 +46,8 @@ const (
 // Validate checks the options. If there are several problems, the returned error reports them all.
 func (o Options) Validate() error {
 	var errs []error
-	for _, n := range o.InFlight {
-		if n < 1 || n > MaxInFlight {
-			errs = append(errs, fmt.Errorf("the number of requests in flight must be between 1 and %d", MaxInFlight))
-			break
-		}
+	if slices.ContainsFunc(o.InFlight, func(n int) bool { return n < 1 || n > MaxInFlight }) {
+		errs = append(errs, fmt.Errorf("the number of requests in flight must be between 1 and %d", MaxInFlight))
 	}
 	if d := o.Duration; d != 0 && (d < minDuration || d > maxDuration) {
 		errs = append(errs, fmt.Errorf("duration: must be between %v and %v", minDuration, maxDuration))
@@ -73,11 +71,12 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// createScratchDir creates a temporary directory, and returns its path and a function that removes
-// it. The caller must call that function so that no files are left on disk (invariant B3).
-func (o Options) createScratchDir() (dir string, remove func() error, err error) {
-	if dir, err = os.MkdirTemp(o.Dir, "effectd-bench-"); err != nil {
-		return "", nil, fmt.Errorf("create scratch directory: %w", err)
+// withScratchDir runs f in a temporary directory, which it then removes (invariant B3).
+func (o Options) withScratchDir(f func(dir string) error) error {
+	dir, err := os.MkdirTemp(o.Dir, "effectd-bench-")
+	if err != nil {
+		return fmt.Errorf("create scratch directory: %w", err)
 	}
-	return dir, func() error { return os.RemoveAll(dir) }, nil
+	defer runtime.GC() // collect this round's garbage so that it does not affect the next round
+	return errors.Join(f(dir), os.RemoveAll(dir))
 }

@@ -40,8 +40,6 @@ type commandQueue struct {
 	failed  bool
 }
 
-func newQueue() commandQueue { return commandQueue{ready: make(chan struct{}, 1)} }
-
 // enqueueAndWait enqueues c and waits until it is durable. It returns false if the pipeline has
 // failed.
 func (q *commandQueue) enqueueAndWait(c *command) bool {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/effectd/effectd/events/base/wait"
@@ -37,16 +38,7 @@ type QueueRow struct {
 // RunQueue compares one producer that publishes to the request queue with one that submits directly.
 // It measures the two in alternating rounds (invariant B1).
 func RunQueue(ctx context.Context, o Options) (QueueResult, error) {
-	if err := o.Validate(); err != nil {
-		return QueueResult{}, err
-	}
-	b := &bench{Options: o.withDefaults()}
-	b.all = 3 + len(b.InFlight)*2*rounds
-	result, err := b.runQueue(ctx)
-	if err != nil {
-		return QueueResult{}, fmt.Errorf("bench: %w", err)
-	}
-	return result, nil
+	return runBench(ctx, o, 3, (*bench).runQueue)
 }
 
 func (b *bench) runQueue(ctx context.Context) (QueueResult, error) {
@@ -74,7 +66,7 @@ func (b *bench) runQueue(ctx context.Context) (QueueResult, error) {
 	if err != nil {
 		return QueueResult{}, err
 	}
-	result.RawPublishPerS = rate(first.published+last.published, first.elapsed+last.elapsed)
+	result.RawPublishPerS = rate(first.within+last.within, first.elapsed+last.elapsed)
 	for i := range result.Rows {
 		result.Rows[i].RawRatio = roundedRatio(result.Rows[i].QueuedPerS, result.RawPublishPerS, 3)
 	}
@@ -170,13 +162,8 @@ func (b *bench) measureLoneRequests(ctx context.Context, r *ledgerPipeline) (que
 func awaitSettledChange(nextPage func() (wire.Changes, error, bool)) error {
 	for {
 		page, err, _ := nextPage() // the sequence ends only after an error
-		if err != nil {
+		if err != nil || slices.ContainsFunc(page.Items, func(e *wire.Effect) bool { return e.State == wire.StateSettled }) {
 			return err
-		}
-		for _, e := range page.Items {
-			if e.State == wire.StateSettled {
-				return nil
-			}
 		}
 	}
 }

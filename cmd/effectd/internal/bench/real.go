@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -173,8 +174,6 @@ func (lp *ledgerPipeline) usage(ctx context.Context) (logUsage, error) {
 // checkSettled waits until the ledger has exactly the given number of effects and all of them are
 // settled. It then verifies that each effect was sent exactly once (invariant B2).
 func (lp *ledgerPipeline) checkSettled(ctx context.Context, effects int) error {
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	for {
@@ -185,9 +184,7 @@ func (lp *ledgerPipeline) checkSettled(ctx context.Context, effects int) error {
 		if s.Effects[wire.StateSettled] == int64(effects) && s.Usage.EffectRecords == int64(effects) {
 			break
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !wait.For(ctx, pollInterval) {
 			return fmt.Errorf("only %d of %d effects were settled: %w", s.Effects[wire.StateSettled], effects, context.Cause(ctx))
 		}
 	}

@@ -4,12 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/client"
-	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -47,21 +43,7 @@ func captureShape(ctx context.Context, r *ledgerPipeline) (effectTemplate, error
 
 // readEffectEntries reads an effect's events from the log, grouped by entry.
 func (lp *ledgerPipeline) readEffectEntries(ctx context.Context, id events.EffectID) (found [][]events.Event, err error) {
-	auditor, err := client.Dial(lp.ready.NATSURL, lp.seedFile("auditor"), home.DefaultTenant, "auditor")
-	if err != nil {
-		return nil, err
-	}
-	defer auditor.Close()
-	js, err := jetstream.New(auditor.Conn())
-	if err != nil {
-		return nil, err
-	}
-	log, err := eventlog.Attach(ctx, js, eventlog.Config{LedgerID: events.LedgerID(lp.ready.LedgerID)})
-	if err != nil {
-		return nil, err
-	}
-	entries, err := log.Read(ctx, 1, 256)
-	for _, entry := range entries {
+	err = logsource.ReadDirectory(ctx, lp.data, func(entry events.Stored) error {
 		var of []events.Event
 		for _, ev := range entry.Events {
 			if ev.EffectID == id {
@@ -71,6 +53,7 @@ func (lp *ledgerPipeline) readEffectEntries(ctx context.Context, id events.Effec
 		if len(of) > 0 {
 			found = append(found, of)
 		}
-	}
+		return nil
+	})
 	return found, err
 }

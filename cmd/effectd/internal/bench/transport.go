@@ -3,7 +3,6 @@ package bench
 import (
 	"context"
 	"errors"
-	"fmt"
 )
 
 // A Transport specifies how effects reach the service.
@@ -39,21 +38,20 @@ type TransportRow struct {
 // transport. As a baseline, it also measures a node that uses plain HTTP. The two are measured in
 // alternating rounds (invariant B1).
 func RunTransport(ctx context.Context, o Options, t Transport) (TransportResult, error) {
-	if err := o.Validate(); err != nil {
-		return TransportResult{}, err
-	}
 	if t.Service != "http" && t.Service != "https" {
 		return TransportResult{}, errors.New("the service must be \"http\" or \"https\"")
 	}
-	b := &bench{Options: o.withDefaults()}
-	b.all = len(b.InFlight) * 2 * rounds
+	return runBench(ctx, o, 0, func(b *bench, ctx context.Context) (TransportResult, error) { return b.runTransport(ctx, t) })
+}
+
+func (b *bench) runTransport(ctx context.Context, t Transport) (TransportResult, error) {
 	result := TransportResult{Transport: t}
 	for _, n := range b.InFlight {
 		var measured, plain transportTally
 		err := alternate(func() error { return b.runTransportRound(ctx, t, n, &measured) },
 			func() error { return b.runTransportRound(ctx, plainHTTP, n, &plain) })
 		if err != nil {
-			return TransportResult{}, fmt.Errorf("bench: %w", err)
+			return TransportResult{}, err
 		}
 		effects := float64(measured.settled.all)
 		row := TransportRow{

@@ -25,6 +25,7 @@ const (
 	taskID   events.TaskID    = "chaos"
 	producer events.Principal = "producer"
 	operator events.Principal = "operator"
+	auditor  events.Principal = "auditor"
 
 	readyTimeout = time.Minute
 	stopTimeout  = 30 * time.Second
@@ -187,13 +188,10 @@ func (hn *harness) startNode(ctx context.Context) (err error) {
 
 // connectUsers connects a producer and an operator directly to the NATS server, and opens the task.
 func (hn *harness) connectUsers(ctx context.Context, s requestSpec) (err error) {
-	dial := func(who events.Principal) (*client.Client, error) {
-		return client.Dial(hn.server.ClientURL(), hn.userKeyPath(who), home.DefaultTenant, who)
-	}
-	if hn.producer, err = dial(producer); err != nil {
+	if hn.producer, err = hn.dial(producer); err != nil {
 		return err
 	}
-	if hn.operator, err = dial(operator); err != nil {
+	if hn.operator, err = hn.dial(operator); err != nil {
 		return err
 	}
 	budgets := events.Amounts{}
@@ -205,10 +203,9 @@ func (hn *harness) connectUsers(ctx context.Context, s requestSpec) (err error) 
 	return err
 }
 
-// userKeyPath returns the path of the seed file for one of the users that were created with the
-// ledger.
-func (hn *harness) userKeyPath(who events.Principal) string {
-	return filepath.Join(hn.data, "keys", string(who)+".nk")
+// dial connects as one of the users that were created with the ledger.
+func (hn *harness) dial(who events.Principal) (*client.Client, error) {
+	return client.Dial(hn.server.ClientURL(), filepath.Join(hn.data, "keys", string(who)+".nk"), home.DefaultTenant, who)
 }
 
 // close releases all resources of the harness.

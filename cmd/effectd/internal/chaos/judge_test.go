@@ -43,7 +43,7 @@ func TestVerdictComparesLedgerWithSends(t *testing.T) {
 			var r Report
 			got.Reached = true
 			r.add(got)
-			if r.Passed() != c.want.Good() {
+			if r.Passed() != (c.want == Proven || c.want == Held) {
 				t.Errorf("passed: %t", r.Passed())
 			}
 		})

@@ -3,12 +3,14 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
@@ -25,9 +27,6 @@ const (
 	Lost      Verdict = "lost"       // the effect was neither settled nor marked `unknown`
 	Misjudged Verdict = "misjudged"  // settled with the wrong outcome
 )
-
-// Good reports whether the verdict is consistent with effectd's guarantees.
-func (v Verdict) Good() bool { return v == Proven || v == Held }
 
 // Tried is the record of one trial. It describes the fault that was injected, the boundary at which
 // it was injected, and the effect's outcome.
@@ -150,10 +149,7 @@ func (r *Report) Passed() bool {
 }
 
 func (r *Report) add(t Tried) {
-	isNewBoundary := t.Reached
-	for i := range r.Tried {
-		isNewBoundary = isNewBoundary && !(r.Tried[i].Reached && r.Tried[i].Boundary == t.Boundary)
-	}
+	isNewBoundary := t.Reached && !slices.ContainsFunc(r.Tried, func(earlier Tried) bool { return earlier.Reached && earlier.Boundary == t.Boundary })
 	r.Tried = append(r.Tried, t)
 	r.Boundaries += boolToInt(isNewBoundary)
 	r.Struck += boolToInt(t.Reached)
@@ -176,7 +172,7 @@ func boolToInt(yes bool) int {
 // auditLedger runs the audit rules over the log, and checks that the only budget still reserved in
 // the task belongs to unknown effects.
 func (hn *harness) auditLedger(ctx context.Context, r *Report) error {
-	budgets, err := hn.fetchBudgets(ctx)
+	task, err := hn.operator.TaskGet(ctx, wire.TaskGetRequest{TaskID: taskID})
 	if err != nil {
 		return fmt.Errorf("budgets: %w", err)
 	}
@@ -186,12 +182,12 @@ func (hn *harness) auditLedger(ctx context.Context, r *Report) error {
 			held[line.Unit] += line.Amount
 		}
 	}
-	for unit, b := range budgets {
+	for unit, b := range task.Budgets {
 		if leaked := b.Reserved - held[unit]; leaked != 0 {
 			r.Leaked[unit] = leaked
 		}
 	}
-	reader, err := hn.dialAuditor()
+	reader, err := hn.dial(auditor)
 	if err != nil {
 		return err
 	}
@@ -205,18 +201,12 @@ func (hn *harness) auditLedger(ctx context.Context, r *Report) error {
 		return fmt.Errorf("audit: %w", err)
 	}
 	a := audit.New()
-	for next := uint64(1); ; {
-		entries, err := log.Read(ctx, next, 0)
-		if err != nil {
-			return fmt.Errorf("audit: %w", err)
-		}
-		if len(entries) == 0 {
-			break
-		}
-		for _, s := range entries {
-			a.Entry(s)
-			next = s.Seq + 1
-		}
+	err = logsource.ReadAll(ctx, log, func(s events.Stored) error {
+		a.Entry(s)
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("audit: %w", err)
 	}
 	audited := a.Report()
 	r.Entries, r.First = audited.Entries, audited.First

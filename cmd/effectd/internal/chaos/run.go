@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -129,8 +129,7 @@ func (inj *injector) reconcile(ctx context.Context, id events.EffectID) (x wire.
 	x.EffectID = id
 	if err = inj.retry(ctx, func(ctx context.Context) error {
 		got, err := inj.operator.Reconcile(ctx, wire.ReconcileRequest{EffectID: id, Method: events.MethodQuery})
-		var refusal *wire.Error
-		if errors.As(err, &refusal) && refusal.Code == wire.IllegalTransition {
+		if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.IllegalTransition {
 			return nil // an earlier attempt settled the effect, but its reply was blocked
 		}
 		x = got
@@ -177,9 +176,7 @@ func (inj *injector) retry(ctx context.Context, call func(context.Context) error
 		case errors.As(err, &refusal) && !transientCodes[refusal.Code]:
 			return err
 		}
-		select {
-		case <-time.After(retryDelay):
-		case <-ctx.Done():
+		if !wait.For(ctx, retryDelay) {
 			return errors.Join(err, context.Cause(ctx))
 		}
 	}
@@ -238,18 +235,4 @@ func (inj *injector) inject(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", errRestart, err)
 	}
 	return nil
-}
-
-// fetchBudgets returns the task's budgets.
-func (hn *harness) fetchBudgets(ctx context.Context) (map[events.Unit]wire.Budget, error) {
-	t, err := hn.operator.TaskGet(ctx, wire.TaskGetRequest{TaskID: taskID})
-	return t.Budgets, err
-}
-
-// auditor is the principal that reads the log.
-const auditor = events.Principal(events.RoleAuditor)
-
-// dialAuditor connects as the auditor.
-func (hn *harness) dialAuditor() (*client.Client, error) {
-	return client.Dial(hn.server.ClientURL(), hn.userKeyPath(auditor), home.DefaultTenant, auditor)
 }

@@ -44,7 +44,7 @@ func listen(serve func(net.Conn)) (*tcpServer, error) {
 
 func (s *tcpServer) address() string { return s.listener.Addr().String() }
 
-// track registers conn so that [tcpServer.closeConnections] can close it. It returns false if the
+// track registers conn so that [tcpServer.close] can close it. It returns false if the
 // server is already closed.
 func (s *tcpServer) track(conn net.Conn) bool {
 	s.mu.Lock()
@@ -63,20 +63,13 @@ func (s *tcpServer) untrack(conn net.Conn) {
 	delete(s.open, conn)
 }
 
-// closeConnections closes all open connections. The server still accepts new ones.
-func (s *tcpServer) closeConnections() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for conn := range s.open {
-		_ = conn.Close()
-	}
-}
-
 func (s *tcpServer) close() {
 	s.mu.Lock()
 	s.closed = true
+	for conn := range s.open {
+		_ = conn.Close()
+	}
 	s.mu.Unlock()
 	_ = s.listener.Close()
-	s.closeConnections()
 	s.serving.Wait()
 }

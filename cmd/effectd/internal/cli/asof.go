@@ -20,16 +20,12 @@ import (
 // damaged before one of those points, LoadStates returns the last readable state instead, along
 // with a description of the damage.
 func (s *LogSourceFlags) LoadStates(e *Env, points ...replay.Point) ([]replay.Moment, *eventlog.Distrust, error) {
-	return s.FoldLog(e, replay.New(points...))
+	return s.FoldLog(e, replay.New(points...), func(*events.Stored) {})
 }
 
-// FoldLog reads the log into fold, and returns the resulting states and any damage that it found.
-func (s *LogSourceFlags) FoldLog(e *Env, fold *replay.Fold) ([]replay.Moment, *eventlog.Distrust, error) {
-	return s.FoldLogWith(e, fold, func(*events.Stored) {})
-}
-
-// FoldLogWith is like [LogSourceFlags.FoldLog], and also passes each entry to `visit`.
-func (s *LogSourceFlags) FoldLogWith(e *Env, fold *replay.Fold, visit func(*events.Stored)) ([]replay.Moment, *eventlog.Distrust, error) {
+// FoldLog reads the log into fold, passes each entry to `visit`, and returns the resulting states and any
+// damage that it found.
+func (s *LogSourceFlags) FoldLog(e *Env, fold *replay.Fold, visit func(*events.Stored)) ([]replay.Moment, *eventlog.Distrust, error) {
 	log, err := s.openAsAuditor(e)
 	if err != nil {
 		return nil, nil, err
@@ -67,8 +63,7 @@ func (s *LogSourceFlags) prepareFold(e *Env, fold *replay.Fold) (apply func(*eve
 	})
 	return func(stored *events.Stored) (bool, error) {
 		err := fold.Entry(stored)
-		var beyond *replay.BeyondError
-		if err != nil && scratchErr == nil && !errors.As(err, &beyond) {
+		if _, isBeyond := errors.AsType[*replay.BeyondError](err); err != nil && scratchErr == nil && !isBeyond {
 			err = &eventlog.Distrust{Reason: err.Error(), Seq: stored.Seq}
 		}
 		return !fold.Done(), err
@@ -77,8 +72,7 @@ func (s *LogSourceFlags) prepareFold(e *Env, fold *replay.Fold) (apply func(*eve
 
 // finishFold returns the states of a fold whose reading of the log has ended with err.
 func finishFold(fold *replay.Fold, err error) ([]replay.Moment, *eventlog.Distrust, error) {
-	var damage *eventlog.Distrust
-	if errors.As(err, &damage) {
+	if damage, ok := errors.AsType[*eventlog.Distrust](err); ok {
 		return fold.Cut(), damage, nil
 	}
 	if err != nil {
@@ -97,19 +91,6 @@ func firstReadError(moments []replay.Moment) error {
 		}
 	}
 	return nil
-}
-
-// LoadStateFromFlag returns the ledger state at the log position or time given by a flag's value.
-func (s *LogSourceFlags) LoadStateFromFlag(e *Env, flag, text string) (replay.Moment, *eventlog.Distrust, error) {
-	point, err := ParseReplayPoint(flag, text, e.Now())
-	if err != nil {
-		return replay.Moment{}, nil, err
-	}
-	moments, damage, err := s.LoadStates(e, point)
-	if err != nil {
-		return replay.Moment{}, nil, err
-	}
-	return moments[0], damage, nil
 }
 
 // ReportDamage prints the position at which the log became unreadable, and returns an error that

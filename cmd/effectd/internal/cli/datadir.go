@@ -62,14 +62,9 @@ func (f *DataDirFlag) preferStateLedger(e *Env) {
 	if _, err := os.Lstat(f.Data); !errors.Is(err, os.ErrNotExist) {
 		return
 	}
-	for _, flag := range e.Command.Flags {
-		if flag.Name != "data" {
-			continue
-		}
-		if dir := e.findStateLedger(); dir != "" {
-			f.Data, e.ConnectionFlags = dir, append(e.ConnectionFlags, flag) // hints name the directory
-			e.shareStateLedger(dir)
-		}
+	if flag, dir := e.findFlag("data"), e.findStateLedger(); flag != nil && dir != "" {
+		f.Data, e.ConnectionFlags = dir, append(e.ConnectionFlags, flag) // hints name the directory
+		e.shareStateLedger(dir)
 	}
 }
 

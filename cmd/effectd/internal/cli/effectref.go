@@ -21,14 +21,11 @@ type EffectRef struct {
 }
 
 // Validate checks that the effect is identified in exactly one way. It is called by kong.
-func (ref *EffectRef) Validate() error { return ValidateEffectRef(ref.Effect, ref.RunID, ref.CausalID) }
-
-// ValidateEffectRef checks that an effect is named either by itself or by its run and step.
-func ValidateEffectRef(effect, run, causal string) error {
+func (ref *EffectRef) Validate() error {
 	switch {
-	case effect == "" && (run == "" || causal == ""):
+	case ref.Effect == "" && (ref.RunID == "" || ref.CausalID == ""):
 		return clierr.Usage("specify an effect ID, or both --run-id and --step", "")
-	case effect != "" && (run != "" || causal != ""):
+	case ref.Effect != "" && (ref.RunID != "" || ref.CausalID != ""):
 		return clierr.Usage("an effect ID cannot be combined with --run-id or --step", "")
 	}
 	return nil

@@ -79,15 +79,15 @@ func (e *Env) isRemote() bool {
 	return ok && t.Resolver().IsRemote()
 }
 
-// isNodeRunning reports whether a node holds the lock of the command's data directory. A command that
-// works on a stopped node's files takes the lock too, but publishes no address.
-func (e *Env) isNodeRunning() bool {
-	if e.Command == nil || e.findFlag("data") == nil {
-		return false
-	}
-	dir := e.findFlag("data").Target.String()
+// IsNodeRunning reports whether a node holds the lock of a data directory. A command that works on a
+// stopped node's files takes the lock too, but publishes no address.
+func IsNodeRunning(dir string) bool {
 	_, err := nodefile.Read(dir)
 	return err == nil && errors.Is(home.Unlocked(dir), home.ErrLocked)
+}
+
+func (e *Env) isNodeRunning() bool {
+	return e.Command != nil && e.findFlag("data") != nil && IsNodeRunning(e.findFlag("data").Target.String())
 }
 
 // rememberProducer records the requesting producer for use in hints.

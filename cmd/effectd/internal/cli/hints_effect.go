@@ -2,11 +2,11 @@ package cli
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/wire"
@@ -180,7 +180,7 @@ func describeEnd(x *wire.Effect) string {
 // describeBareAdvice names the flags that carry out the advice, for a ledger that offers no remedy for it.
 func describeBareAdvice(x *wire.Effect) string {
 	const ended = "the step has ended without performing the action; "
-	step := FormatStepFlags(string(x.RunID), OriginalCausalID(x))
+	step := FormatStepFlags(string(x.RunID), display.OriginalCausalID(x))
 	switch advice := x.AdviceOrFallback(); {
 	case advice == wire.AdviceRetry:
 		return describeRetryable(x) + "; to try again, submit the same request with --retry " + step
@@ -253,15 +253,6 @@ func (e *Env) stopDetail(x *wire.Effect) string {
 		return "; " + e.adviceForDenial()
 	}
 	return "; to see what happened to the effect, run: " + e.Suggest(hint.New("history", "%s", x.EffectID))
-}
-
-// OriginalCausalID returns the causal ID under which the effect's step was first submitted, without
-// the "#n" suffix that later attempts carry.
-func OriginalCausalID(x *wire.Effect) string {
-	if x.RetryNumber == 0 {
-		return string(x.CausalID)
-	}
-	return strings.TrimSuffix(string(x.CausalID), "#"+strconv.Itoa(x.RetryNumber))
 }
 
 // restateBlocker returns x, or a copy in which the amounts of BlockedBy are formatted for people.

@@ -35,7 +35,8 @@ func (s subject) adviceForRefusal(refusal *wire.Error) string {
 	e, x := s.env, refusal.Effect
 	switch {
 	case refusal.Mismatch != nil:
-		return e.adviceForMismatch(refusal.Mismatch)
+		return describeMismatch(refusal.Mismatch) + "; to see the step's current request, run: " +
+			e.Suggest(hint.New("get", "%s", refusal.Mismatch.LatestAttempt))
 	case refusal.Code == wire.BindingMismatch && refusal.Field == "replaces":
 		return "keep the run and step of the original request; to see this step's latest attempt, run: " + e.Suggest(s.addStep(hint.New("get", "")))
 	case refusal.DueTo == wire.CauseGap:
@@ -99,8 +100,7 @@ func (s subject) adviceForError(refusal *wire.Error) string {
 	if refusal.Code == wire.Unauthenticated {
 		return s.adviceForCode(refusal.Code)
 	}
-	var h *clierr.HintError
-	if errors.As(err, &h) {
+	if h, ok := errors.AsType[*clierr.HintError](err); ok {
 		return h.FormatNext(e.Sprintf)
 	}
 	if refusal.Request != nil {
@@ -132,13 +132,11 @@ func (s subject) adviceForError(refusal *wire.Error) string {
 	if errors.Is(err, home.ErrLocked) {
 		return "first stop the process that holds the lock; if it is a node, you can check its status with " + e.Suggest(showStatus)
 	}
-	var invalid x509.CertificateInvalidError
-	if errors.As(err, &invalid) && invalid.Reason == x509.Expired {
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
 		return "the server's certificate has expired, or is not valid yet; if this machine's clock is right, renew the certificate " +
 			"(a node serves it as soon as both files in its \"tls\" setting are replaced)"
 	}
-	var untrusted *tls.CertificateVerificationError
-	if errors.As(err, &untrusted) {
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return "pass the server's CA certificate with --tls-ca FILE, and connect using a host name listed in the server's certificate"
 	}
 	if strings.Contains(refusal.Message, "remote error: tls: ") && strings.Contains(refusal.Message, "certificate") {

@@ -9,11 +9,6 @@ import (
 
 // This file puts into words what the ledger reports about a request that has not become its step's next attempt.
 
-// adviceForMismatch describes a request that differs from its step's.
-func (e *Env) adviceForMismatch(m *wire.Mismatch) string {
-	return describeMismatch(m) + "; to see the step's current request, run: " + e.Suggest(hint.New("get", "%s", m.LatestAttempt))
-}
-
 func describeMismatch(m *wire.Mismatch) string {
 	switch {
 	case slices.Contains(m.Members, "operation"):

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/wire"
@@ -56,9 +57,7 @@ func isCorrectedTooLate(x *wire.Effect) bool {
 
 // PrintRemedies prints who can do what next about x.
 func (e *Env) PrintRemedies(x *wire.Effect) {
-	for _, line := range e.describeRemedies(x) {
-		e.Note("  → %s", Sanitize(line))
-	}
+	e.NoteEach("  → %s", e.describeRemedies(x))
 }
 
 func (e *Env) describeRemedies(x *wire.Effect) (lines []string) {
@@ -90,7 +89,7 @@ func (e *Env) describeRemedies(x *wire.Effect) (lines []string) {
 
 // DescribeRemedy describes a remedy for x, with a command that names x or its step.
 func (e *Env) DescribeRemedy(x *wire.Effect, r wire.Remedy) string {
-	return e.describeRemedy(x, r, cmp.Or(r.EffectID, x.EffectID), FormatStepFlags(string(x.RunID), OriginalCausalID(x)))
+	return e.describeRemedy(x, r, cmp.Or(r.EffectID, x.EffectID), FormatStepFlags(string(x.RunID), display.OriginalCausalID(x)))
 }
 
 // DescribeListedRemedy is like [Env.DescribeRemedy], but with placeholders, so that many steps can share it.

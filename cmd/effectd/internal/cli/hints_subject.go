@@ -8,6 +8,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -39,7 +40,7 @@ func (e *Env) newSubject(err error, x *wire.Effect) subject {
 	}
 	if x != nil {
 		s.effect, s.task = cmp.Or(string(x.EffectID), s.effect), cmp.Or(string(x.TaskID), s.task)
-		s.run, s.step = cmp.Or(string(x.RunID), s.run), cmp.Or(OriginalCausalID(x), s.step)
+		s.run, s.step = cmp.Or(string(x.RunID), s.run), cmp.Or(display.OriginalCausalID(x), s.step)
 	}
 	return s
 }

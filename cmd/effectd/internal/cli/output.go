@@ -64,6 +64,13 @@ func (e *Env) Note(format string, args ...any) {
 	_, _ = io.WriteString(e.Err, text+"\n")
 }
 
+// NoteEach calls [Env.Note] for each of the untrusted texts, for which format has one %s.
+func (e *Env) NoteEach(format string, texts []string) {
+	for _, text := range texts {
+		e.Note(format, Sanitize(text))
+	}
+}
+
 // An ErrorRecordingWriter wraps standard output and records the first write error, so that the exit
 // code can report the failure.
 type ErrorRecordingWriter struct {

@@ -19,19 +19,17 @@ func (e *Env) Confirm(yes bool, show func(*Page)) error {
 	if yes && e.JSON {
 		return nil
 	}
-	e.NotePage(show)
-	if yes {
-		return nil
-	}
-	answer, err := e.Prompt("Sign this?")
-	if err != nil {
-		e.Note("")
-	}
-	return CheckAnswer(answer, "nothing was signed")
+	return e.RequireYes(yes, "Sign this?", "nothing was signed", show)
 }
 
-// RequireConsent shows what a command would do, and asks unless --yes is set. Empty input is not consent.
+// RequireConsent is like [Env.RequireYes] for a command that would change the ledger.
 func (e *Env) RequireConsent(yes bool, question string, show func(*Page)) error {
+	return e.RequireYes(yes, question, "nothing was changed", show)
+}
+
+// RequireYes shows what a command would do, and asks unless --yes is set. Any other answer than yes,
+// including empty input, is an error with the text `otherwise`.
+func (e *Env) RequireYes(yes bool, question, otherwise string, show func(*Page)) error {
 	e.NotePage(show)
 	if yes {
 		return nil
@@ -40,7 +38,7 @@ func (e *Env) RequireConsent(yes bool, question string, show func(*Page)) error 
 	if err != nil {
 		e.Note("")
 	}
-	return CheckAnswer(answer, "nothing was changed")
+	return CheckAnswer(answer, otherwise)
 }
 
 // YesFlag is the flag of a command that asks before it does something that cannot be undone.

@@ -14,11 +14,6 @@ var effectdCommandPattern = regexp.MustCompile(`\beffectd(?: [a-z][a-z-]*)+`)
 // opening quote does not follow a letter.
 var quotedValuePattern = regexp.MustCompile(`\B'[^'\n]*'(?:\\''[^'\n]*')*\B`)
 
-// maskQuotedValues overwrites the quoted values in text, without changing its length.
-func maskQuotedValues(text string) string {
-	return quotedValuePattern.ReplaceAllStringFunc(text, func(value string) string { return strings.Repeat("'", len(value)) })
-}
-
 // AddInheritedFlags adds the inherited flags to each command in text. It skips quoted values, which
 // belong to the user, and lines that start with + or -, because they may belong to a diff.
 func (e *Env) AddInheritedFlags(text string) string {
@@ -27,7 +22,8 @@ func (e *Env) AddInheritedFlags(text string) string {
 	}
 	var out strings.Builder
 	done := 0
-	masked := maskQuotedValues(text)
+	// Masking the quoted values does not change the text's length.
+	masked := quotedValuePattern.ReplaceAllStringFunc(text, func(value string) string { return strings.Repeat("'", len(value)) })
 	for _, at := range effectdCommandPattern.FindAllStringIndex(masked, -1) {
 		line := strings.TrimSpace(text[strings.LastIndexByte(text[:at[0]], '\n')+1 : at[0]])
 		command, length := e.FindCommand(text[at[0]:at[1]])

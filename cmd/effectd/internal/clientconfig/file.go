@@ -11,8 +11,6 @@ package clientconfig
 
 import (
 	"bytes"
-	"encoding/json/jsontext"
-	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
@@ -240,21 +238,12 @@ func (f *File) Write(text []byte) error {
 // launchMembers are the members of an entry that describe how to reach the original server.
 var launchMembers = []string{"command", "args", "cwd", "env", "envFile", "dev", "url", "headers"}
 
-// Command returns the entry's command line as it is written, or nil if it has none.
+// Command is like [Draft.Command], but returns nil unless the entry has the [Common] dialect.
 func (e *Entry) Command() []string {
-	var program string
-	var args []string
-	if e.decode("command", &program) != nil || program == "" || e.decode("args", &args) != nil {
+	if e.Dialect != Common {
 		return nil
 	}
-	return append([]string{program}, args...)
-}
-
-func (e *Entry) decode(name string, into any) error {
-	if text := e.member(name); text != nil && json.Unmarshal(text, into, jsontext.AllowDuplicateNames(true)) != nil {
-		return fmt.Errorf("its %q does not have the documented type", name)
-	}
-	return nil
+	return e.Draft().Command()
 }
 
 // lastLineBreak returns the last line break in extra, with the indentation that follows it.

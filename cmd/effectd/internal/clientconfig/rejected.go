@@ -95,11 +95,8 @@ func (s clientSettings) findRejection(e *Entry, project string) string {
 		return "mcp.excluded"
 	case len(s.Gemini.Allowed) > 0 && !slices.Contains(s.Gemini.Allowed, e.Name):
 		return "mcp.allowed"
-	}
-	for _, denied := range s.Denied {
-		if denied.Name == e.Name {
-			return "deniedMcpServers"
-		}
+	case slices.ContainsFunc(s.Denied, func(r serverRule) bool { return r.Name == e.Name }):
+		return "deniedMcpServers"
 	}
 	for dir, own := range s.Projects {
 		if list := own.findRejection(e, project); list != "" && isSameFile(dir, project) {

@@ -115,6 +115,15 @@ func (t Target) Identity(role events.Role) (who Identity, err error) {
 	return who, err
 }
 
+// Dial connects as the user that [Target.Identity] selects.
+func (t Target) Dial(role events.Role) (*client.Client, error) {
+	who, err := t.Identity(role)
+	if err != nil {
+		return nil, err
+	}
+	return who.Dial()
+}
+
 // resolveLocalIdentity returns the identity of a user in the data directory, including the local
 // node's address.
 func (t Target) resolveLocalIdentity(role events.Role) (Identity, error) {

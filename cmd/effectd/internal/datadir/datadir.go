@@ -88,7 +88,7 @@ func readRegisteredVersions(ctx context.Context, h *home.Home) (map[rulesync.Ope
 // reading the log fails, it returns the versions that it has read so far along with the error.
 func RegisteredIn(ctx context.Context, log eventlog.Log) (map[rulesync.OperationVersion]events.Digest, error) {
 	found := map[rulesync.OperationVersion]events.Digest{}
-	return found, logsource.ReadAll(ctx, log, 1, func(uint64, uint64) {}, func(s events.Stored) error {
+	return found, logsource.ReadAll(ctx, log, func(s events.Stored) error {
 		for _, ev := range s.Events {
 			if r, ok := ev.Data.(events.OperationRegistered); ok {
 				found[rulesync.OperationVersion{Name: ev.Operation, Number: r.Version}] = r.Digest

@@ -20,7 +20,7 @@ import (
 func PermitTTLWarnings(ctx context.Context, h *home.Home, contracts []*operation.Contract) map[string][]operation.Doubt {
 	retired, _ := h.Retired() // loading the file reports any error
 	current := slices.DeleteFunc(slices.Clone(contracts), func(c *operation.Contract) bool {
-		return slices.ContainsFunc(retired, func(r home.Retired) bool { return r.Operation == c.Name && r.Version == c.Version })
+		return slices.Contains(retired, home.Retired{Operation: c.Name, Version: c.Version})
 	})
 	newest := map[events.OperationName]int64{}
 	for _, c := range current {
@@ -63,11 +63,7 @@ func readUnsetPermitTTL(ctx context.Context, h *home.Home) time.Duration {
 }
 
 func askLimits(ctx context.Context, target connect.Target) (events.Limits, error) {
-	who, err := target.Identity(events.RoleOperator)
-	if err != nil {
-		return events.Limits{}, err
-	}
-	c, err := who.Dial()
+	c, err := target.Dial(events.RoleOperator)
 	if err != nil {
 		return events.Limits{}, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -13,13 +12,8 @@ import (
 // LoggedAccess reads the log of a data directory, and returns a state that contains only the log
 // format, the users and their tokens.
 func LoggedAccess(ctx context.Context, h *home.Home) (*aggregate.State, error) {
-	log, closeLog, err := connect.Target{Data: h.Dir()}.OpenLog(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer closeLog()
 	state := aggregate.New()
-	return state, logsource.ReadAll(ctx, log, 1, func(uint64, uint64) {}, func(s events.Stored) error {
+	return state, logsource.ReadDirectory(ctx, h.Dir(), func(s events.Stored) error {
 		for i, ev := range s.Events {
 			switch ev.Type {
 			case events.TypeLedgerOpened, events.TypeAccessChanged, events.TypeTokenAdded, events.TypeTokenRemoved:

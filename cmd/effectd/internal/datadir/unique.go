@@ -74,11 +74,7 @@ func Versions(ctx context.Context, data string, contracts []*operation.Contract)
 }
 
 func listOperations(ctx context.Context, target connect.Target) ([]wire.Operation, error) {
-	who, err := target.Identity(events.RoleOperator)
-	if err != nil {
-		return nil, err
-	}
-	c, err := who.Dial()
+	c, err := target.Dial(events.RoleOperator)
 	if err != nil {
 		return nil, err
 	}
@@ -90,12 +86,7 @@ func listOperations(ctx context.Context, target connect.Target) ([]wire.Operatio
 // readOperationsFromLog returns the operation versions that are registered in the log. If reading the
 // log fails, it returns the versions that it has read so far along with the error.
 func readOperationsFromLog(ctx context.Context, target connect.Target) (all []*aggregate.Operation, err error) {
-	log, closeLog, err := target.OpenLog(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer closeLog()
-	err = logsource.ReadAll(ctx, log, 1, func(uint64, uint64) {}, func(s events.Stored) error {
+	err = logsource.ReadDirectory(ctx, target.Data, func(s events.Stored) error {
 		for _, ev := range s.Events {
 			if d, ok := ev.Data.(events.OperationRegistered); ok {
 				if c, err := operation.CompileIn(s.V, "contract", []byte(d.Contract)); err == nil {

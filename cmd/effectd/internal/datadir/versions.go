@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/rulesync"
+	"github.com/effectd/effectd/events"
 )
 
 // CompareVersions returns the operations whose version in force is newer than their files or has
@@ -19,22 +20,7 @@ func CompareVersions(ctx context.Context, h *home.Home, contracts []*operation.C
 	if !h.HoldsRules() {
 		return nil, nil
 	}
-	target := connect.Target{Data: h.Dir()}
-	listed, err := listOperations(ctx, target)
-	var registered []*aggregate.Operation
-	for _, o := range listed { // the list does not show whether a payload is protected
-		c := &operation.Contract{Name: o.Name, Version: o.Version, Units: o.Units}
-		if o.Wrapped != nil {
-			c.Wrapped = &operation.Wrapped{}
-		}
-		if o.Unique != nil {
-			c.Unique = &operation.Unique{Key: o.Unique.Key}
-		}
-		registered = append(registered, &aggregate.Operation{Contract: c, Retired: o.Retired})
-	}
-	if errors.Is(err, connect.ErrNotRunning) {
-		registered, err = readOperationsFromLog(ctx, target)
-	}
+	registered, err := readOperations(ctx, h)
 	if err != nil {
 		return nil, nil
 	}
@@ -48,4 +34,37 @@ func CompareVersions(ctx context.Context, h *home.Home, contracts []*operation.C
 func IsRegistered(ctx context.Context, h *home.Home, v rulesync.OperationVersion) bool {
 	known, _ := readRegisteredVersions(ctx, h) // after an error, it has the versions that were read
 	return known[v] != ""
+}
+
+// readOperations returns the registered versions from the running node, or else from the log. A
+// node's contracts have only the members that its list shows, which omits whether a payload is protected.
+func readOperations(ctx context.Context, h *home.Home) (registered []*aggregate.Operation, err error) {
+	target := connect.Target{Data: h.Dir()}
+	listed, err := listOperations(ctx, target)
+	if errors.Is(err, connect.ErrNotRunning) {
+		return readOperationsFromLog(ctx, target)
+	}
+	for _, o := range listed {
+		c := &operation.Contract{Name: o.Name, Version: o.Version, Units: o.Units}
+		if o.Wrapped != nil {
+			c.Wrapped = &operation.Wrapped{}
+		}
+		if o.Unique != nil {
+			c.Unique = &operation.Unique{Key: o.Unique.Key}
+		}
+		registered = append(registered, &aggregate.Operation{Contract: c, Retired: o.Retired})
+	}
+	return registered, err
+}
+
+// ActiveVersions returns the registered versions of an operation that neither the ledger nor retired.yaml has retired.
+func ActiveVersions(ctx context.Context, h *home.Home, name events.OperationName) (active []int64, err error) {
+	retired, _ := h.Retired() // a load reports the error
+	registered, err := readOperations(ctx, h)
+	for _, o := range registered {
+		if c := o.Contract; c.Name == name && !o.Retired && !slices.Contains(retired, home.Retired{Operation: name, Version: c.Version}) {
+			active = append(active, c.Version)
+		}
+	}
+	return active, err
 }

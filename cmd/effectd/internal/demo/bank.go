@@ -12,8 +12,7 @@ import (
 // A bank is a fake service that pays invoices and sends emails. It makes at most one transfer for
 // each idempotency key.
 type bank struct {
-	url    string
-	server *http.Server
+	fakeServer
 
 	mu        sync.Mutex
 	transfers map[string]string // transfer IDs by idempotency key
@@ -21,22 +20,36 @@ type bank struct {
 	failures  int
 }
 
-func startBank() (*bank, error) {
+// A fakeServer is the HTTP server of a fake service.
+type fakeServer struct {
+	url    string
+	server *http.Server
+}
+
+func (f *fakeServer) listen(name string, routes http.Handler) error {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		return nil, fmt.Errorf("demo: start the bank: %w", err)
+		return fmt.Errorf("demo: start the %s: %w", name, err)
 	}
-	b := &bank{url: "http://" + listener.Addr().String(), transfers: map[string]string{}}
+	f.url, f.server = "http://"+listener.Addr().String(), &http.Server{Handler: routes, ReadHeaderTimeout: 5 * time.Second}
+	go func() { _ = f.server.Serve(listener) }() // returns when the server is closed
+	return nil
+}
+
+func (f *fakeServer) close() {
+	if f.server != nil {
+		_ = f.server.Close()
+	}
+}
+
+func (b *bank) start() error {
+	b.transfers = map[string]string{}
 	routes := http.NewServeMux()
 	routes.HandleFunc("POST /transfers", b.handleTransfer)
 	routes.HandleFunc("GET /transfers/{key}", b.handleTransferLookup)
 	routes.HandleFunc("POST /emails", func(w http.ResponseWriter, r *http.Request) { respond(w, r, http.StatusOK, `{}`) })
-	b.server = &http.Server{Handler: routes, ReadHeaderTimeout: 5 * time.Second}
-	go func() { _ = b.server.Serve(listener) }() // returns when the bank is closed
-	return b, nil
+	return b.listen("bank", routes)
 }
-
-func (b *bank) close() { _ = b.server.Close() }
 
 // setDown starts or ends an outage. During an outage, the bank responds to every transfer with a
 // 502, although it still executes most of the transfers.

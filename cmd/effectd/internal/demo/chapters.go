@@ -49,11 +49,8 @@ func (o *order) newSubmitRequest() wire.SubmitRequest {
 }
 
 // submit submits an order and waits for its outcome.
-func (s *demoState) submit(w *order) error { return w.submitWithClient(s, s.producer) }
-
-// submitWithClient submits the order through the given client.
-func (o *order) submitWithClient(s *demoState, as *client.Client) (err error) {
-	o.effect, err = as.Submit(s.ctx, o.newSubmitRequest())
+func (s *demoState) submit(o *order) (err error) {
+	o.effect, err = s.producer.Submit(s.ctx, o.newSubmitRequest())
 	return err
 }
 
@@ -216,7 +213,7 @@ func (s *demoState) requireApproval() error {
 // approve approves an effect by signing the approval statement that the ledger provides. It returns
 // the binding digest that was signed.
 func (s *demoState) approve(x *wire.Effect) (events.Digest, error) {
-	who, err := s.resolveIdentity(events.RoleApprover)
+	who, err := s.target().Identity(events.RoleApprover)
 	if err != nil {
 		return "", err
 	}
@@ -252,8 +249,11 @@ func (s *demoState) crashDuringSend() error {
 	s.beginChapter("Bob pays 7.00. The service charges him, but before it responds, the node is killed with kill -9")
 	s.lost = order{task: shopTask, step: "order-3", account: "bob", amount: 700}
 	charged, answered := s.service.HoldNext(), make(chan error, 1)
-	asked, producer := s.lost, s.producer
-	go func() { answered <- asked.submitWithClient(s, producer) }()
+	request, producer := s.lost.newSubmitRequest(), s.producer
+	go func() {
+		_, err := producer.Submit(s.ctx, request)
+		answered <- err
+	}()
 	select {
 	case <-charged:
 	case err := <-answered:
@@ -331,7 +331,7 @@ func (s *demoState) reconcile() error {
 // auditLog audits the whole log.
 func (s *demoState) auditLog() error {
 	s.beginChapter("An auditor checks every digest, decision and amount in the log")
-	who, err := s.resolveIdentity(events.RoleAuditor)
+	who, err := s.target().Identity(events.RoleAuditor)
 	if err != nil {
 		return err
 	}
@@ -386,8 +386,7 @@ func (s *demoState) printTimeline(id events.EffectID) error {
 }
 
 func refusalCode(err error) wire.Code {
-	var refusal *wire.Error
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*wire.Error](err); ok {
 		return refusal.Code
 	}
 	return wire.Code(fmt.Sprint("no refusal: ", err))

@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/policy"
-	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/embedded/console"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/payments"
@@ -38,8 +36,8 @@ func RunConsole(ctx context.Context, o Options, ready func(Links)) (err error) {
 	if !o.Keep {
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	}
-	bank, err := startBank()
-	if err != nil {
+	bank := &bank{}
+	if err := bank.start(); err != nil {
 		return err
 	}
 	defer bank.close()
@@ -63,12 +61,8 @@ func RunConsole(ctx context.Context, o Options, ready func(Links)) (err error) {
 }
 
 // startShopLedger creates the ledger with the shop's operations, and starts its node.
-func (s *demoState) startShopLedger(bank *bank) (err error) {
-	const token = "demo"
-	if s.service, err = payments.Open(token); err != nil {
-		return err
-	}
-	if _, err = embedded.Init(s.ctx, embedded.InitOptions{Data: s.data}); err != nil {
+func (s *demoState) startShopLedger(bank *bank) error {
+	if err := s.createLedger(); err != nil {
 		return err
 	}
 	h, err := home.Open(s.data, "")
@@ -78,33 +72,23 @@ func (s *demoState) startShopLedger(bank *bank) (err error) {
 	if _, _, err = h.AddUser(home.NewUser{Principal: "controller", Role: events.RoleApprover}); err != nil {
 		return err
 	}
-	for name, text := range map[string]string{
+	err = s.appendToFiles(map[string]string{
 		"operations/charge.yaml":      payments.Contract(s.service.URL),
 		"operations/pay_invoice.yaml": strings.ReplaceAll(invoiceContract, "SERVICE", bank.url),
 		"operations/send_email.yaml":  strings.ReplaceAll(emailContract, "SERVICE", bank.url),
-		"secrets/" + payments.Token:   token,
 		"policy.cedar":                shopPolicy,
 		"effectd.yaml":                "node: demo\npermit_ttl: 12h\n",
-	} {
-		file := filepath.Join(s.data, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), appendToFile(file, text)); err != nil {
-			return fmt.Errorf("demo: %w", err)
-		}
-	}
-	if s.node, err = child.Serve(s.ctx, s.Program, nil, "--data", s.data, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0"); err != nil {
+	})
+	if err != nil {
 		return err
 	}
-	if s.producer, err = s.connect(events.RoleProducer); err != nil {
-		return err
-	}
-	s.operator, err = s.connect(events.RoleOperator)
-	return err
+	return s.start("--console", "127.0.0.1:0")
 }
 
 // createLinks creates a sign-in link for the operator and an invitation for the approver.
 func (s *demoState) createLinks() (Links, error) {
 	l := Links{ConsoleURL: s.node.Ready.ConsoleURL, Data: s.data}
-	operator, err := s.resolveIdentity(events.RoleOperator)
+	operator, err := s.target().Identity(events.RoleOperator)
 	if err != nil {
 		return l, err
 	}

@@ -76,8 +76,8 @@ type demoState struct {
 	tasks    map[events.TaskID]int64 // the budget of each task, in cents
 	limits   []events.TaskLimit      // limits that apply to every task
 	service  *payments.Service
-	mailer   *mailer     // nil unless this is the producer demo
-	refunder *refunder   // nil unless this is the producer demo
+	mailer   mailer      // runs only in the producer demo
+	refunder refunder    // runs only in the producer demo
 	node     *child.Node // nil while the node is down
 
 	producer, operator *client.Client
@@ -91,37 +91,47 @@ type demoState struct {
 	refund  order
 }
 
-// setUp starts the service, creates the ledger and starts its node.
-func (s *demoState) setUp() error {
+// createLedger starts the payment service, and creates a ledger that has its token.
+func (s *demoState) createLedger() (err error) {
 	const token = "demo"
-	var err error
 	if s.service, err = payments.Open(token); err != nil {
 		return err
 	}
 	if _, err = embedded.Init(s.ctx, embedded.InitOptions{Data: s.data}); err != nil {
 		return err
 	}
-	contract := payments.Contract(s.service.URL)
-	files := map[string]string{"operations/charge.yaml": contract, "secrets/" + payments.Token: token, "policy.cedar": s.policy}
-	if s.Agent {
-		files["operations/charge.yaml"] = addInvoiceField(contract)
-	} else {
-		s.mailer, err = startMailer()
-		if err != nil {
-			return err
-		}
-		files["operations/send_receipt.yaml"] = strings.ReplaceAll(receiptContract, "SERVICE", s.mailer.url)
-		s.refunder, err = startRefunder()
-		if err != nil {
-			return err
-		}
-		files["operations/refund.yaml"] = strings.ReplaceAll(refundContract, "SERVICE", s.refunder.url)
-	}
-	for name, text := range files {
+	return s.appendToFiles(map[string]string{"secrets/" + payments.Token: token})
+}
+
+// appendToFiles appends texts to the named files of the data directory.
+func (s *demoState) appendToFiles(texts map[string]string) error {
+	for name, text := range texts {
 		file := filepath.Join(s.data, name)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), appendToFile(file, text)); err != nil {
 			return fmt.Errorf("demo: %w", err)
 		}
+	}
+	return nil
+}
+
+// setUp starts the services, creates the ledger and starts its node.
+func (s *demoState) setUp() error {
+	if err := s.createLedger(); err != nil {
+		return err
+	}
+	contract := payments.Contract(s.service.URL)
+	files := map[string]string{"operations/charge.yaml": contract, "policy.cedar": s.policy}
+	if s.Agent {
+		files["operations/charge.yaml"] = addInvoiceField(contract)
+	} else {
+		if err := errors.Join(s.mailer.start(), s.refunder.start()); err != nil {
+			return err
+		}
+		files["operations/send_receipt.yaml"] = strings.ReplaceAll(receiptContract, "SERVICE", s.mailer.url)
+		files["operations/refund.yaml"] = strings.ReplaceAll(refundContract, "SERVICE", s.refunder.url)
+	}
+	if err := s.appendToFiles(files); err != nil {
+		return err
 	}
 	if err := s.start(); err != nil {
 		return err
@@ -154,29 +164,18 @@ func appendToFile(file, text string) error {
 }
 
 // start starts the node, and connects to it as the producer and as the operator.
-func (s *demoState) start() error {
-	var err error
-	if s.node, err = child.Serve(s.ctx, s.Program, nil, "--data", s.data, "--listen", "127.0.0.1:0"); err != nil {
+func (s *demoState) start(flags ...string) (err error) {
+	if s.node, err = child.Serve(s.ctx, s.Program, nil, append([]string{"--data", s.data, "--listen", "127.0.0.1:0"}, flags...)...); err != nil {
 		return err
 	}
-	if s.producer, err = s.connect(events.RoleProducer); err != nil {
+	if s.producer, err = s.target().Dial(events.RoleProducer); err != nil {
 		return err
 	}
-	s.operator, err = s.connect(events.RoleOperator)
+	s.operator, err = s.target().Dial(events.RoleOperator)
 	return err
 }
 
-func (s *demoState) resolveIdentity(role events.Role) (connect.Identity, error) {
-	return connect.Target{Data: s.data}.Identity(role)
-}
-
-func (s *demoState) connect(role events.Role) (*client.Client, error) {
-	who, err := s.resolveIdentity(role)
-	if err != nil {
-		return nil, err
-	}
-	return who.Dial()
-}
+func (s *demoState) target() connect.Target { return connect.Target{Data: s.data} }
 
 // kill kills the node with SIGKILL. Pending requests get no reply.
 func (s *demoState) kill() {
@@ -208,12 +207,8 @@ func (s *demoState) close() (err error) {
 	if s.node != nil {
 		err = errors.Join(err, s.node.Stop(ctx))
 	}
-	if s.mailer != nil {
-		err = errors.Join(err, s.mailer.server.Close())
-	}
-	if s.refunder != nil {
-		err = errors.Join(err, s.refunder.server.Close())
-	}
+	s.mailer.close()
+	s.refunder.close()
 	if s.service != nil {
 		err = errors.Join(err, s.service.Close(ctx))
 	}

@@ -1,18 +1,14 @@
 package demo
 
 import (
-	"fmt"
-	"net"
 	"net/http"
 	"sync"
-	"time"
 )
 
 // A mailer is a fake email service that does not detect duplicates. It refuses every request until
 // [mailer.resume] is called.
 type mailer struct {
-	url     string
-	server  *http.Server
+	fakeServer
 	refused chan struct{} // receives a value after the first refusal
 
 	mu        sync.Mutex
@@ -35,17 +31,11 @@ outcomes:
   - {when: response.status == 429, outcome: no_effect, retry: true}
 `
 
-func startMailer() (*mailer, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, fmt.Errorf("demo: start the email service: %w", err)
-	}
-	m := &mailer{url: "http://" + listener.Addr().String(), refused: make(chan struct{}, 1), delivered: map[string]int{}}
+func (m *mailer) start() error {
+	m.refused, m.delivered = make(chan struct{}, 1), map[string]int{}
 	routes := http.NewServeMux()
 	routes.HandleFunc("POST /receipts/{to}", m.handleReceipt)
-	m.server = &http.Server{Handler: routes, ReadHeaderTimeout: 5 * time.Second}
-	go func() { _ = m.server.Serve(listener) }() // returns when the server is closed
-	return m, nil
+	return m.listen("email service", routes)
 }
 
 func (m *mailer) resume() {

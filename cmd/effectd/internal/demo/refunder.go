@@ -1,18 +1,14 @@
 package demo
 
 import (
-	"fmt"
-	"net"
 	"net/http"
 	"slices"
 	"sync"
-	"time"
 )
 
 // A refunder is a fake refund service that does not detect duplicates. It loses its first request.
 type refunder struct {
-	url    string
-	server *http.Server
+	fakeServer
 
 	mu       sync.Mutex
 	requests int
@@ -41,18 +37,11 @@ reconcile:
     - {when: response.status == 404 && response.json.code == "no_such_refund", outcome: no_effect, retry: true}
 `
 
-func startRefunder() (*refunder, error) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, fmt.Errorf("demo: start the refund service: %w", err)
-	}
-	f := &refunder{url: "http://" + listener.Addr().String()}
+func (f *refunder) start() error {
 	routes := http.NewServeMux()
 	routes.HandleFunc("POST /refunds", f.handleRefund)
 	routes.HandleFunc("GET /refunds/{key}", f.handleLookup)
-	f.server = &http.Server{Handler: routes, ReadHeaderTimeout: 5 * time.Second}
-	go func() { _ = f.server.Serve(listener) }() // returns when the server is closed
-	return f, nil
+	return f.listen("refund service", routes)
 }
 
 func (f *refunder) handleRefund(w http.ResponseWriter, r *http.Request) {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/audit"
@@ -105,4 +106,22 @@ func AnnotatedFields(object events.Raw, notes map[string]string) string {
 		parts = append(parts, text)
 	}
 	return strings.Join(parts, ", ")
+}
+
+// Join formats a list of names, separated by commas.
+func Join[T ~string](names []T) string {
+	texts := make([]string, len(names))
+	for i, name := range names {
+		texts[i] = string(name)
+	}
+	return strings.Join(texts, ", ")
+}
+
+// OriginalCausalID returns the causal ID under which the effect's step was first submitted, without
+// the "#n" suffix that later attempts carry.
+func OriginalCausalID(x *wire.Effect) string {
+	if x.RetryNumber == 0 {
+		return string(x.CausalID)
+	}
+	return strings.TrimSuffix(string(x.CausalID), "#"+strconv.Itoa(x.RetryNumber))
 }

@@ -77,7 +77,7 @@ func (c approverCheck) checkQuorum(control string, tenant events.Tenant, q polic
 func (c approverCheck) checkKeys(h *home.Home, contracts []*operation.Contract) (found []Diagnosis) {
 	retired, _ := h.Retired() // checkVersions reports any error
 	contracts = slices.DeleteFunc(slices.Clone(contracts), func(k *operation.Contract) bool {
-		return slices.ContainsFunc(retired, func(r home.Retired) bool { return r.Operation == k.Name && r.Version == k.Version })
+		return slices.Contains(retired, home.Retired{Operation: k.Name, Version: k.Version})
 	})
 	for _, k := range contracts {
 		newest := k

@@ -12,17 +12,9 @@ import (
 
 // checkAuditors warns about auditors who can read payloads from the log even though the policy
 // denies them the "observe" action.
-func checkAuditors(h *home.Home, contracts []*operation.Contract) []Diagnosis {
-	text, err := home.ReadPolicy(h.PolicyFile())
-	if err != nil {
-		return nil // checkPolicyFile reports the error
-	}
-	p, err := policy.Parse(text, nil)
-	if err != nil {
-		return nil
-	}
+func checkAuditors(h *home.Home, p *policy.Policy, contracts []*operation.Contract) []Diagnosis {
 	users, err := h.Users()
-	if err != nil {
+	if p == nil || err != nil { // other checks report the errors
 		return nil
 	}
 	var out []Diagnosis

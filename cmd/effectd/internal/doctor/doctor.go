@@ -73,6 +73,13 @@ func newFaultDiagnosis(check, message string, next ...any) Diagnosis {
 	return d
 }
 
+// newUnavailableDiagnosis returns a fault that makes the ledger unreachable or untrusted.
+func newUnavailableDiagnosis(check, message string, next ...any) Diagnosis {
+	d := newFaultDiagnosis(check, message, next...)
+	d.Unavailable = true
+	return d
+}
+
 // Examine runs every check that applies to the directory, in order.
 func (doc *Doctor) Examine(ctx context.Context) []Diagnosis {
 	all := doc.runChecks(ctx)
@@ -110,8 +117,9 @@ func (doc *Doctor) runChecks(ctx context.Context) []Diagnosis {
 	all = slices.Concat(all, doc.checkUserKeys(h, cfg), doc.checkPlaceSetting(h, cfg), checkReceivers(h, cfg))
 	all = append(all, checkTLS(h, cfg.TLS, doc.Now())...)
 	contracts, found := doc.checkOperations(ctx, h)
-	all = slices.Concat(all, found, doc.checkBusinessKeys(ctx, h, contracts), doc.checkPolicyFile(h, contracts), doc.newApproverCheck(h).checkKeys(h, contracts))
-	all = append(all, checkAuditors(h, contracts)...)
+	approvers := doc.newApproverCheck(h)
+	all = slices.Concat(all, found, doc.checkBusinessKeys(ctx, h, contracts), doc.checkPolicyFile(h, contracts), approvers.checkKeys(h, contracts))
+	all = append(all, checkAuditors(h, approvers.policy, contracts)...)
 	all = append(all, doc.checkSecrets(h, contracts)...)
 	all = append(all, checkPrograms(contracts)...)
 	all = append(all, checkOutdatedExamples(h, contracts)...)

@@ -18,7 +18,7 @@ func (doc *Doctor) diagnoseAll(f findings, tenants []tenant) []Diagnosis {
 	found := f.diagnose(tenants)
 	for _, e := range f.Ends {
 		if e.Kind != "certificate" && !doc.isAnnounced(e) {
-			found = append(found, newOKDiagnosis("ends", describeEnd(e, hasSeveralTenants)))
+			found = append(found, newOKDiagnosis("ends", nameTenant(e.Message, e.Tenant, hasSeveralTenants)))
 		}
 	}
 	return doc.nameUsers(found)
@@ -28,11 +28,11 @@ func (doc *Doctor) isAnnounced(e wire.End) bool {
 	return e.WarnsFrom != 0 && e.WarnsFrom <= events.InstantOf(doc.Now())
 }
 
-func describeEnd(e wire.End, hasSeveralTenants bool) string {
-	if hasSeveralTenants && e.Tenant == home.DefaultTenant { // the node names every other tenant
-		return "in tenant " + string(e.Tenant) + ", " + e.Message
+func nameTenant(line string, of events.Tenant, hasSeveralTenants bool) string {
+	if hasSeveralTenants && of == home.DefaultTenant { // the node names every other tenant
+		return "in tenant " + string(of) + ", " + line
 	}
-	return e.Message
+	return line
 }
 
 // checkSavedEnds lists the dates that a stopped node last recorded. It omits those for space, because a
@@ -48,7 +48,7 @@ func (doc *Doctor) checkSavedEnds(h *home.Home) (found []Diagnosis) {
 		if e.Kind == "certificate" || e.Estimated {
 			continue
 		}
-		d := newOKDiagnosis("ends", describeEnd(e, hasSeveralTenants)+" (as of the node's last run)")
+		d := newOKDiagnosis("ends", nameTenant(e.Message, e.Tenant, hasSeveralTenants)+" (as of the node's last run)")
 		if doc.isAnnounced(e) {
 			d.Verdict = Warning
 			d.setNext("for the remedy, start the node, and run ", hint.New("doctor", ""), " again")

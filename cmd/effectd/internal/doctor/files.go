@@ -107,10 +107,7 @@ func (doc *Doctor) checkStore(h *home.Home) Diagnosis {
 		return newFaultDiagnosis("store", "the JetStream streams are missing from "+h.NATSDir(), "restore the streams from a backup; effectd never recreates "+
 			"them automatically")
 	}
-	dir := doc.Anchor
-	if dir == "" {
-		dir = h.AnchorDir()
-	}
+	dir := cmp.Or(doc.Anchor, h.AnchorDir())
 	mark, err := anchor.Read(vfs.Default, dir)
 	if err != nil {
 		return newFaultDiagnosis("store", err.Error()+": "+dir, "if the anchor's disk is not mounted, mount it; an older copy of the anchor would "+

@@ -77,9 +77,7 @@ func (doc *Doctor) checkNode(ctx context.Context, h *home.Home, contracts []*ope
 	began := doc.Now()
 	s, err := l.Status(ctx)
 	if err != nil && home.Unlocked(h.Dir()) == nil { // an external server outlives a killed node
-		d := newFaultDiagnosis("node", "not running in this directory, and no other node gave its status: "+err.Error(), serveCommand(h))
-		d.Unavailable = true
-		return []Diagnosis{d}
+		return []Diagnosis{newUnavailableDiagnosis("node", "not running in this directory, and no other node gave its status: "+err.Error(), serveCommand(h))}
 	}
 	if err != nil {
 		return []Diagnosis{newUnresponsiveDiagnosis(err)}
@@ -191,10 +189,8 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 		return []Diagnosis{newFaultDiagnosis("node", err.Error(), "")}
 	}
 	if r, _ := h.Restoration(); r != nil && !r.Finished { // checkConfig reports an error
-		d := newFaultDiagnosis("ledger", "a restore from the backup is unfinished",
-			"fix the cause that the restore reported, and repeat the same command (serve with --bootstrap, or recover with --from)")
-		d.Unavailable = true
-		return []Diagnosis{d}
+		return []Diagnosis{newUnavailableDiagnosis("ledger", "a restore from the backup is unfinished",
+			"fix the cause that the restore reported, and repeat the same command (serve with --bootstrap, or recover with --from)")}
 	}
 	if gone, d := checkMoved(h); gone {
 		return []Diagnosis{d}
@@ -331,11 +327,8 @@ func checkMoved(h *home.Home) (bool, Diagnosis) {
 		return false, Diagnosis{} // checkConfig reports the error
 	}
 	_, is, apart, err := h.Place(cfg)
-	if err != nil {
-		return true, newFaultDiagnosis("node", err.Error(), "")
-	}
-	moved, err := h.Moved()
-	if err != nil {
+	moved, movedErr := h.Moved()
+	if err := cmp.Or(err, movedErr); err != nil {
 		return true, newFaultDiagnosis("node", err.Error(), "")
 	}
 	if moved != nil && apart == "" && is.Confirmed == nil {
@@ -369,9 +362,7 @@ func checkVersions(h *home.Home, contracts []*operation.Contract, registered map
 
 // newUnresponsiveDiagnosis returns the diagnosis for a node that is running but does not reply.
 func newUnresponsiveDiagnosis(cause error) Diagnosis {
-	d := newFaultDiagnosis("node", "running, but not responding: "+cause.Error(), "check the node's log")
-	d.Unavailable = true
-	return d
+	return newUnavailableDiagnosis("node", "running, but not responding: "+cause.Error(), "check the node's log")
 }
 
 // checkClock compares the ledger's time with this machine's clock.
@@ -393,9 +384,7 @@ func checkTrust(s *wire.Status) Diagnosis {
 	case !s.Trusted:
 		return diagnoseVerdict(trust.Verdict{Cause: s.Cause, Reason: s.Reason, Remedy: s.Remedy})
 	case !s.ClockTrusted:
-		d := newFaultDiagnosis("ledger", "writes are blocked, because the system clock jumped", "check the system clock, then run ", hint.New("ledger confirm-clock", ""))
-		d.Unavailable = true
-		return d
+		return newUnavailableDiagnosis("ledger", "writes are blocked, because the system clock jumped", "check the system clock, then run ", hint.New("ledger confirm-clock", ""))
 	case !s.Dispatching && len(s.Troubles) > 0:
 		return newWarningDiagnosis("ledger", "trusted, but not dispatching effects", "see the faults below")
 	case !s.Dispatching && isStopping(s): // the node's own warning reports the stop

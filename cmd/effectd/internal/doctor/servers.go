@@ -37,7 +37,12 @@ func (doc *Doctor) checkServers(ctx context.Context, h *home.Home) (found []Diag
 	if report.Limits != nil {
 		found = append(found, newFaultDiagnosis("account", report.Limits.Error(), offline.AccountRemedy))
 	}
-	found = append(found, describeServerVersion(report)...)
+	if report.Compression != nil {
+		found = append(found, newFaultDiagnosis("compression", report.Compression.Error(), ""))
+	}
+	if report.Outdated != nil {
+		found = append(found, newWarningDiagnosis("servers", report.Outdated.Error(), "upgrade every NATS server, one at a time"))
+	}
 	unchecked := newWarningDiagnosis
 	// With --replicas, failing to compare the replicas is a fault rather than a warning, because
 	// users rely on the exit code to decide whether it is safe to restart a server.

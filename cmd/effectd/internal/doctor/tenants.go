@@ -105,11 +105,7 @@ func (doc *Doctor) actAsOperator(t tenant, f func(*client.Client) error) error {
 	if t.operator == "" {
 		return errors.New("this directory has no key of an operator of that tenant")
 	}
-	who, err := connect.Target{Data: doc.Data, As: string(t.operator)}.Identity(events.RoleOperator)
-	if err != nil {
-		return err
-	}
-	l, err := who.Dial()
+	l, err := connect.Target{Data: doc.Data, As: string(t.operator)}.Dial(events.RoleOperator)
 	if err != nil {
 		return err
 	}
@@ -178,28 +174,21 @@ func findingOf(line string, all []wire.Finding) wire.Finding {
 
 func (f findings) diagnose(tenants []tenant) (found []Diagnosis) {
 	hasSeveralTenants := len(tenants) > 1
-	nameTenant := func(line string, of wire.Finding) string {
-		if hasSeveralTenants && of.Tenant == home.DefaultTenant { // the node names every other tenant
-			return "in tenant " + string(of.Tenant) + ", " + line
-		}
-		return line
-	}
 	for _, trouble := range f.Troubles {
 		of := findingOf(trouble, f.Findings)
-		found = append(found, diagnoseLedgerProblem(nameTenant(trouble, of), of.Advice))
+		found = append(found, diagnoseLedgerProblem(nameTenant(trouble, of.Tenant, hasSeveralTenants), of.Advice))
 	}
 	for _, p := range f.Pauses {
 		where, resume := "", words.SuggestRemedy(wire.Remedy{Verb: wire.LedgerResume, Pause: &p.PauseScope}, "")
 		if hasSeveralTenants || p.Tenant != home.DefaultTenant {
 			where, resume = "in tenant "+string(p.Tenant)+", ", resume.With("--as %s", operatorOf(tenants, p.Tenant))
 		}
-		d := newWarningDiagnosis("pause", where+p.Describe()+" was paused by "+string(p.By)+" at "+display.Time(p.Since)+": "+p.Reason, "")
-		d.setNext("to lift the pause: ", resume)
-		found = append(found, d)
+		found = append(found, newWarningDiagnosis("pause", where+p.Describe()+" was paused by "+string(p.By)+" at "+display.Time(p.Since)+": "+p.Reason,
+			"to lift the pause: ", resume))
 	}
 	for _, w := range f.Warnings {
 		of := findingOf(w, f.Findings)
-		d := newWarningDiagnosis("ledger", nameTenant(w, of), "")
+		d := newWarningDiagnosis("ledger", nameTenant(w, of.Tenant, hasSeveralTenants), "")
 		d.isCertificateWarning = of.ID == "certificate_ends"
 		// The ledger still works, but a node that cannot take over is not set up correctly.
 		if of.ID == "equipment" {

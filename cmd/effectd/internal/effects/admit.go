@@ -25,7 +25,7 @@ func (c *AdmitCmd) Validate() error {
 	if c.Effect != "" {
 		return nil
 	}
-	return cli.ValidateEffectRef("", c.RunID, c.CausalID)
+	return (&cli.EffectRef{RunID: c.RunID, CausalID: c.CausalID}).Validate()
 }
 
 // Run implements the command.

@@ -153,8 +153,7 @@ func fetchOffer(e *cli.Env, ref *cli.EffectRef, l *client.Client, results *decis
 // explainOutdated adds a hint to err if the approval was refused because another effect acquired
 // the business key after the statement was fetched.
 func (o *approvalOffer) explainOutdated(e *cli.Env, l *client.Client, err error) error {
-	var refusal *wire.Error
-	if !errors.As(err, &refusal) || refusal.Code != wire.ApprovalInvalid || o.statement.Decision != policy.DecisionApprove {
+	if refusal, ok := errors.AsType[*wire.Error](err); !ok || refusal.Code != wire.ApprovalInvalid || o.statement.Decision != policy.DecisionApprove {
 		return err
 	}
 	// if the lookup fails, the hint is just less specific
@@ -163,7 +162,7 @@ func (o *approvalOffer) explainOutdated(e *cli.Env, l *client.Client, err error)
 		if unseen := slices.DeleteFunc(keyHolders(&x), o.statement.Lifts.OrZero().Names); len(unseen) > 0 {
 			return clierr.Hint(err, "effect %s was not approved, because %s acquired the same business key after you were shown the statement; "+
 				"only if the action must happen once more, review it again with %s; otherwise, run: %s",
-				x.EffectID, joinIDs(unseen), hint.New("approve", "%s", x.EffectID), hint.New("deny", "%s", x.EffectID))
+				x.EffectID, display.Join(unseen), hint.New("approve", "%s", x.EffectID), hint.New("deny", "%s", x.EffectID))
 		}
 	}
 	return err

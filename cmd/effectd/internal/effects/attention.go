@@ -40,9 +40,7 @@ func (c *AttentionCmd) Run(e *cli.Env) error {
 		refusals := describeNewRefusals(e, l, a.Items)
 		v := attentionView{a, groupUnknownCalls(e, l, a.Items), len(refusals) > 0}
 		e.Show(v, func(p *cli.Page) { printAttention(p, v, e.InTenant(), e.Now()) })
-		for _, text := range refusals {
-			e.Note("warning: %s", cli.Sanitize(text))
-		}
+		e.NoteEach("warning: %s", refusals)
 		if len(refusals) > 0 {
 			e.Note("  → a refusal takes a minute to become an item; to list the effects, run: %s", hint.New("list", "--state permitted"))
 		} else if len(a.Items) == 0 && !e.JSON {

@@ -12,6 +12,8 @@ import (
 	"github.com/effectd/effectd/aggregate/spelling"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/paging"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
@@ -86,7 +88,7 @@ type backlogStep struct {
 }
 
 func newBacklogStep(x *wire.Effect, read events.Position) *backlogStep {
-	return &backlogStep{EffectID: x.EffectID, RunID: x.RunID, Step: cli.OriginalCausalID(x), operation: x.Operation, concern: concernOf(x),
+	return &backlogStep{EffectID: x.EffectID, RunID: x.RunID, Step: display.OriginalCausalID(x), operation: x.Operation, concern: concernOf(x),
 		cost: x.MaxCost, reviewed: cmp.Or(x.Position, read), dismissal: x.Dismissed, key: x.BusinessKey,
 		task: x.TaskID, verdict: x.Verdict, isCall: x.ByCaller,
 		spelling: spelling.StepOf(x), hasEnded: x.State.Terminal()}
@@ -158,21 +160,15 @@ func getBacklog(e *cli.Env, l *client.Client, names []string) (b backlog, _ erro
 	return b, nil
 }
 
-func listBacklog(e *cli.Env, l *client.Client, r wire.ListRequest) (b backlog, _ error) {
-	for r.Limit = view.MaxPageRows; ; {
-		list, err := l.List(e.Ctx, r)
-		if err != nil {
-			return nil, err
-		}
+func listBacklog(e *cli.Env, l *client.Client, r wire.ListRequest) (b backlog, err error) {
+	err = paging.EachPage(e.Ctx, l, r, func(list wire.List[wire.Effect]) error {
 		for i := range list.Items {
 			b = append(b, newBacklogStep(&list.Items[i], list.Position))
 		}
-		r.Cursor = list.Cursor
-		if r.Cursor == "" {
-			slices.Reverse(b)
-			return b, nil
-		}
-	}
+		return nil
+	})
+	slices.Reverse(b)
+	return b, err
 }
 
 // refusalOfOneStep reports whether err is a definite refusal that says nothing about the other steps.

@@ -230,10 +230,7 @@ func printProblems(p *cli.Page, x *wire.Effect, now time.Time) {
 		}
 	}
 	for _, a := range x.Attempts {
-		result := string(a.Result)
-		if result == "" {
-			result = "running, with a deadline of " + cli.FormatTime(a.Deadline, now)
-		}
+		result := cmp.Or(string(a.Result), "running, with a deadline of "+cli.FormatTime(a.Deadline, now))
 		p.Field("attempt", string(a.Method)+": "+words.Attempt(&a, result))
 	}
 	if a := x.Acknowledged; a != nil {

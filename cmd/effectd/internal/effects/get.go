@@ -11,6 +11,7 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/client"
@@ -50,8 +51,7 @@ func (c *GetCmd) Run(e *cli.Env) error {
 				defer printFirstAttempt(e, &first)
 			}
 		}
-		var refusal *wire.Error
-		if c.Wait != wire.WaitNone && errors.As(err, &refusal) && refusal.Request != nil && refusal.Request.State == wire.RequestQueued {
+		if refusal, ok := errors.AsType[*wire.Error](err); ok && c.Wait != wire.WaitNone && refusal.Request != nil && refusal.Request.State == wire.RequestQueued {
 			e.ReportError(err)
 			return cli.ExitUnknown // as for any other wait that times out
 		}
@@ -90,7 +90,7 @@ func printFirstAttempt(e *cli.Env, x *wire.Effect) {
 }
 
 func printAllAttemptsHint(e *cli.Env, x *wire.Effect) {
-	e.Note("  → to see all attempts, run: %s", hint.New("history", "--run-id %s --step %s", x.RunID, cli.OriginalCausalID(x)))
+	e.Note("  → to see all attempts, run: %s", hint.New("history", "--run-id %s --step %s", x.RunID, display.OriginalCausalID(x)))
 }
 
 // showEarlierEffect shows the effect of a step whose newest queued request is undecided or was denied.

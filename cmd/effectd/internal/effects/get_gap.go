@@ -85,10 +85,7 @@ func listKeyTemplates(operations []wire.Operation, name events.OperationName) (a
 
 // listGaps returns nothing without the status, because no gap is then known.
 func listGaps(e *cli.Env, l *client.Client) []wire.Gap {
-	status, err := l.Status(e.Ctx)
-	if err != nil {
-		return nil
-	}
+	status, _ := l.Status(e.Ctx)
 	return status.Gaps
 }
 

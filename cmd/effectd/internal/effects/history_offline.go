@@ -33,11 +33,8 @@ func (c *HistoryCmd) printTimelineFromLog(e *cli.Env, q *cli.EventQuery) error {
 	}
 	attempts, err := finder.Attempts(end)
 	err = cmp.Or(err, q.CheckBounds(end.Position().Seq))
-	if err != nil && damage != nil {
-		return e.ReportDamage(damage)
-	}
 	if err != nil {
-		return err
+		return cmp.Or(e.ReportDamage(damage), err)
 	}
 	t := timeline{query: q, attempts: attempts, hasRemedies: !c.isBeyondNode(q)}
 	t.read = func(id events.EffectID) ([]wire.History, error) {
@@ -71,7 +68,7 @@ func (c *HistoryCmd) readWholeLog(e *cli.Env, visit func(*events.Stored)) (repla
 		})
 		return end, nil, err
 	}
-	moments, damage, err := c.FoldLogWith(e, replay.New(replay.Point{}), visit)
+	moments, damage, err := c.FoldLog(e, replay.New(replay.Point{}), visit)
 	if err != nil {
 		return replay.Moment{}, nil, err
 	}

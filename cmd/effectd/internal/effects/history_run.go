@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/paging"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -51,34 +52,28 @@ func (c *HistoryCmd) printRunFromNode(e *cli.Env, q *cli.EventQuery) error {
 
 // fetchRunEvents returns the events in the order of the log.
 func fetchRunEvents(ctx context.Context, l *client.Client, q *cli.EventQuery) (items []wire.HistoryItem, omissions []wire.Omission, err error) {
-	for r := (wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: events.RunID(q.Choice.RunID)}}); ; {
-		list, err := l.List(ctx, r)
-		if err != nil {
-			return nil, nil, err
-		}
+	r := wire.ListRequest{EffectFilter: wire.EffectFilter{RunID: events.RunID(q.Choice.RunID)}}
+	err = paging.EachPage(ctx, l, r, func(list wire.List[wire.Effect]) error {
 		if err := cli.CheckStart(q.First.Seq, list.Position.Seq); err != nil {
-			return nil, nil, err
+			return err
 		}
 		omissions = append(omissions, list.MayOmit...)
 		for _, x := range list.Items {
 			pages, err := connect.History(ctx, l, x.EffectID)
 			if err != nil {
-				return nil, nil, err
+				return err
 			}
 			for _, page := range pages {
 				items = append(items, page.Items...)
 			}
 		}
-		if list.Cursor == "" {
-			break
-		}
-		r.Cursor = list.Cursor
-	}
+		return nil
+	})
 	slices.SortFunc(items, func(a, b wire.HistoryItem) int {
 		return cmp.Or(cmp.Compare(a.Position.Seq, b.Position.Seq), cmp.Compare(a.Position.Index, b.Position.Index))
 	})
 	slices.Sort(omissions)
-	return items, slices.Compact(omissions), nil
+	return items, slices.Compact(omissions), err
 }
 
 func (c *HistoryCmd) printFetchedEvents(e *cli.Env, q *cli.EventQuery, items []wire.HistoryItem) error {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -16,7 +17,7 @@ func printAttentionTable(p *cli.Page, items []wire.Effect, now time.Time, fields
 	p.Row("EFFECT", "CAUSE", "OPERATION", "RESOURCE", "RUN", "STEP", "REQUESTED", "ADVICE", "AGE")
 	for i := range items {
 		x := &items[i]
-		p.Row(string(x.EffectID), describeConcern(x), string(x.Operation), x.Resource, string(x.RunID), cli.OriginalCausalID(x),
+		p.Row(string(x.EffectID), describeConcern(x), string(x.Operation), x.Resource, string(x.RunID), display.OriginalCausalID(x),
 			describeRequest(p, x), describeAdvice(x), view.FormatAge(x.CreatedAt, now))
 	}
 	view.AddFieldColumns(p, items, fields)
@@ -53,12 +54,7 @@ func describeRequest(p *cli.Page, x *wire.Effect) string {
 	return cmp.Or(describeSuperseded(p, x), p.Amounts(x.MaxCost))
 }
 
-func concernOf(x *wire.Effect) wire.Concern {
-	if x.Attention == nil {
-		return wire.Concern{}
-	}
-	return *x.Attention
-}
+func concernOf(x *wire.Effect) wire.Concern { return *cmp.Or(x.Attention, &wire.Concern{}) }
 
 // checkAttentionFilter refuses a filter that would give an empty list for the wrong reason.
 func checkAttentionFilter(e *cli.Env, l *client.Client, r wire.ListRequest) error {

@@ -87,9 +87,7 @@ func explainEmptyList(e *cli.Env, r wire.ListRequest, tenant events.Tenant, f fi
 	if r.Search != "" && canUseFields && !r.HasFieldFilter() {
 		causes = append(causes, suggestField(r.Search))
 	}
-	for _, cause := range causes {
-		e.Note("note: %s", cli.Sanitize(cause))
-	}
+	e.NoteEach("note: %s", causes)
 }
 
 func explainUser(e *cli.Env, flag string, name events.Principal, role events.Role, tenant events.Tenant, users []events.User) string {

@@ -53,26 +53,18 @@ func reportedSpending(ctx context.Context, l *client.Client, r wire.ListRequest)
 	if omitsSubtasks {
 		ask.By = append(ask.By, wire.ByTask)
 	}
+	report, err := wire.ReadWholeReport(ask, func(ask wire.ReportRequest) (wire.Report, error) { return l.Report(ctx, ask) })
 	spent := events.Amounts{}
-	for {
-		report, err := l.Report(ctx, ask)
-		if err != nil {
-			return nil, err
-		}
-		for _, row := range report.Items {
-			switch {
-			case r.Operation != "" && row.Operation != r.Operation, r.Principal != "" && row.Principal != r.Principal:
-			case !omitsSubtasks, row.TaskID == r.TaskID:
-				spent[row.Unit] += row.Spent
-			case row.Parent == r.TaskID: // the task's own row includes this one
-				spent[row.Unit] -= row.Spent
-			}
-		}
-		ask.Cursor = report.Cursor
-		if ask.Cursor == "" {
-			return spent, nil
+	for _, row := range report.Items {
+		switch {
+		case r.Operation != "" && row.Operation != r.Operation, r.Principal != "" && row.Principal != r.Principal:
+		case !omitsSubtasks, row.TaskID == r.TaskID:
+			spent[row.Unit] += row.Spent
+		case row.Parent == r.TaskID: // the task's own row includes this one
+			spent[row.Unit] -= row.Spent
 		}
 	}
+	return spent, err
 }
 
 // subtract accounts for an exported effect. Effects must be passed newest first. A large export lists

@@ -8,6 +8,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/wire"
@@ -18,7 +19,7 @@ func printNotDoneTable(p *cli.Page, items []wire.Effect, now time.Time, fields .
 	var totals batchTotals
 	for i := range items {
 		x := &items[i]
-		p.Row(string(x.EffectID), describeNotDone(x), string(x.Operation), x.Resource, string(x.RunID), cli.OriginalCausalID(x),
+		p.Row(string(x.EffectID), describeNotDone(x), string(x.Operation), x.Resource, string(x.RunID), display.OriginalCausalID(x),
 			describeRequest(p, x), describeAdvice(x), view.FormatAge(x.CreatedAt, now), abbreviateFirstRemedy(x))
 		totals.add(x.MaxCost, x.CreatedAt)
 	}
@@ -111,9 +112,7 @@ func (n *stepsFooter) printHints(e *cli.Env) {
 	if n.pages > 1 {
 		e.NotePage(func(p *cli.Page) { p.Line("total of all pages: " + describeRequested(p, n.totals)) })
 	}
-	for _, text := range n.remedies {
-		e.Note("  → %s", cli.Sanitize(text))
-	}
+	e.NoteEach("  → %s", n.remedies)
 	if n.hasExpiring {
 		e.Note("  → expiring work may never be sent if you only wait; for its deadline and the choices, an operator can run: %s", showAttention)
 	}

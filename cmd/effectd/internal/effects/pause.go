@@ -125,14 +125,12 @@ func (c *ResumeCmd) warnOfOutdatedWork(e *cli.Env, l *client.Client, scope wire.
 	if len(warnings) == 0 {
 		return nil
 	}
-	for _, text := range warnings {
-		e.Note("warning: %s", cli.Sanitize(text))
-	}
+	e.NoteEach("warning: %s", warnings)
 	return c.Ask(e, "Resume now?", func(*cli.Page) {})
 }
 
 // firstEffect returns the newest effect that matches r, or nil. An error must not prevent a resume, because
-// older nodes and log formats refuse the filter.
+// older log formats refuse the filter.
 func firstEffect(ctx context.Context, l *client.Client, r wire.ListRequest) *wire.Effect {
 	for r.Limit = 1; ; {
 		list, err := l.List(ctx, r)

@@ -1,13 +1,14 @@
 package effects
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -21,11 +22,7 @@ func describeApprovals(signed []events.Actor, needed int, quorums []wire.Quorum)
 	}
 	text := fmt.Sprintf("%d of %d", len(signed), needed)
 	if len(signed) > 0 {
-		names := make([]string, len(signed))
-		for i, a := range signed {
-			names[i] = string(a)
-		}
-		text += ", by " + strings.Join(names, ", ")
+		text += ", by " + display.Join(signed)
 	}
 	if len(quorums) > 0 {
 		text += "; requires " + aggregate.QuorumWords(quorums)
@@ -39,11 +36,7 @@ func formatPermitApprovals(p *wire.Permit) string {
 	if p == nil || p.Approvals == nil {
 		return ""
 	}
-	var quorums []wire.Quorum
-	if p.Quorums != nil {
-		quorums = *p.Quorums
-	}
-	return describeApprovals(*p.Approvals, p.Needed, quorums)
+	return describeApprovals(*p.Approvals, p.Needed, *cmp.Or(p.Quorums, new([]wire.Quorum)))
 }
 
 // describeLifts describes each control that an approval of x overrides, and who may override it.
@@ -53,7 +46,7 @@ func describeLifts(p *cli.Page, lifts events.Lifts, x *wire.Pending) (controls [
 		if i := slices.IndexFunc(x.Quorums, func(q wire.Quorum) bool { return q.Policy == "business key" }); i >= 0 {
 			key = x.Quorums[i]
 		}
-		controls = append(controls, "the business key "+x.BusinessKey+", held by "+joinIDs(keyHolders(x))+describeLifters(key.Group, key.Needed))
+		controls = append(controls, "the business key "+x.BusinessKey+", held by "+display.Join(keyHolders(x))+describeLifters(key.Group, key.Needed))
 	}
 	for _, l := range lifts.Limits {
 		controls = append(controls, "the soft limit "+p.Limit(l.TaskLimit)+" of task "+string(l.TaskID)+describeLifters(l.Approvers, l.Approvals))

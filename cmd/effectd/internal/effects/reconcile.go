@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/paging"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/client"
@@ -55,8 +56,7 @@ func (c *ReconcileCmd) Run(e *cli.Env) error {
 			return err
 		}
 		x, err := l.Reconcile(ctx, c.newRequest(id))
-		var refusal *wire.Error
-		if errors.As(err, &refusal) && refusal.Code == wire.ReconciliationUnsupported && refusal.Effect != nil && refusal.Effect.State == wire.StateUnknown {
+		if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.ReconciliationUnsupported && refusal.Effect != nil && refusal.Effect.State == wire.StateUnknown {
 			return clierr.Hint(err, "%s", e.EffectHint(refusal.Effect))
 		}
 		return showEffect(e, &x, cli.MarkOutcomeUnknown(err), true)
@@ -142,9 +142,7 @@ func (c *ReconcileCmd) printHintForUnknownEffects(e *cli.Env, items []reconcileR
 		}
 	}
 	reasons, waits := words.DescribeQueries(cli.QueryOutlooks(remaining))
-	for _, line := range slices.Concat(reasons, waits) {
-		e.Note("  → %s", cli.Sanitize(line))
-	}
+	e.NoteEach("  → %s", slices.Concat(reasons, waits))
 	if !slices.ContainsFunc(remaining, needsOperator) {
 		return
 	}
@@ -165,28 +163,18 @@ func needsOperator(x wire.Effect) bool {
 
 // listUnknown returns the effects that are currently unknown.
 func (c *ReconcileCmd) listUnknown(ctx context.Context, l *client.Client) (items []reconcileResult, err error) {
-	r := wire.ListRequest{State: string(wire.StateUnknown), Operation: events.OperationName(c.Operation), Limit: 500}
-	for {
-		list, err := l.List(ctx, r)
-		if err != nil {
-			return nil, err
-		}
-		for _, x := range list.Items {
-			items = append(items, reconcileResult{EffectID: x.EffectID, State: x.State, effect: x})
-		}
-		r.Cursor = list.Cursor
-		if r.Cursor == "" {
-			return items, nil
-		}
-	}
+	r := wire.ListRequest{State: string(wire.StateUnknown), Operation: events.OperationName(c.Operation)}
+	err = paging.EachEffect(ctx, l, r, func(x *wire.Effect) {
+		items = append(items, reconcileResult{EffectID: x.EffectID, State: x.State, effect: *x})
+	})
+	return items, err
 }
 
 // reconcileOne makes one reconciliation attempt. If the ledger refuses the attempt, the refusal is
 // stored in the result instead of being returned as an error.
 func (c *ReconcileCmd) reconcileOne(ctx context.Context, l *client.Client, a *reconcileResult) error {
 	x, err := l.Reconcile(ctx, c.newRequest(a.EffectID))
-	var refusal *wire.Error
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*wire.Error](err); ok {
 		a.tried, a.Error = true, &wire.Error{Code: refusal.Code, Message: refusal.Message, Field: refusal.Field}
 		a.result = string(refusal.Code) + ": " + refusal.Message
 		return nil

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/effectd/effectd/aggregate/spelling"
-	"github.com/effectd/effectd/cmd/effectd/internal/view"
+	"github.com/effectd/effectd/cmd/effectd/internal/paging"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/client"
@@ -27,7 +27,7 @@ func (c *RetryCmd) checkSpellings(ctx context.Context, l *client.Client, b backl
 		steps[i] = s.spelling
 	}
 	reasons, err := spelling.FindRepeats(steps, operations.Items, func(name events.OperationName, visit func(*wire.Effect)) error {
-		return visitOperation(ctx, l, name, visit)
+		return paging.EachEffect(ctx, l, wire.ListRequest{Operation: name}, visit)
 	})
 	if err != nil {
 		return err
@@ -52,20 +52,4 @@ func (c *RetryCmd) suggestAgain(s *backlogStep) hint.Command {
 		command = command.With("--to-task %s", c.ToTask)
 	}
 	return command
-}
-
-func visitOperation(ctx context.Context, l *client.Client, name events.OperationName, visit func(*wire.Effect)) error {
-	for r := (wire.ListRequest{Operation: name, Limit: view.MaxPageRows}); ; {
-		page, err := l.List(ctx, r)
-		if err != nil {
-			return err
-		}
-		for i := range page.Items {
-			visit(&page.Items[i])
-		}
-		if page.Cursor == "" {
-			return nil
-		}
-		r.Cursor = page.Cursor
-	}
 }

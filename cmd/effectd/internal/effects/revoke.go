@@ -126,15 +126,9 @@ type refusedRevocation struct {
 const maxConcurrentRevocations = 64
 
 func (c *RevokeCmd) buildListRequest() wire.ListRequest {
-	r := wire.ListRequest{State: c.State, Operation: events.OperationName(c.Operation), TaskID: events.TaskID(c.Task),
-		EffectFilter: wire.EffectFilter{Dropped: c.Dropped, RunID: events.RunID(c.RunID)}}
-	if c.Resource != nil {
-		r.Resource = *c.Resource
-	}
-	if c.Principal != nil {
-		r.Principal = events.Principal(*c.Principal)
-	}
-	return r
+	resource, principal := *cmp.Or(c.Resource, new(string)), *cmp.Or(c.Principal, new(string))
+	return wire.ListRequest{State: c.State, Operation: events.OperationName(c.Operation), TaskID: events.TaskID(c.Task),
+		EffectFilter: wire.EffectFilter{Dropped: c.Dropped, RunID: events.RunID(c.RunID), Resource: resource, Principal: events.Principal(principal)}}
 }
 
 // revokeSelected revokes the steps that the flags select now. After a connection error, it stops and prints

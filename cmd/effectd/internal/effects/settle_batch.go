@@ -31,15 +31,7 @@ func (s *batchSettler) operator() events.Actor { return events.ActorOf(s.who.Ten
 
 // confirm is like [cli.Env.Confirm], but shows the batch even with --yes and --json.
 func (s *batchSettler) confirm(yes bool, show func(*cli.Page)) error {
-	s.env.NotePage(show)
-	if yes {
-		return nil
-	}
-	answer, err := s.env.Prompt("Record these outcomes?")
-	if err != nil {
-		s.env.Note("")
-	}
-	return cli.CheckAnswer(answer, "nothing was settled")
+	return s.env.RequireYes(yes, "Record these outcomes?", "nothing was settled", show)
 }
 
 // settle settles an effect unless it has changed since the review. A refusal concerns only that

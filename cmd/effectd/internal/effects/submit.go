@@ -200,8 +200,7 @@ func (c *SubmitCmd) submitAndWait(ctx context.Context, e *cli.Env, l *client.Cli
 	if c.isReplacing() && isRefusedByStop(err) {
 		e.Note("the ledger has accepted the request as effect %s; only the wait for it was refused", id)
 	}
-	var refusal *wire.Error
-	if errors.As(err, &refusal) && cli.IsStoredRefusal(refusal) {
+	if refusal, ok := errors.AsType[*wire.Error](err); ok && cli.IsStoredRefusal(refusal) {
 		refusal.Effect.Repeat = repeat
 		return x, refusal.Effect.RefusalError()
 	}

@@ -145,11 +145,7 @@ func (c *SubmitCmd) dialObserver() *client.Client {
 		return nil
 	}
 	t.As = string(t.Tenant()) + "/" + string(events.RoleOperator)
-	who, err := t.Identity(events.RoleOperator)
-	if err != nil {
-		return nil
-	}
-	observer, _ := who.Dial() // the summary warns if there is no observer
+	observer, _ := t.Dial(events.RoleOperator) // the summary warns if there is no observer
 	return observer
 }
 

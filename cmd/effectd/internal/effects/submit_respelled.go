@@ -2,7 +2,6 @@ package effects
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/batch"
@@ -44,14 +43,8 @@ func (c *SubmitCmd) checkRespelledSuccessor(ctx context.Context, e *cli.Env, l *
 
 // hasEndedWithoutAction is false for a step that does not exist, or was refused as a duplicate.
 func hasEndedWithoutAction(ctx context.Context, l *client.Client, r wire.PrepareRequest) (bool, error) {
-	x, err := l.Get(ctx, wire.GetRequest{RunID: *r.RunID, CausalID: *r.CausalID})
-	if refusal, isRefusal := errors.AsType[*wire.Error](err); isRefusal && refusal.Code == wire.UnknownEffect {
-		return false, nil
-	}
-	if x.LatestAttempt != "" {
-		x, err = l.Get(ctx, wire.GetRequest{EffectID: x.LatestAttempt})
-	}
-	if err != nil || !x.State.Terminal() || x.Reason == events.ReasonDuplicate {
+	x, err := batch.FindLatestAttempt(ctx, l, *r.RunID, *r.CausalID)
+	if err != nil || x == nil || !x.State.Terminal() || x.Reason == events.ReasonDuplicate {
 		return false, err
 	}
 	return x.Replaceable || x.AdviceOrFallback() == wire.AdviceRetry, nil

@@ -24,14 +24,6 @@ func keyHolders(x *wire.Pending) []events.EffectID {
 	return []events.EffectID{x.Duplicate.EffectID}
 }
 
-func joinIDs(ids []events.EffectID) string {
-	out := make([]string, len(ids))
-	for i, id := range ids {
-		out[i] = string(id)
-	}
-	return strings.Join(out, ", ")
-}
-
 // describeOtherHolders describes the holders of x's business key that x.Duplicate does not. A
 // holder that the approver cannot read is described only by its ID.
 func describeOtherHolders(e *cli.Env, l *client.Client, x *wire.Pending) (lines []string) {

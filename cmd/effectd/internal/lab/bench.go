@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -60,10 +61,10 @@ func (c *BenchCmd) run(e *cli.Env) error {
 		return clierr.Usage("--api cannot be used with --service or --effects", "run the benchmarks separately")
 	case c.Controls && (c.API || c.Service != ""):
 		return clierr.Usage("--controls cannot be used with --api or --service", "run the benchmarks separately")
-	case c.Queue && c.selectsOtherThanQueue():
+	case c.Queue && (c.API || c.Controls || c.Effects != 0 || c.Service != ""):
 		return clierr.Usage("--queue cannot be used with --api, --controls, --effects or --service", "run the benchmarks separately")
 	case c.Controls:
-		return c.runControlsBench(e)
+		return c.runGrowthBench(e)
 	case c.Archive && c.Effects == 0:
 		return clierr.Usage("--archive requires --effects", "add --effects 100000")
 	case c.Effects != 0:
@@ -82,170 +83,110 @@ func (c *BenchCmd) run(e *cli.Env) error {
 	}
 	cli.RaiseMemoryLimitForLoad()
 	cli.UseHugePages()
-	if c.Queue {
-		return c.runQueueBench(e, o)
+	switch {
+	case c.Queue:
+		return measure(e, &o, &o.Progress, bench.RunQueue, printQueueBench)
+	case c.API:
+		return measure(e, &o, &o.Progress, bench.RunAPI, printAPIBench)
+	case c.Service != "":
+		return measure(e, &o, &o.Progress, func(ctx context.Context, o bench.Options) (bench.TransportResult, error) {
+			return bench.RunTransport(ctx, o, bench.Transport{Service: c.Service, KeepAlive: c.KeepAlive})
+		}, printTransportBench)
 	}
-	if c.API {
-		return c.runAPIBench(e, o)
-	}
-	if c.Service != "" {
-		return c.runTransportBench(e, o)
-	}
+	return measure(e, &o, &o.Progress, bench.Run, printBenchResult)
+}
+
+// measure runs a benchmark and shows its result. progress is the field of o that gets the progress bar.
+func measure[O, R any](e *cli.Env, o *O, progress *func(string, int, int), run func(context.Context, O) (R, error), print func(*cli.Page, *R)) error {
 	steps := newStepBar(e.Err)
-	o.Progress = steps.setStep
-	result, err := bench.Run(e.Ctx, o)
+	*progress = steps.setStep
+	result, err := run(e.Ctx, *o)
 	steps.close()
 	if err != nil {
 		return err
 	}
-	e.Show(result, func(p *cli.Page) { printBenchResult(p, &result) })
+	e.Show(result, func(p *cli.Page) { print(p, &result) })
 	return nil
 }
 
-func (c *BenchCmd) selectsOtherThanQueue() bool {
-	return c.API || c.Controls || c.Effects != 0 || c.Service != ""
-}
-
-// runQueueBench runs the benchmark that compares the request queue with direct requests.
-func (c *BenchCmd) runQueueBench(e *cli.Env, o bench.Options) error {
-	steps := newStepBar(e.Err)
-	o.Progress = steps.setStep
-	result, err := bench.RunQueue(e.Ctx, o)
-	steps.close()
-	if err != nil {
-		return err
+func printQueueBench(p *cli.Page, result *bench.QueueResult) {
+	p.Row("IN FLIGHT", "QUEUED/S", "DIRECT/S", "RATIO", "RATIO TO PUBLISHES", "ENTRIES/EFFECT")
+	for _, row := range result.Rows {
+		p.Row(strconv.Itoa(row.InFlight), formatRate(row.QueuedPerS), formatRate(row.DirectPerS), fmt.Sprintf("%.2f", row.Ratio),
+			fmt.Sprintf("%.2f", row.RawRatio), fmt.Sprintf("%.3f", row.EntriesPerEffect))
 	}
-	e.Show(result, func(p *cli.Page) {
-		p.Row("IN FLIGHT", "QUEUED/S", "DIRECT/S", "RATIO", "RATIO TO PUBLISHES", "ENTRIES/EFFECT")
-		for _, row := range result.Rows {
-			p.Row(strconv.Itoa(row.InFlight), formatRate(row.QueuedPerS), formatRate(row.DirectPerS), fmt.Sprintf("%.2f", row.Ratio),
-				fmt.Sprintf("%.2f", row.RawRatio), fmt.Sprintf("%.3f", row.EntriesPerEffect))
-		}
-		p.Line("")
-		p.Line("Sequential durable publishes: " + formatRate(result.RawPublishPerS) + "/s. The other rates count settled effects. " +
-			"For the queue, IN FLIGHT limits only the publishes, so more effects can be underway.")
-		p.Line(fmt.Sprintf("A producer that follows its changes sees a lone request settled after %s through the queue, and after %s "+
-			"directly (medians). That includes the delay of effect.changes.",
-			formatMilliseconds(result.LoneQueuedMS.P50), formatMilliseconds(result.LoneDirectMS.P50)))
-	})
-	return nil
+	p.Line("")
+	p.Line("Sequential durable publishes: " + formatRate(result.RawPublishPerS) + "/s. The other rates count settled effects. " +
+		"For the queue, IN FLIGHT limits only the publishes, so more effects can be underway.")
+	p.Line(fmt.Sprintf("A producer that follows its changes sees a lone request settled after %s through the queue, and after %s "+
+		"directly (medians). That includes the delay of effect.changes.",
+		formatMilliseconds(result.LoneQueuedMS.P50), formatMilliseconds(result.LoneDirectMS.P50)))
 }
 
-// runAPIBench runs the benchmark that compares the HTTP API with NATS.
-func (c *BenchCmd) runAPIBench(e *cli.Env, o bench.Options) error {
-	steps := newStepBar(e.Err)
-	o.Progress = steps.setStep
-	result, err := bench.RunAPI(e.Ctx, o)
-	steps.close()
-	if err != nil {
-		return err
+func printAPIBench(p *cli.Page, result *bench.APIResult) {
+	p.Row("IN FLIGHT", "BY HTTP/S", "BY NATS/S", "RATIO", "HTTP P50", "P99", "NATS P50", "P99")
+	for _, row := range result.Rows {
+		p.Row(strconv.Itoa(row.InFlight), formatRate(row.HTTPPerS), formatRate(row.NATSPerS), fmt.Sprintf("%.2f", row.Ratio),
+			formatMilliseconds(row.HTTPSettledMS.P50), formatMilliseconds(row.HTTPSettledMS.P99),
+			formatMilliseconds(row.NATSSettledMS.P50), formatMilliseconds(row.NATSSettledMS.P99))
 	}
-	e.Show(result, func(p *cli.Page) {
-		p.Row("IN FLIGHT", "BY HTTP/S", "BY NATS/S", "RATIO", "HTTP P50", "P99", "NATS P50", "P99")
-		for _, row := range result.Rows {
-			p.Row(strconv.Itoa(row.InFlight), formatRate(row.HTTPPerS), formatRate(row.NATSPerS), fmt.Sprintf("%.2f", row.Ratio),
-				formatMilliseconds(row.HTTPSettledMS.P50), formatMilliseconds(row.HTTPSettledMS.P99),
-				formatMilliseconds(row.NATSSettledMS.P50), formatMilliseconds(row.NATSSettledMS.P99))
-		}
-		p.Line("")
-		p.Line("Each request waits until its effect is settled. The clients run in this process, without TLS.")
-	})
-	return nil
+	p.Line("")
+	p.Line("Each request waits until its effect is settled. The clients run in this process, without TLS.")
 }
 
-// runTransportBench benchmarks the real HTTP adapter.
-func (c *BenchCmd) runTransportBench(e *cli.Env, o bench.Options) error {
-	steps := newStepBar(e.Err)
-	o.Progress = steps.setStep
-	result, err := bench.RunTransport(e.Ctx, o, bench.Transport{Service: c.Service, KeepAlive: c.KeepAlive})
-	steps.close()
-	if err != nil {
-		return err
+func printTransportBench(p *cli.Page, result *bench.TransportResult) {
+	p.Row("IN FLIGHT", "EFFECTS/S", "PLAIN HTTP/S", "RATIO", "SETTLED P50", "P99", "CONNECTIONS/EFFECT", "FULL HANDSHAKES/EFFECT")
+	for _, row := range result.Rows {
+		p.Row(strconv.Itoa(row.InFlight), formatRate(row.EffectsPerS), formatRate(row.PlainHTTPPerS), fmt.Sprintf("%.2f", row.Ratio),
+			formatMilliseconds(row.SettledMS.P50), formatMilliseconds(row.SettledMS.P99),
+			fmt.Sprintf("%.3f", row.ConnectionsPerEffect), fmt.Sprintf("%.3f", row.FullHandshakesPerEffect))
 	}
-	e.Show(result, func(p *cli.Page) {
-		p.Row("IN FLIGHT", "EFFECTS/S", "PLAIN HTTP/S", "RATIO", "SETTLED P50", "P99", "CONNECTIONS/EFFECT", "FULL HANDSHAKES/EFFECT")
-		for _, row := range result.Rows {
-			p.Row(strconv.Itoa(row.InFlight), formatRate(row.EffectsPerS), formatRate(row.PlainHTTPPerS), fmt.Sprintf("%.2f", row.Ratio),
-				formatMilliseconds(row.SettledMS.P50), formatMilliseconds(row.SettledMS.P99),
-				fmt.Sprintf("%.3f", row.ConnectionsPerEffect), fmt.Sprintf("%.3f", row.FullHandshakesPerEffect))
-		}
-		p.Line("")
-		p.Line("With plain HTTP, the node opens a new connection for each effect. The web server runs in this process.")
-	})
-	return nil
+	p.Line("")
+	p.Line("With plain HTTP, the node opens a new connection for each effect. The web server runs in this process.")
 }
 
-// growthOptions returns the options for benchmarks with a fixed number of effects.
-func (c *BenchCmd) growthOptions() (bench.GrowthOptions, error) {
+// runGrowthBench runs one of the benchmarks with a fixed number of effects.
+func (c *BenchCmd) runGrowthBench(e *cli.Env) error {
 	if c.Effects != 0 && c.Effects < 10 {
-		return bench.GrowthOptions{}, clierr.Usage("--effects must be at least 10", "effectd bench --help")
+		return clierr.Usage("--effects must be at least 10", "effectd bench --help")
 	}
 	cli.RaiseMemoryLimitForLoad()
 	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
 	o := bench.GrowthOptions{Effects: c.Effects, Compression: c.Compression, Program: program, Dir: c.Dir}
 	if len(c.InFlight) == 1 {
 		o.InFlight = c.InFlight[0]
 	}
-	return o, err
+	switch {
+	case c.Controls:
+		return measure(e, &o, &o.Progress, bench.RunControls, printControlsBench)
+	case c.Archive:
+		return measure(e, &o, &o.Progress, bench.GrowArchived, printArchiveBench)
+	}
+	return measure(e, &o, &o.Progress, bench.Grow, c.printGrowthBench)
 }
 
-// runControlsBench measures the performance overhead of enforcing business keys and limits.
-func (c *BenchCmd) runControlsBench(e *cli.Env) error {
-	o, err := c.growthOptions()
-	if err != nil {
-		return err
+func printControlsBench(p *cli.Page, result *bench.Controls) {
+	p.Row("CONTROLS", "EFFECTS/S", "SETTLED P50", "P99", "PEAK MEMORY")
+	for i, r := range []bench.ControlsRun{result.Without, result.With} {
+		p.Row([]string{"none", "keys and limits"}[i], formatRate(r.EffectsPerS), formatMilliseconds(r.SettledMS.P50), formatMilliseconds(r.SettledMS.P99), display.Size(r.PeakResidentBytes))
 	}
-	steps := newStepBar(e.Err)
-	o.Progress = steps.setStep
-	result, err := bench.RunControls(e.Ctx, o)
-	steps.close()
-	if err != nil {
-		return err
-	}
-	e.Show(result, func(p *cli.Page) {
-		p.Row("CONTROLS", "EFFECTS/S", "SETTLED P50", "P99", "PEAK MEMORY")
-		for i, r := range []bench.ControlsRun{result.Without, result.With} {
-			p.Row([]string{"none", "keys and limits"}[i], formatRate(r.EffectsPerS), formatMilliseconds(r.SettledMS.P50), formatMilliseconds(r.SettledMS.P99), display.Size(r.PeakResidentBytes))
-		}
-		p.Line("")
-		p.Line(fmt.Sprintf("Throughput ratio: %.2f. Each ledger settled %d effects, with up to %d in flight. Every "+
-			"effect used a different invoice and account.",
-			result.Ratio, result.Effects, result.InFlight))
-	})
-	return nil
+	p.Line("")
+	p.Line(fmt.Sprintf("Throughput ratio: %.2f. Each ledger settled %d effects, with up to %d in flight. Every "+
+		"effect used a different invoice and account.",
+		result.Ratio, result.Effects, result.InFlight))
 }
 
-// runGrowthBench fills a single ledger with the number of effects given by --effects, and measures
-// its performance as it grows.
-func (c *BenchCmd) runGrowthBench(e *cli.Env) error {
-	o, err := c.growthOptions()
-	if err != nil {
-		return err
-	}
-	steps := newStepBar(e.Err)
-	o.Progress = steps.setStep
-	if c.Archive {
-		result, err := bench.GrowArchived(e.Ctx, o)
-		if steps.close(); err == nil {
-			e.Show(result, func(p *cli.Page) { printArchiveBench(p, &result) })
-		}
-		return err
-	}
-	result, err := bench.Grow(e.Ctx, o)
-	steps.close()
-	if err != nil {
-		return err
-	}
-	e.Show(result, func(p *cli.Page) {
-		printGrowthRows(p, result.Tenths)
-		p.Line(fmt.Sprintf("Measured with up to %d in flight. After being killed, the node restarts in %.0f ms; a bare NATS server "+
-			"starts in %.0f ms on the same store. Verifying the log takes %.1f s.",
-			result.InFlight, result.StartMS, result.BareStartMS, result.VerifyMS/1000))
-		p.Line(fmt.Sprintf("For comparison, an empty ledger settles %s effects per second. The node's peak memory use was "+
-			"%s. The log uses %s of disk space per effect (compression: %s). The DISK column also includes the feed, the projection and the Merkle tree.",
-			formatRate(result.FreshPerS), display.Size(result.PeakResidentBytes), display.Size(int64(result.LogBytesPerEffect)), c.Compression))
-	})
-	return nil
+func (c *BenchCmd) printGrowthBench(p *cli.Page, result *bench.Growth) {
+	printGrowthRows(p, result.Tenths)
+	p.Line(fmt.Sprintf("Measured with up to %d in flight. After being killed, the node restarts in %.0f ms; a bare NATS server "+
+		"starts in %.0f ms on the same store. Verifying the log takes %.1f s.",
+		result.InFlight, result.StartMS, result.BareStartMS, result.VerifyMS/1000))
+	p.Line(fmt.Sprintf("For comparison, an empty ledger settles %s effects per second. The node's peak memory use was "+
+		"%s. The log uses %s of disk space per effect (compression: %s). The DISK column also includes the feed, the projection and the Merkle tree.",
+		formatRate(result.FreshPerS), display.Size(result.PeakResidentBytes), display.Size(int64(result.LogBytesPerEffect)), c.Compression))
 }
 
 func printGrowthRows(p *cli.Page, tenths []bench.Tenth) {

@@ -66,10 +66,7 @@ func (c *ChaosCmd) runTrials(e *cli.Env, o chaos.Options) (chaos.Report, chaos.S
 	if err != nil {
 		return report, chaos.Signed{}, err
 	}
-	key := c.SignWith
-	if key == "" {
-		key = filepath.Join(o.Dir, "data", "keys", string(events.RoleOperator)+".nk")
-	}
+	key := cmp.Or(c.SignWith, filepath.Join(o.Dir, "data", "keys", string(events.RoleOperator)+".nk"))
 	signed, err := signReport(report, key)
 	if err == nil && c.Out != "" {
 		err = writeReport(signed, c.Out)

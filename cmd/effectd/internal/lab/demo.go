@@ -7,6 +7,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/demo"
+	"github.com/effectd/effectd/cmd/effectd/internal/workstation"
 	"github.com/effectd/effectd/events/base/hint"
 )
 
@@ -37,7 +38,7 @@ func (c *DemoCmd) printSignInLinks(e *cli.Env, l demo.Links) {
 		return
 	}
 	if cli.IsTerminal(e.In) {
-		e.OpenBrowser(l.URL)
+		workstation.Env(e.Getenv).Browser().Open(l.URL)
 	}
 	e.Printf("A sample shop is running on this machine, using simulated services. The shop's bank has just had an outage,")
 	e.Printf("and some invoices are waiting for approval. To sign in as the operator, open this link within a minute:\n\n  %s\n", l.URL)
@@ -54,12 +55,11 @@ func (c *DemoCmd) printSignInLinks(e *cli.Env, l demo.Links) {
 // not verify one of its own statements. If so, it prints that statement and returns ExitRefused.
 // Any other error is returned unchanged.
 func HandleDemoError(e *cli.Env, err error) error {
-	var claim *demo.FalseClaimError
-	if !errors.As(err, &claim) {
-		return err
+	if claim, ok := errors.AsType[*demo.FalseClaimError](err); ok {
+		e.Note("effectd: the demo failed: %s", claim)
+		return cli.ExitRefused
 	}
-	e.Note("effectd: the demo failed: %s", claim)
-	return cli.ExitRefused
+	return err
 }
 
 // DemoOutput prints the demo's narration. If --json is set, it prints only the statements that the

@@ -3,20 +3,31 @@ package logsource
 import (
 	"context"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/workers"
 	"github.com/effectd/effectd/events/eventlog"
 )
 
-// ReadAll calls `use` for each entry in order, starting at the given sequence number, and reports
-// progress. If the log is damaged, ReadAll delivers the valid entries before the damage and then
-// returns an *eventlog.Distrust.
-func ReadAll(ctx context.Context, log eventlog.Log, from uint64, step func(done, total uint64), use func(events.Stored) error) error {
-	return ReadPrepared(ctx, log, from, step, func(e events.Stored) events.Stored { return e }, use)
+// ReadAll calls `use` for each entry in order. If the log is damaged, ReadAll delivers the valid
+// entries before the damage and then returns an *eventlog.Distrust.
+func ReadAll(ctx context.Context, log eventlog.Log, use func(events.Stored) error) error {
+	return ReadPrepared(ctx, log, 1, func(uint64, uint64) {}, func(e events.Stored) events.Stored { return e }, use)
 }
 
-// ReadPrepared is like [ReadAll], but transforms each entry with `prepare` before passing it to
-// `use`. The calls to `prepare` run in parallel and can get ahead of the calls to `use`.
+// ReadDirectory is like [ReadAll] for the log of a data directory, with or without a running node.
+func ReadDirectory(ctx context.Context, data string, use func(events.Stored) error) error {
+	log, closeLog, err := connect.Target{Data: data}.OpenLog(ctx)
+	if err != nil {
+		return err
+	}
+	defer closeLog()
+	return ReadAll(ctx, log, use)
+}
+
+// ReadPrepared is like [ReadAll], but starts at the given sequence number, reports progress, and
+// transforms each entry with `prepare` before passing it to `use`. The calls to `prepare` run in
+// parallel and can get ahead of the calls to `use`.
 func ReadPrepared[T any](ctx context.Context, log eventlog.Log, from uint64, step func(done, total uint64), prepare func(events.Stored) T, use func(T) error) error {
 	last, err := log.Last(ctx)
 	if err != nil {

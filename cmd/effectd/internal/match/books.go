@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/cmd/effectd/internal/paging"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -28,8 +29,6 @@ type Books struct {
 	// Foreign is the number of effects of the period that are in other currencies.
 	Foreign int
 }
-
-const pageSize = 500
 
 // ReadBooks lists all effects of the operation (invariant T4). `now` is the ledger's time.
 func ReadBooks(ctx context.Context, l Ledger, o *Options, now events.Instant) (*Books, error) {
@@ -71,20 +70,7 @@ func ReadBooks(ctx context.Context, l Ledger, o *Options, now events.Instant) (*
 
 // scan visits the effects of an operation, newest first.
 func scan(ctx context.Context, l Ledger, operation events.OperationName, from events.Position, visit func(*wire.Effect)) error {
-	request := wire.ListRequest{Operation: operation, Limit: pageSize, MinPosition: from.String()}
-	for {
-		page, err := l.List(ctx, request)
-		if err != nil {
-			return err
-		}
-		for i := range page.Items {
-			visit(&page.Items[i])
-		}
-		request.Cursor = page.Cursor
-		if page.Cursor == "" {
-			return nil
-		}
-	}
+	return paging.EachEffect(ctx, l, wire.ListRequest{Operation: operation, MinPosition: from.String()}, visit)
 }
 
 // isCounted reports whether a report at a position counts x in the unit `effects`.

@@ -3,11 +3,11 @@ package match
 import (
 	"cmp"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/spelling"
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/table"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -60,7 +60,7 @@ type Entry struct {
 
 // NewEntry summarizes an effect.
 func NewEntry(x *wire.Effect, o *Options) *Entry {
-	e := &Entry{Review: Review{x.EffectID, x.Position, x.UpdatedAt}, Run: x.RunID, Step: string(x.CausalID), At: SentAt(x),
+	e := &Entry{Review: Review{x.EffectID, x.Position, x.UpdatedAt}, Run: x.RunID, Step: display.OriginalCausalID(x), At: SentAt(x),
 		requested: x.MaxCost[o.Unit], standing: standingOf(x, o.Unit), Amount: x.Charged[o.Unit], isAlreadySent: x.AlreadySent}
 	e.maxCost, e.businessKey = fmt.Sprint(x.MaxCost), x.BusinessKey
 	e.restoredAt = o.lastRestore(e.At)
@@ -70,9 +70,6 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 		hasFailed := x.FinalOutcome() == events.OutcomeFailed || x.FinalOutcome() == events.OutcomeNoEffect
 		isUnpaid := hasFailed && len(x.Contradicted) == 0 && !x.StepInDoubt
 		e.mayBeAbsent = isUnpaid || !o.isInPeriod(e.At)
-	}
-	if x.RetryNumber > 0 {
-		e.Step = strings.TrimSuffix(e.Step, "#"+strconv.Itoa(x.RetryNumber))
 	}
 	keySent := cmp.Or(x.KeySent, string(x.IdempotencyKey))
 	if e.standing == unknown || e.standing == inFlight {

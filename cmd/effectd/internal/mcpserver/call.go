@@ -6,11 +6,11 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"time"
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -128,10 +128,8 @@ func (s *Server) hasStrictVersion(ctx context.Context, x *wire.Effect) bool {
 // does not reply before ctx is done.
 func (s *Server) reloadOperation(ctx context.Context, o catalogEntry) (now catalogEntry, known bool) {
 	for s.refresh(ctx) != nil {
-		select {
-		case <-ctx.Done():
+		if !wait.For(ctx, progressInterval/10) { // the node may be restarting
 			return o, false
-		case <-time.After(progressInterval / 10): // the node may be restarting
 		}
 	}
 	s.mu.Lock()

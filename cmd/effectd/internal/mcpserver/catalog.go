@@ -1,6 +1,7 @@
 package mcpserver
 
 import (
+	"cmp"
 	"context"
 	"encoding/json/jsontext"
 	"maps"
@@ -102,10 +103,7 @@ func (s *Server) refresh(ctx context.Context) error {
 
 // newToolDefinition returns the MCP tool definition for an operation.
 func newToolDefinition(name string, o catalogEntry) *sdk.Tool {
-	text := []string{o.Description}
-	if o.Description == "" {
-		text[0] = "Runs the operation " + string(o.Name) + "."
-	}
+	text := []string{cmp.Or(o.Description, "Runs the operation "+string(o.Name)+".")}
 	if len(o.Units) > 0 {
 		text = append(text, describeMaxCost(o))
 	}
@@ -116,10 +114,9 @@ func newToolDefinition(name string, o catalogEntry) *sdk.Tool {
 	if len(o.lacks) > 0 {
 		text = append(text, "If a response is lost, the outcome may remain unknown.")
 	}
-	yes := true
-	hints := &sdk.ToolAnnotations{DestructiveHint: &yes, IdempotentHint: true, OpenWorldHint: &yes}
+	hints := &sdk.ToolAnnotations{DestructiveHint: new(true), IdempotentHint: true, OpenWorldHint: new(true)}
 	if o.ReadOnly {
-		hints = &sdk.ToolAnnotations{ReadOnlyHint: true, OpenWorldHint: &yes}
+		hints = &sdk.ToolAnnotations{ReadOnlyHint: true, OpenWorldHint: new(true)}
 	}
 	return &sdk.Tool{Name: name, Description: strings.Join(text, "\n"), InputSchema: inputSchema(&o.Operation), OutputSchema: jsontext.Value(briefResultSchema),
 		Annotations: hints}

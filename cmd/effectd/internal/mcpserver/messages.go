@@ -1,6 +1,7 @@
 package mcpserver
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -71,10 +72,7 @@ func meaningOfAdvice(x *wire.Effect) string {
 
 // describeSettled describes the outcome and cost of a settled effect.
 func describeSettled(x *wire.Effect) (what string) {
-	name := string(x.Operation)
-	if name == "" {
-		name = "The effect"
-	}
+	name := cmp.Or(string(x.Operation), "The effect")
 	switch c := x.Completion; {
 	case x.Undone:
 		what = name + " was recorded as " + string(x.Outcome) + ", but an operator has since recorded that it was undone."

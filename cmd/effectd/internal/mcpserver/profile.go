@@ -1,9 +1,6 @@
 package mcpserver
 
 import (
-	"fmt"
-	"slices"
-
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -44,15 +41,4 @@ func missingGuarantees(o *wire.Operation) (out []string) {
 		}
 	}
 	return out
-}
-
-// ParseProfile parses a profile name. The empty string means [Strict].
-func ParseProfile(name string) (Profile, error) {
-	if name == "" {
-		return Strict, nil
-	}
-	if p := Profile(name); slices.Contains([]Profile{Strict, Ordinary}, p) {
-		return p, nil
-	}
-	return "", fmt.Errorf("unknown profile %q; use %s or %s", name, Strict, Ordinary)
 }

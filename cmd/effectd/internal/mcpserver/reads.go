@@ -11,6 +11,7 @@ import (
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -27,8 +28,7 @@ type Budget struct {
 
 // addReadOnlyTools registers the budget and effect_status tools.
 func (s *Server) addReadOnlyTools() {
-	closed := false
-	reads := &sdk.ToolAnnotations{ReadOnlyHint: true, IdempotentHint: true, OpenWorldHint: &closed}
+	reads := &sdk.ToolAnnotations{ReadOnlyHint: true, IdempotentHint: true, OpenWorldHint: new(false)}
 	s.mcp.AddTool(&sdk.Tool{Name: toolBudget, Description: "Returns the remaining budget and any limits on the rate of spending. " +
 		"All tools on this server share the same budget.", Annotations: reads,
 		InputSchema: jsontext.Value(`{"type": "object", "properties": {}, "additionalProperties": false}`), OutputSchema: jsontext.Value(budgetSchema)}, s.handleBudgetTool)
@@ -78,21 +78,21 @@ func (s *Server) findAskedStep(ctx context.Context, step events.CausalID, id eve
 		return place.run, step, err
 	}
 	x, err := s.cfg.Client.Get(ctx, wire.GetRequest{EffectID: id})
+	step = events.CausalID(display.OriginalCausalID(&x))
 	if err != nil || x.RunID == s.cfg.Run {
-		return x.RunID, baseStepName(&x), err
+		return x.RunID, step, err
 	}
-	place, err := s.findStep(ctx, baseStepName(&x))
+	place, err := s.findStep(ctx, step)
 	if err == nil && place.run != x.RunID {
 		err = wire.NoSuchEffect() // do not reveal effects from other agents' runs
 	}
-	return x.RunID, baseStepName(&x), err
+	return x.RunID, step, err
 }
 
 // newReadFailureResult returns the tool result for a failed read from the ledger. Such a failure
 // does not imply anything about the outcome of an effect.
 func newReadFailureResult(err error) (*sdk.CallToolResult, error) {
-	var refusal *wire.Error
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*wire.Error](err); ok {
 		return newRefusedResult("", refusal).toToolResult()
 	}
 	return Result{Code: wire.LedgerUnavailable, summary: "The ledger is not responding.", Next: "Try again."}.toToolResult()

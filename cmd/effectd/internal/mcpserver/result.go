@@ -11,6 +11,7 @@ import (
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -130,7 +131,7 @@ func newToolResult(structured any, words string, failed bool) (*sdk.CallToolResu
 
 // describeEffect returns a [Result] that describes the current state of an effect.
 func describeEffect(x *wire.Effect) Result {
-	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: baseStepName(x), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
+	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: events.CausalID(display.OriginalCausalID(x)), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
 		Resource: x.Resource, Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
 	r.Refusal, r.DuplicateOf, r.Replaceable = x.Refusal, x.DuplicateOf, x.Replaceable
 	r.Advice, r.Fate, r.Next, r.Charged = x.AdviceOrFallback(), x.Fate, describeAdvice(x), x.Charged
@@ -160,15 +161,6 @@ func describeEffect(x *wire.Effect) Result {
 		r.summary += " Data from the service's response: " + string(x.Result)
 	}
 	return r
-}
-
-// baseStepName returns an effect's step name as the agent submitted it, without the "#n" suffix
-// that the ledger appends to the names of retries.
-func baseStepName(x *wire.Effect) events.CausalID {
-	if x.RetryNumber == 0 {
-		return x.CausalID
-	}
-	return events.CausalID(strings.TrimSuffix(string(x.CausalID), "#"+strconv.Itoa(x.RetryNumber)))
 }
 
 // newWaitingResult returns the result for an effect that is waiting for a person's approval.

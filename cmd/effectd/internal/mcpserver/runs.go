@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -28,13 +29,8 @@ type stepPlace struct {
 func (s *Server) findStep(ctx context.Context, step events.CausalID) (stepPlace, error) {
 	for {
 		place, err := s.lookUpStep(ctx, step)
-		if !isTransient(err) {
+		if !isTransient(err) || !wait.For(ctx, progressInterval/10) { // the node may be restarting
 			return place, err
-		}
-		select {
-		case <-ctx.Done():
-			return place, err
-		case <-time.After(progressInterval / 10): // the node may be restarting
 		}
 	}
 }

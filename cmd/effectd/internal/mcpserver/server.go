@@ -1,6 +1,7 @@
 package mcpserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,6 +32,9 @@ type Config struct {
 	// RunPrefix, if set, makes Run share its steps with the principal's other runs that are named by this
 	// prefix and a task's ID; see [RunPrefixOf].
 	RunPrefix string
+	// BeforeRequest, if set, is called before a client's request for tools is handled, for example to start
+	// a node. Its time does not count toward [AnswerWithin], and its error is only logged.
+	BeforeRequest func(context.Context) error
 }
 
 // RunOf returns the default run ID for an agent that works on the given task as principal p. The ID
@@ -48,8 +52,7 @@ type Server struct {
 	cfg Config
 	mcp *sdk.Server
 
-	sdkLogger     *slog.Logger
-	beforeRequest func(context.Context) error // may be nil
+	sdkLogger *slog.Logger
 
 	refreshSeq atomic.Uint64 // number of refreshes started
 	mu         sync.Mutex
@@ -71,9 +74,7 @@ func New(c Config) (*Server, error) {
 	case c.Run == "" || len(c.Run) > events.MaxID:
 		return nil, fmt.Errorf("mcp: the run ID must be 1 to %d bytes long", events.MaxID)
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Profile, c.Logger = cmp.Or(c.Profile, Strict), cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	self := &sdk.Implementation{Name: "effectd", Title: "effectd", Version: c.Version}
 	// Unless debug logging is enabled, discard the SDK's log output, because the SDK logs a warning
 	// every time a client disconnects.
@@ -93,15 +94,10 @@ func New(c Config) (*Server, error) {
 	return s, nil
 }
 
-// BeforeRequest sets a function that is called before a client's request for tools is handled, for
-// example to start a node. Its time does not count toward [AnswerWithin], and its error is only
-// logged. BeforeRequest must be called before the server serves a session.
-func (s *Server) BeforeRequest(f func(context.Context) error) { s.beforeRequest = f }
-
 func (s *Server) runBeforeRequest(next sdk.MethodHandler) sdk.MethodHandler {
 	return func(ctx context.Context, method string, r sdk.Request) (sdk.Result, error) {
-		if s.beforeRequest != nil && (method == "tools/list" || method == "tools/call") {
-			if err := s.beforeRequest(ctx); err != nil {
+		if s.cfg.BeforeRequest != nil && (method == "tools/list" || method == "tools/call") {
+			if err := s.cfg.BeforeRequest(ctx); err != nil {
 				s.cfg.Logger.Warn("cannot prepare for a request", "method", method, "err", err)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -32,10 +33,10 @@ func (s *Server) listSteps(ctx context.Context) (*sdk.CallToolResult, error) {
 	for i := range effects {
 		x := &effects[i]
 		x.Result = nil
-		if seen[baseStepName(x)] {
+		if seen[events.CausalID(display.OriginalCausalID(x))] {
 			continue
 		}
-		seen[baseStepName(x)] = true
+		seen[events.CausalID(display.OriginalCausalID(x))] = true
 		r := describeEffect(x)
 		list.Steps, lines = append(list.Steps, r), append(lines, fmt.Sprintf("- step %q: %s", r.Step, r.summary))
 	}

@@ -95,8 +95,7 @@ func (c *archiveRunCmd) Run(e *cli.Env) error {
 		for err == nil && s.More {
 			s, err = l.ArchiveRun(ctx, wire.ArchiveRunRequest{KeepMS: new(min(keep+e.Now().Sub(began).Milliseconds(), wire.MaxKeepMS))})
 		}
-		var refusal *wire.Error
-		if errors.As(err, &refusal) && refusal.Code == wire.Unsupported {
+		if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.Unsupported {
 			return clierr.Hint(err, "see docs/operations/capacity.md#archiving")
 		}
 		if err != nil {

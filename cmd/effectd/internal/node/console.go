@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/workstation"
 	"github.com/effectd/effectd/embedded/console"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -50,7 +51,7 @@ func (c *ConsoleCmd) Run(e *cli.Env) error {
 	path := strings.TrimPrefix(url, at)
 	url = public + path
 	if !c.NoOpen && !e.JSON && cli.IsTerminal(e.In) {
-		e.OpenBrowser(url)
+		workstation.Env(e.Getenv).Browser().Open(url)
 	}
 	e.Show(ConsoleLink{URL: url, User: user}, func(p *cli.Page) { p.Line(url) })
 	e.Note("This link signs you in as %s. It works once and expires in one minute.", user)

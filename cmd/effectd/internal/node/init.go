@@ -90,12 +90,10 @@ func (c *InitCmd) Run(e *cli.Env) error {
 		p.Field("ledger", created.LedgerID)
 		p.Field("directory", created.Data)
 		p.Field("operation", example)
-		for i, key := range created.Keys {
-			name := ""
-			if i == 0 {
-				name = "keys"
-			}
-			p.Row(name, key)
+		label := "keys"
+		for _, key := range created.Keys {
+			p.Row(label, key)
+			label = ""
 		}
 		p.Line("")
 		serve := "effectd serve --data " + hint.Quote(created.Data)

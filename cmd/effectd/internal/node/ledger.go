@@ -133,7 +133,11 @@ func PrintStatus(p *cli.Page, s *wire.Status) {
 	p.Field("log format", words.Number(int64(max(s.Format, 1)))+p.AddConnectionFlags(upgradeHint(s.Format)))
 	p.Field("ledger time", display.Time(s.Time))
 	printClockOffset(p, s.ClockOffsetMS)
-	p.Field("node", s.Node+", "+s.Program+standbySuffix(s.Standby))
+	node := s.Node + ", " + s.Program
+	if s.Standby {
+		node += ", standby"
+	}
+	p.Field("node", node)
 	if len(s.Nodes) > 1 {
 		for _, n := range s.Nodes {
 			p.Field("member", display.Node(n))
@@ -209,13 +213,6 @@ func (c *ledgerUpgradeCmd) Run(e *cli.Env) error {
 			"regenerate it with effectd nats-config and reload the server")
 	}
 	return err
-}
-
-func standbySuffix(standby bool) string {
-	if standby {
-		return ", standby"
-	}
-	return ""
 }
 
 func formatYesNo(b bool) string {

@@ -19,6 +19,7 @@ import (
 	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -178,10 +179,7 @@ func resumeWritesAndWait(e *cli.Env, h *home.Home, takeBackup bool) error {
 		if ctx.Err() != nil {
 			return fmt.Errorf("the location is confirmed, but the running node has not resumed yet; check its log: %w", errors.Join(ctx.Err(), err))
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(50 * time.Millisecond):
-		}
+		wait.For(ctx, 50*time.Millisecond)
 		if err != nil { // The node was still starting up, so try to signal it again.
 			if node, err = connect.Node(h); err == nil {
 				err = nodectl.SignalRequests(e, h, node)

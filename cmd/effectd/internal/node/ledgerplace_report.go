@@ -67,16 +67,7 @@ func printPlaceReview(p *cli.Page, r *confirmPlaceResult, now time.Time) {
 	if r.HistoryMissing {
 		p.Field("gap began", display.Time(r.Since))
 	}
-	for i, u := range r.Users {
-		p.Row(map[bool]string{true: "users"}[i == 0], string(events.ActorOf(u.Tenant, u.Principal))+", "+view.DescribeRole(u))
-	}
-	for _, tenant := range view.GroupByTenant(r.Tasks) {
-		p.Line("")
-		if tenant.Name != "main" {
-			p.Line("Tenant " + string(tenant.Name))
-		}
-		view.PrintTaskTree(p, tenant.Tasks, now)
-	}
+	view.PrintUsersAndTasks(p, r.Users, r.Tasks, now)
 	p.Line("")
 	p.Line("Policy:")
 	for line := range strings.Lines(r.Policy) {

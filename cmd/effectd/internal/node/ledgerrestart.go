@@ -27,7 +27,7 @@ func (c *ledgerRestartCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	if !isNodeRunning(h.Dir()) {
+	if !cli.IsNodeRunning(h.Dir()) {
 		return clierr.Hint(fmt.Errorf("%s: %w", h.Dir(), connect.ErrNotRunning), "start a node: %s; "+
 			"if the directory was replaced while a node was running, first stop that process", connect.ServeCommand(h))
 	}
@@ -41,12 +41,6 @@ func (c *ledgerRestartCmd) Run(e *cli.Env) error {
 	v := trust.Verdict{Cause: node.Cause, Reason: node.Reason, Remedy: node.Remedy}
 	e.Show(v, func(p *cli.Page) { p.Line("The node has restarted."); view.PrintVerdict(p, v) })
 	return nil
-}
-
-// isNodeRunning reports whether a node has announced itself in a directory that is still locked.
-func isNodeRunning(dir string) bool {
-	_, err := nodefile.Read(dir)
-	return err == nil && errors.Is(home.Unlocked(dir), home.ErrLocked)
 }
 
 // awaitRestart waits for a node that has given up its directory, so that the next command finds it

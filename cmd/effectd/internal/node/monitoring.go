@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -17,22 +18,19 @@ type MonitoringCmd struct {
 // Run implements the command.
 func (c *MonitoringCmd) Run(e *cli.Env) error {
 	files, err := fs.Glob(e.Bundled, "monitoring/*")
-	if err == nil {
-		err = os.MkdirAll(c.Out, 0o755)
+	if err := errors.Join(err, os.MkdirAll(c.Out, 0o755)); err != nil {
+		return err
 	}
 	written := make([]string, len(files))
 	for i, name := range files {
-		var text []byte
-		if text, err = fs.ReadFile(e.Bundled, name); err != nil {
+		text, err := fs.ReadFile(e.Bundled, name)
+		if err != nil {
 			return err
 		}
 		written[i] = filepath.Join(c.Out, "effectd-"+filepath.Base(name))
 		if err := os.WriteFile(written[i], text, 0o644); err != nil {
 			return err
 		}
-	}
-	if err != nil {
-		return err
 	}
 	e.Show(struct {
 		Written []string `json:"written"`

@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
@@ -67,16 +68,15 @@ func (c *RecoverCmd) Run(e *cli.Env) error {
 	if c.From != "" {
 		return c.restore(e, bars)
 	}
-	c.isBesideNode = isNodeRunning(c.Data)
+	c.isBesideNode = cli.IsNodeRunning(c.Data)
 	done, err := c.recover(e, bars)
 	if bars.Close(); c.isBesideNode {
 		awaitRestart(e, c.Data)
 	}
-	var bad *clierr.UsageError
 	if errors.Is(err, home.ErrNotLedger) && !c.AcceptLoss {
 		return clierr.Hint(err, "nothing was changed; "+clierr.SpecifyDirectory+"; if the directory is lost, pass --accept-loss to restore the ledger using its keys, its configuration files and this copy of the log (see \"After a total loss\" in docs/operations/backups.md)")
 	}
-	if err != nil && !errors.As(err, &bad) {
+	if err != nil && !errors.As(err, new(*clierr.UsageError)) {
 		return clierr.Hint(err, "%s", c.nextStep(err))
 	}
 	if err != nil {
@@ -336,14 +336,11 @@ func noteMissingPayloads(e *cli.Env, effects []events.EffectID) {
 	if len(effects) == 0 {
 		return
 	}
-	var named []string
-	for _, id := range effects[:min(len(effects), maxNamed)] {
-		named = append(named, string(id))
-	}
+	named := display.Join(effects[:min(len(effects), maxNamed)])
 	if len(effects) > maxNamed {
-		named = append(named, "and others")
+		named += ", and others"
 	}
 	e.Note("warning: the backup lacks %s that the ledger still kept at its last entry, and may have erased since. These effects "+
 		"cannot be retried without a new request, and their results cannot be read: %s",
-		words.Count(len(effects), "protected payload", "protected payloads"), strings.Join(named, ", "))
+		words.Count(len(effects), "protected payload", "protected payloads"), named)
 }

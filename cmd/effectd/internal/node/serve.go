@@ -139,7 +139,7 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 		}
 		c.Bootstrap = bootstrapMode{} // a restart must not replace a directory that has disappeared
 		// A command, such as doctor, may have taken the directory in the middle of a restart.
-		if !first && errors.Is(err, home.ErrLocked) && !isNodeRunning(c.Data) && wait.For(e.Ctx, 100*time.Millisecond) {
+		if !first && errors.Is(err, home.ErrLocked) && !cli.IsNodeRunning(c.Data) && wait.For(e.Ctx, 100*time.Millisecond) {
 			continue
 		}
 		// Match the text, because the NATS server has no typed error for a port that is in use.
@@ -243,11 +243,7 @@ func withBoundPort(listen, served string) string {
 
 // printReady prints the addresses on which the node is listening.
 func printReady(e *cli.Env, r embedded.Ready) {
-	if e.JSON {
-		e.PrintJSON(r)
-		return
-	}
-	e.Printf("%s", formatReadyLine(r))
+	e.Show(r, func(*cli.Page) { e.Printf("%s", formatReadyLine(r)) })
 }
 
 // formatReadyLine formats the node's addresses and status as one line.

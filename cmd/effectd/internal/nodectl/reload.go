@@ -15,6 +15,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/nodefile"
 )
 
@@ -92,10 +93,8 @@ func awaitNode(e *cli.Env, h *home.Home, sig syscall.Signal, isDone func(signale
 		case isDone(signaled, node):
 			return node, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.For(ctx, 20*time.Millisecond) {
 			return node, fmt.Errorf("timed out waiting for the running node to reload; check its log: %w", errors.Join(ctx.Err(), err))
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

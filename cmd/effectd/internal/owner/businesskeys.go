@@ -3,7 +3,6 @@ package owner
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -19,17 +18,7 @@ import (
 // file. It compares each file with earlier versions of the same operation, which it looks for in
 // the other files on the command line, in neighboring files and in the ledger.
 func (c *operationCheckCmd) checkBusinessKeys(e *cli.Env) map[string][]operation.Doubt {
-	var contracts []*operation.Contract
-	read := func(file string) {
-		if source, err := os.ReadFile(file); err == nil {
-			if k, err := operation.Propose(file, source); err == nil {
-				contracts = append(contracts, k)
-			}
-		}
-	}
-	for _, file := range c.Files {
-		read(file)
-	}
+	contracts := proposeFiles(c.Files)
 	if !slices.ContainsFunc(contracts, func(k *operation.Contract) bool { return k.Version > 1 }) {
 		return nil
 	}
@@ -38,9 +27,7 @@ func (c *operationCheckCmd) checkBusinessKeys(e *cli.Env) map[string][]operation
 		data = cmp.Or(data, filepath.Dir(dir))
 		// cannot fail, because the pattern is valid
 		neighbors, _ := filepath.Glob(filepath.Join(dir, "*.y*ml"))
-		for _, file := range neighbors {
-			read(file)
-		}
+		contracts = append(contracts, proposeFiles(neighbors)...)
 	}
 	return checkBusinessKeys(e, cmp.Or(data, cli.DefaultDataDir), contracts)
 }

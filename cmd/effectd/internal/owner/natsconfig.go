@@ -77,14 +77,10 @@ func (c *NATSConfigCmd) Run(e *cli.Env) error {
 	for _, w := range warnings {
 		e.Note("warning: %s", w)
 	}
-	if e.JSON {
-		e.PrintJSON(struct {
-			Config   string   `json:"config"`
-			Warnings []string `json:"warnings,omitempty"`
-		}{text, warnings})
-		return nil
-	}
-	e.Printf("%s", strings.TrimSuffix(text, "\n"))
+	e.Show(struct {
+		Config   string   `json:"config"`
+		Warnings []string `json:"warnings,omitempty"`
+	}{text, warnings}, func(*cli.Page) { e.Printf("%s", strings.TrimSuffix(text, "\n")) })
 	return nil
 }
 

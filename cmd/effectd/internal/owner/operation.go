@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -60,12 +60,8 @@ func PrintOperations(p *cli.Page, items []wire.Operation, now time.Time) {
 		if o.Retired {
 			name += " (retired)"
 		}
-		units := make([]string, len(o.Units))
-		for i, u := range o.Units {
-			units[i] = string(u)
-		}
 		lines := wrapList(supportedGuarantees(o), 34)
-		p.Row(name, o.Adapter, cmp.Or(strings.Join(units, ", "), "-"), lines[0], o.Description)
+		p.Row(name, o.Adapter, cmp.Or(display.Join(o.Units), "-"), lines[0], o.Description)
 		for _, more := range lines[1:] {
 			p.Row("", "", "", more, "")
 		}
@@ -172,9 +168,7 @@ func (c *operationRetireCmd) Run(e *cli.Env) error {
 	})
 	if contracts, invalid := datadir.Contracts(e.Ctx, h); takeover != "" && invalid == nil {
 		unapplied, _ := datadir.CompareVersions(e.Ctx, h, contracts)
-		for _, says := range unapplied {
-			e.Note("warning: %s", cli.Sanitize(says))
-		}
+		e.NoteEach("warning: %s", unapplied)
 	}
 	return nil
 }
@@ -207,12 +201,8 @@ func (c *operationRetireCmd) applyRetirement(e *cli.Env, h *home.Home, retired h
 	if err != nil {
 		return false, err
 	}
-	for _, k := range contracts {
-		if k.Name == retired.Operation && k.Version == retired.Version {
-			return false, nil
-		}
-	}
-	if datadir.IsRegistered(e.Ctx, h, rulesync.OperationVersion{Name: retired.Operation, Number: retired.Version}) {
+	hasFile := slices.ContainsFunc(contracts, func(k *operation.Contract) bool { return k.Name == retired.Operation && k.Version == retired.Version })
+	if hasFile || datadir.IsRegistered(e.Ctx, h, rulesync.OperationVersion{Name: retired.Operation, Number: retired.Version}) {
 		return false, nil
 	}
 	return false, errors.New("no node is running, and no file in " + h.OperationsDir() + " defines this version")

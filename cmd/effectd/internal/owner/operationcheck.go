@@ -121,15 +121,19 @@ func (c *operationCheckCmd) checkDeadlines(e *cli.Env) map[string][]operation.Do
 	if err != nil {
 		return nil
 	}
-	var contracts []*operation.Contract
-	for _, file := range c.Files {
+	return datadir.DeadlineWarnings(e.Ctx, h, proposeFiles(c.Files))
+}
+
+// proposeFiles compiles operation files as new versions, and skips those that are unreadable or invalid.
+func proposeFiles(files []string) (contracts []*operation.Contract) {
+	for _, file := range files {
 		if source, err := os.ReadFile(file); err == nil {
 			if contract, err := operation.Propose(file, source); err == nil {
 				contracts = append(contracts, contract)
 			}
 		}
 	}
-	return datadir.DeadlineWarnings(e.Ctx, h, contracts)
+	return contracts
 }
 
 // checkReferences compares a file's conditions with the operations that they name. It looks for
@@ -146,14 +150,7 @@ func (c *operationCheckCmd) checkReferences(file string, source []byte) []operat
 	// These cannot fail, because the patterns are valid.
 	installed, _ := filepath.Glob(filepath.Join(dir, "*.y*ml"))
 	neighbors, _ := filepath.Glob(filepath.Join(filepath.Dir(file), "*.y*ml"))
-	var others []*operation.Contract
-	for _, name := range slices.Concat(c.Files, neighbors, installed) {
-		if text, err := os.ReadFile(name); err == nil {
-			if other, err := operation.Propose(name, text); err == nil {
-				others = append(others, other)
-			}
-		}
-	}
+	others := proposeFiles(slices.Concat(c.Files, neighbors, installed))
 	return operation.ExamineReferences(contract, others, len(installed) > 0)
 }
 
@@ -162,8 +159,7 @@ func (c *operationCheckCmd) checkReferences(file string, source []byte) []operat
 func checkOperationFile(file string, source []byte, secret func(name string) (string, bool)) CheckResult {
 	out := CheckResult{File: file, Good: true, Promises: []guaranteeReport{}, Lacks: []guaranteeReport{}, Found: []finding{}}
 	c, err := operation.Propose(file, source)
-	var faults operation.Faults
-	if errors.As(err, &faults) {
+	if faults, ok := errors.AsType[operation.Faults](err); ok {
 		out.Good = false
 		for _, f := range faults {
 			out.Found = append(out.Found, finding{Line: f.Line, Column: f.Column, Key: f.Key, Says: f.Message, Next: "for a description of every key, see " +
@@ -252,15 +248,14 @@ func (r *CheckResult) show(p *cli.Page) {
 		p.Line("Suggestion: " + s + ".")
 	}
 	for _, f := range r.Found {
-		kind := ""
+		prefix := ""
 		if f.Warning {
-			kind = "warning: "
+			prefix = "warning: "
 		}
-		key := ""
 		if f.Key != "" {
-			key = f.Key + ": "
+			prefix += f.Key + ": "
 		}
-		p.Line(fmt.Sprintf("%s:%d:%d: %s%s%s", r.File, f.Line, f.Column, kind, key, f.Says))
+		p.Line(fmt.Sprintf("%s:%d:%d: %s%s", r.File, f.Line, f.Column, prefix, f.Says))
 		if f.Next != "" {
 			p.Line("    " + f.Next)
 		}

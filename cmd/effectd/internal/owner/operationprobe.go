@@ -118,11 +118,7 @@ func (c *operationRenderCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.File, err)
 	}
-	if e.JSON {
-		e.PrintJSON(request)
-	} else {
-		e.Printf("%s", request)
-	}
+	e.Show(request, func(*cli.Page) { e.Printf("%s", request) })
 	return nil
 }
 

@@ -26,11 +26,8 @@ type userInviteCmd struct {
 
 // Run implements the command.
 func (c *userInviteCmd) Run(e *cli.Env) error {
-	h, err := home.Open(c.Data, "")
+	h, err := openWithUserList(c.Data)
 	if err != nil {
-		return err
-	}
-	if err := h.CheckUserList(); err != nil {
 		return err
 	}
 	u, err := cli.LookupUser(h, events.Tenant(c.Tenant), events.Principal(c.Name))

@@ -2,7 +2,6 @@ package owner
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -88,9 +87,6 @@ func (c *policyShowCmd) Run(e *cli.Env) error {
 	return nil
 }
 
-// reverseBatchSize is the number of entries to read at a time when searching the log backward.
-const reverseBatchSize = 256
-
 // findPolicyAt returns the policy that was in force at a point. A checkpoint before that point, which may be
 // nil, saves searching the entries that precede it.
 func findPolicyAt(e *cli.Env, log eventlog.Log, start replay.Checkpoint, point replay.Point) (*LoggedPolicy, error) {
@@ -126,33 +122,6 @@ func findPolicyAt(e *cli.Env, log eventlog.Log, start replay.Checkpoint, point r
 	}
 	if err == nil && found == nil {
 		err = errors.New("the log has no policy up to " + point.String())
-	}
-	return found, err
-}
-
-// findLatest searches the log from the newest entry to the oldest, calling extract on the entries.
-// It returns the result for the newest entry for which extract returns a non-nil value, or nil if
-// there is no such entry.
-func findLatest[T any](ctx context.Context, log eventlog.Log, extract func(*events.Stored) *T) (found *T, err error) {
-	last, err := log.Last(ctx)
-	for err == nil && found == nil && last > 0 {
-		first := max(last, reverseBatchSize) - reverseBatchSize + 1
-		for next := first; next <= last; {
-			entries, err := log.Read(ctx, next, int(last-next)+1)
-			if err != nil {
-				return nil, err
-			}
-			if len(entries) == 0 {
-				return nil, fmt.Errorf("the log ends before entry %d", next)
-			}
-			for i := range entries {
-				if v := extract(&entries[i]); v != nil {
-					found = v
-				}
-			}
-			next += uint64(len(entries))
-		}
-		last = first - 1
 	}
 	return found, err
 }
@@ -249,9 +218,7 @@ func reportUnapplied(e *cli.Env, summary string, unapplied []string) error {
 		return nil
 	}
 	e.Note("error: %s:", summary)
-	for _, says := range unapplied {
-		e.Note("  %s", cli.Sanitize(says))
-	}
+	e.NoteEach("  %s", unapplied)
 	return cli.ExitRefused
 }
 
@@ -352,9 +319,7 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 	if parseErr == nil {
 		warnings = append(warnings, datadir.AnnotationWarnings(h, h.PolicyFile(), parsed, e.Now())...)
 	}
-	for _, w := range warnings {
-		e.Note("warning: %s", cli.Sanitize(w))
-	}
+	e.NoteEach("warning: %s", warnings)
 	printContractWarnings(e, contracts, keyWarnings)
 	printContractWarnings(e, contracts, datadir.DeadlineWarnings(e.Ctx, h, contracts))
 	e.Show(struct {
@@ -412,10 +377,8 @@ func listCutoffWarnings(e *cli.Env, h *home.Home, added []*operation.Contract) (
 	if len(added) == 0 || h.Elsewhere() {
 		return nil
 	}
-	from := cli.LogSourceFlags{IsOwner: true}
-	from.Data = h.Dir()
-	end, damage, err := from.LoadStateFromFlag(e, "", "")
-	if err != nil || damage != nil {
+	end, isRead := replayAsOwner(e, h)
+	if !isRead {
 		return nil // the node's start reports it
 	}
 	_, place, _, _ := h.Place(home.Config{})

@@ -100,7 +100,7 @@ func (c *policyFetchCmd) readRules(ctx context.Context, h *home.Home) (*fetchedR
 	}
 	defer closeLog()
 	r := &fetchedRules{contracts: map[rulesync.OperationVersion]events.OperationRegistered{}, retired: map[rulesync.OperationVersion]bool{}}
-	err = logsource.ReadAll(ctx, log, 1, func(uint64, uint64) {}, func(s events.Stored) error {
+	err = logsource.ReadAll(ctx, log, func(s events.Stored) error {
 		for _, ev := range s.Events {
 			switch d := ev.Data.(type) {
 			case events.AccessChanged:

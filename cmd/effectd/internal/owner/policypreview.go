@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
@@ -84,22 +85,27 @@ func listEndedByPolicy(e *cli.Env, h *home.Home, text []byte) (_ []*aggregate.Ef
 	defer cancel()
 	e.Ctx = bounded
 	defer func() { e.Ctx = unbounded }()
-	from := cli.LogSourceFlags{IsOwner: true}
-	from.Data = h.Dir()
-	end, damage, err := from.LoadStateFromFlag(e, "", "")
-	if err != nil || damage != nil {
+	end, isRead := replayAsOwner(e, h)
+	if !isRead {
 		return nil, false
 	}
 	return end.State.EndedByPolicy(string(text), end.Time), true
 }
 
+// replayAsOwner returns the state at the end of the log, unless the log is unreadable or damaged.
+func replayAsOwner(e *cli.Env, h *home.Home) (_ replay.Moment, isRead bool) {
+	from := cli.LogSourceFlags{IsOwner: true}
+	from.Data = h.Dir()
+	moments, damage, err := from.LoadStates(e, replay.Point{})
+	if err != nil || damage != nil {
+		return replay.Moment{}, false
+	}
+	return moments[0], true
+}
+
 // askStatus asks the running node as the data directory's operator.
 func askStatus(e *cli.Env, h *home.Home) (wire.Status, error) {
-	who, err := connect.Target{Data: h.Dir()}.Identity(events.RoleOperator)
-	if err != nil {
-		return wire.Status{}, err
-	}
-	l, err := who.Dial()
+	l, err := connect.Target{Data: h.Dir()}.Dial(events.RoleOperator)
 	if err != nil {
 		return wire.Status{}, err
 	}

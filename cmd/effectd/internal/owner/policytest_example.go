@@ -49,10 +49,7 @@ type evaluator struct {
 func (ev *evaluator) evaluate(q example) ExampleResult {
 	a := ExampleResult{Name: q.Name, Expect: q.Expect, Asked: []actionDecision{}}
 	request, err := ev.buildRequest(q)
-	if bad := q.check(); bad != nil {
-		err = bad
-	}
-	if err != nil {
+	if err := cmp.Or(q.check(), err); err != nil {
 		a.Err = err.Error()
 		return a
 	}
@@ -169,10 +166,7 @@ func buildPolicyContext(c *operation.Contract, q example) (policy.Context, error
 	if q.Auth == events.AuthToken {
 		out.Auth = events.Auth{Source: events.AuthToken, Strength: "bearer"}
 	}
-	if q.Payload == nil {
-		q.Payload = map[string]any{}
-	}
-	raw, err := json.Marshal(q.Payload)
+	raw, err := json.Marshal(q.Payload) // a nil map becomes {}
 	if err != nil {
 		return out, fmt.Errorf("payload: %w", err)
 	}

@@ -55,13 +55,10 @@ func (c *userAddCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	at, err := cli.ParseTime("expires", c.Expires, e.Now(), 1)
+	expiresAt, err := parseExpiry(e, c.Expires)
 	if err != nil {
 		return err
 	}
-	e.WarnAboutMinutes("expires", c.Expires)
-	// `at` was validated above; if it is empty, the user never expires
-	expiresAt, _ := events.ParseInstant(at)
 	change, err := c.beginChange(e, h)
 	if err != nil {
 		return err
@@ -89,6 +86,10 @@ func (c *userAddCmd) Run(e *cli.Env) error {
 			return err
 		}
 	}
+	status := "takes effect when the node next starts"
+	if known {
+		status = "the running node has loaded the user"
+	}
 	e.Show(struct {
 		events.User
 		KeyFile string   `json:"key_file"`
@@ -100,18 +101,21 @@ func (c *userAddCmd) Run(e *cli.Env) error {
 		p.Field("groups", strings.Join(u.Groups, ", "))
 		p.Field("email", u.Email)
 		p.Field("key", file)
-		p.Field("status", describeUserStatus(known))
+		p.Field("status", status)
 		printLoaded(p, node.Loaded)
 	})
 	noteDefaultPolicy(e, u)
 	return nil
 }
 
-func describeUserStatus(known bool) string {
-	if known {
-		return "the running node has loaded the user"
+// parseExpiry parses --expires. The result is zero for a user or a token that never expires.
+func parseExpiry(e *cli.Env, text string) (events.Instant, error) {
+	at, err := cli.ParseTime("expires", text, e.Now(), 1)
+	if err != nil || at == "" {
+		return 0, err
 	}
-	return "takes effect when the node next starts"
+	e.WarnAboutMinutes("expires", text)
+	return events.ParseInstant(at)
 }
 
 // checkUserCanConnect checks that a user who has just been added can connect to the external NATS
@@ -153,9 +157,7 @@ func newRollbackError(refused, undone error) error {
 
 // userRemoveCmd removes a user from the user list.
 type userRemoveCmd struct {
-	cli.DataDirFlag
-	Name   string `arg:"" help:"Name of the user."`
-	Tenant string `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
+	userArgs
 	attributionFlags
 	cli.YesFlag
 }
@@ -170,9 +172,7 @@ func (c *userRemoveCmd) confirmRemoval(e *cli.Env, h *home.Home) error {
 	}
 	r := forecastRemoval(e, h, users, users[i])
 	if !c.Asks(e) {
-		for _, w := range r.warnings {
-			e.Note("warning: %s", cli.Sanitize(w))
-		}
+		e.NoteEach("warning: %s", r.warnings)
 	}
 	return c.Ask(e, "Remove the user?", func(p *cli.Page) { printRemoval(p, users[i], r) })
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
@@ -67,11 +68,7 @@ func readUserList(e *cli.Env, h *home.Home, server connect.Server) (list userLis
 // isCurrentUsersRevision asks the ledger as an operator, which is much faster than a search of a long
 // log. It returns false if that is not possible.
 func isCurrentUsersRevision(ctx context.Context, h *home.Home, revision int64) bool {
-	who, err := connect.Target{Data: h.Dir()}.Identity(events.RoleOperator)
-	if err != nil {
-		return false
-	}
-	l, err := who.Dial()
+	l, err := connect.Target{Data: h.Dir()}.Dial(events.RoleOperator)
 	if err != nil {
 		return false
 	}
@@ -88,13 +85,19 @@ func readLoggedUsers(ctx context.Context, h *home.Home, server connect.Server) (
 		return none, err
 	}
 	defer closeLog()
-	access, err := findLatest(ctx, log, func(s *events.Stored) (found *events.AccessChanged) {
+	last, err := log.Last(ctx)
+	if err != nil {
+		return none, err
+	}
+	var access *events.AccessChanged
+	reader := replay.Reader{Read: func(from uint64, limit int) ([]events.Stored, error) { return log.Read(ctx, from, limit) }}
+	err = reader.Backward(1, last, func(s *events.Stored) bool {
 		for i := range s.Events {
 			if d, ok := s.Events[i].Data.(events.AccessChanged); ok {
-				found = &d
+				access = &d
 			}
 		}
-		return found
+		return access == nil
 	})
 	if err != nil {
 		return none, err

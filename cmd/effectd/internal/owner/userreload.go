@@ -30,9 +30,7 @@ func applyUser(e *cli.Env, h *home.Home, change *nodectl.Change, r home.Request,
 		change.Defer()
 		return nodefile.Info{}, false, nil
 	}
-	for _, w := range node.Warnings {
-		e.Note("warning: %s", cli.Sanitize(w))
-	}
+	e.NoteEach("warning: %s", node.Warnings)
 	return node, err == nil, err
 }
 

@@ -15,9 +15,7 @@ import (
 
 // userRotateCmd replaces a user's key. The user keeps their identity, tasks and effects.
 type userRotateCmd struct {
-	cli.DataDirFlag
-	Name      string        `arg:"" help:"Name of the user."`
-	Tenant    string        `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
+	userArgs
 	Grace     time.Duration `placeholder:"24h" help:"How long the previous key stays valid (default: it is revoked immediately)."`
 	PublicKey string        `placeholder:"KEY" help:"Public key of a key pair generated elsewhere (default: generate a new key in keys/)."`
 	attributionFlags

@@ -17,16 +17,16 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// tokenOwnerArgs holds the arguments that identify a token's owner.
-type tokenOwnerArgs struct {
+// userArgs holds the arguments that identify a user.
+type userArgs struct {
 	cli.DataDirFlag
 	Name   string `arg:"" help:"Name of the user."`
 	Tenant string `default:"main" placeholder:"NAME" help:"Tenant of the user (default: ${default})."`
 }
 
-// open opens the data directory, which must contain the user list.
-func (o *tokenOwnerArgs) open() (*home.Home, error) {
-	h, err := home.Open(o.Data, "")
+// openWithUserList opens a data directory, which must contain the user list.
+func openWithUserList(data string) (*home.Home, error) {
+	h, err := home.Open(data, "")
 	if err == nil {
 		err = h.CheckUserList()
 	}
@@ -35,24 +35,21 @@ func (o *tokenOwnerArgs) open() (*home.Home, error) {
 
 // userTokenCmd creates a bearer token for the HTTP API.
 type userTokenCmd struct {
-	tokenOwnerArgs
+	userArgs
 	Expires string `placeholder:"30d|TIME" help:"When the token expires, as a duration or a time (default: never). Work that was accepted before then can still be sent: only a user's expiry bounds accepted work."`
 	attributionFlags
 }
 
 // Run implements the command.
 func (c *userTokenCmd) Run(e *cli.Env) error {
-	at, err := cli.ParseTime("expires", c.Expires, e.Now(), 1)
+	expiresAt, err := parseExpiry(e, c.Expires)
 	if err != nil {
 		return err
 	}
-	e.WarnAboutMinutes("expires", c.Expires)
-	// `at` was validated above; if it is empty, the token never expires
-	expiresAt, _ := events.ParseInstant(at)
 	if expiresAt != 0 && expiresAt <= events.InstantOf(e.Now()) {
 		return clierr.Usage("--expires must be in the future", "specify how long the token is valid, such as 30d")
 	}
-	h, err := c.open()
+	h, err := openWithUserList(c.Data)
 	if err != nil {
 		return err
 	}
@@ -96,7 +93,7 @@ func (c *userTokenCmd) Run(e *cli.Env) error {
 
 // formatArgs returns the command-line arguments that identify this user, for use in a suggested
 // command.
-func (o *tokenOwnerArgs) formatArgs() string {
+func (o *userArgs) formatArgs() string {
 	if events.Tenant(o.Tenant) != home.DefaultTenant {
 		return "--tenant " + hint.Quote(o.Tenant) + " " + hint.Quote(o.Name)
 	}
@@ -134,14 +131,14 @@ func awaitTokenChange(e *cli.Env, h *home.Home, id string, remove bool) (known b
 
 // userRemoveTokenCmd revokes a bearer token.
 type userRemoveTokenCmd struct {
-	tokenOwnerArgs
+	userArgs
 	ID string `arg:"" optional:"" help:"ID of the token, or the token itself. Omit it to list the user's tokens."`
 	attributionFlags
 }
 
 // Run implements the command.
 func (c *userRemoveTokenCmd) Run(e *cli.Env) error {
-	h, err := c.open()
+	h, err := openWithUserList(c.Data)
 	if err != nil {
 		return err
 	}

@@ -1,9 +1,12 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
@@ -38,22 +41,12 @@ type Report struct {
 
 // IsBroken reports whether the service violates any guarantee.
 func (r Report) IsBroken() bool {
-	for _, p := range r.Promises {
-		if p.Verdict == DoesNotHold {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.Promises, func(p Result) bool { return p.Verdict == DoesNotHold })
 }
 
 // IsInconclusive reports whether the file declares guarantees and none of them could be tested.
 func (r Report) IsInconclusive() bool {
-	for _, p := range r.Promises {
-		if p.Verdict != CannotBeTold {
-			return false
-		}
-	}
-	return len(r.Promises) > 0
+	return len(r.Promises) > 0 && !slices.ContainsFunc(r.Promises, func(p Result) bool { return p.Verdict != CannotBeTold })
 }
 
 // MaxSends is the largest number of requests, other than queries, that [Run] sends.
@@ -100,10 +93,7 @@ type check struct {
 // run before any request is repeated, which ensures that the query has only one record to find,
 // even if the service ignores idempotency keys.
 func listChecks(c *operation.Contract) []check {
-	key := c.Idempotency
-	if key == nil {
-		key = &operation.Idempotency{}
-	}
+	key := cmp.Or(c.Idempotency, &operation.Idempotency{})
 	hasQuery := c.Reconcile != nil && c.Reconcile.Query
 	// An `idempotency` section that specifies only a header or a key format does not declare any
 	// guarantee.
@@ -129,7 +119,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		return Report{}, err
 	}
 	p := &prober{Options: o, ctx: ctx}
-	p.first, p.control = p.newCachedSender(), p.newCachedSender()
+	sendNew := func() attempt { return p.send(WithNewKey(p.Input)) }
+	p.first, p.control = sync.OnceValue(sendNew), sync.OnceValue(sendNew)
 	report := Report{Operation: string(o.Contract.Name), Promises: []Result{}}
 	for _, c := range listChecks(o.Contract) {
 		if c.declared {
@@ -165,16 +156,6 @@ func (o Options) validate() error {
 		return errors.New("--other-payload produces the same URL and body as --payload, so it cannot be used to test a payload mismatch")
 	}
 	return nil
-}
-
-func (p *prober) newCachedSender() func() attempt {
-	var sent *attempt
-	return func() attempt {
-		if sent == nil {
-			sent = new(p.send(WithNewKey(p.Input)))
-		}
-		return *sent
-	}
 }
 
 // send sends one request, first waiting as long as the contract's rate limit requires.

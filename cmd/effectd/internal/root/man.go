@@ -2,6 +2,7 @@ package root
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -52,10 +53,10 @@ func renderManual(app *kong.Application) string {
 			m.writeListItem(argument.Summary(), argument.Help)
 		}
 		for _, flag := range command.Flags {
-			if flag.Group != nil && flag.Group.Key == cli.ConnectionGroup {
-				shared = appendFlagIfMissing(shared, flag)
-			} else {
+			if flag.Group == nil || flag.Group.Key != cli.ConnectionGroup {
 				m.writeListItem(flag.String(), flag.Help)
+			} else if !slices.ContainsFunc(shared, func(f *kong.Flag) bool { return f.Name == flag.Name }) {
+				shared = append(shared, flag)
 			}
 		}
 		for _, x := range ExamplesOf(command) {
@@ -74,16 +75,6 @@ func renderManual(app *kong.Application) string {
 		m.writeListItem(strconv.Itoa(code), means)
 	}
 	return m.String()
-}
-
-// appendFlagIfMissing appends flag unless the list already has a flag with that name.
-func appendFlagIfMissing(all []*kong.Flag, flag *kong.Flag) []*kong.Flag {
-	for _, f := range all {
-		if f.Name == flag.Name {
-			return all
-		}
-	}
-	return append(all, flag)
 }
 
 // EscapeRoff escapes text for a manual page. groff does not read UTF-8 by default, so non-ASCII

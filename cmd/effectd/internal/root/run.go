@@ -111,8 +111,7 @@ func toUsageError(err error) error {
 		what = suggestFlag(what, parse.Context.Flags())
 	}
 	// Validate methods return a UsageError. Unwrap it to drop the command path that kong prepends.
-	var bad *clierr.UsageError
-	if errors.As(err, &bad) {
+	if bad, ok := errors.AsType[*clierr.UsageError](err); ok {
 		what, next = bad.What, cmp.Or(bad.Next, next)
 	}
 	if is := events.Lookalike(what); is != "" {

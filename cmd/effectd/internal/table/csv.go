@@ -101,8 +101,7 @@ func splitFirst(text []byte, separator rune) []string {
 func readRecord(r *csv.Reader, text []byte) (cells []string, line int, err error) {
 	start := r.InputOffset()
 	cells, err = r.Read()
-	var syntax *csv.ParseError
-	if errors.As(err, &syntax) {
+	if syntax, ok := errors.AsType[*csv.ParseError](err); ok {
 		line = syntax.StartLine
 	} else if err == nil {
 		line, _ = r.FieldPos(0)

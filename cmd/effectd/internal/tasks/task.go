@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -15,6 +14,7 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/dev"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/client"
@@ -130,18 +130,10 @@ func warnUnusedUnits(ctx context.Context, e *cli.Env, l *client.Client, t *wire.
 	for _, u := range slices.Compact(units) {
 		if !costs[u] {
 			unused = append(unused, u)
-			e.Note("warning: no operation uses the unit %s; the units in use are: %s", cli.Sanitize(string(u)), joinUnits(slices.Sorted(maps.Keys(costs))))
+			e.Note("warning: no operation uses the unit %s; the units in use are: %s", cli.Sanitize(string(u)), display.Join(slices.Sorted(maps.Keys(costs))))
 		}
 	}
 	return unused
-}
-
-func joinUnits(units []events.Unit) string {
-	out := make([]string, len(units))
-	for i, u := range units {
-		out[i] = string(u)
-	}
-	return strings.Join(out, ", ")
 }
 
 // taskGetCmd shows a task.
@@ -169,16 +161,11 @@ func (c *taskGetCmd) Run(e *cli.Env) error {
 			return err
 		}
 		isOpenRoot := t.Parent == "" && t.Closed == nil
-		if isOpenRoot && !e.JSON && c.isProjectLedger() {
+		if isOpenRoot && !e.JSON && !c.Resolver().IsRemote() && dev.IsOwn(dev.TokenFile(c.Data)) { // a ledger of `effectd dev`
 			e.Printf("\nTo open a task with the same terms in another ledger, run:\n%s", formatOpenCommand(&t))
 		}
 		return nil
 	})
-}
-
-// isProjectLedger reports whether the command reads a ledger of `effectd dev`.
-func (c *taskGetCmd) isProjectLedger() bool {
-	return !c.Resolver().IsRemote() && dev.IsOwn(dev.TokenFile(c.Data))
 }
 
 // scope returns the resource and principal whose usage of the task's limits should be shown.
@@ -226,12 +213,10 @@ func Print(p *cli.Page, t *wire.Task, now time.Time) {
 	if len(t.Holders) == 0 {
 		p.Field("holders", "none remaining")
 	}
-	for i, h := range t.Holders {
-		name := ""
-		if i == 0 {
-			name = "holders"
-		}
-		p.Row(name, string(h))
+	label := "holders"
+	for _, h := range t.Holders {
+		p.Row(label, string(h))
+		label = ""
 	}
 	p.Field("requires", words.Guarantees(t.Require))
 	p.Field("expires", cli.FormatTime(t.ExpiresAt, now))

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -58,9 +59,7 @@ func (c *taskAmendCmd) Run(e *cli.Env) error {
 		if err != nil {
 			return err
 		}
-		if r.Revision == 0 {
-			r.Revision = before.Revision
-		}
+		r.Revision = cmp.Or(r.Revision, before.Revision)
 		if changesLimits {
 			if limits, err = c.mergeLimits(e, &before, limits); err != nil {
 				return err

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
+	"github.com/effectd/effectd/cmd/effectd/internal/paging"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
@@ -74,11 +76,11 @@ func printUnfinished(e *cli.Env, p *cli.Page, l *client.Client, id events.TaskID
 	r := wire.ListRequest{TaskID: id, Subtasks: true, EffectFilter: wire.EffectFilter{Attention: true, ForRetry: true}}
 	var ended []view.StepName
 	sum := events.Amounts{}
-	err := view.ForEachEffect(e.Ctx, l, r, func(x *wire.Effect) {
+	err := paging.EachEffect(e.Ctx, l, r, func(x *wire.Effect) {
 		if !x.State.Terminal() {
 			return
 		}
-		ended = append(ended, view.StepName{EffectID: x.EffectID, RunID: x.RunID, Step: cli.OriginalCausalID(x)})
+		ended = append(ended, view.StepName{EffectID: x.EffectID, RunID: x.RunID, Step: display.OriginalCausalID(x)})
 		view.AddAmounts(sum, x.MaxCost)
 	})
 	if err != nil || len(ended) == 0 {

@@ -26,13 +26,8 @@ var RunHeading = fmt.Sprintf(runColumns, "TIME", "POSITION", "STEP", "EVENT", "E
 
 // PrintRunEvent is like [PrintEvent] for an event of a known run, and names its step.
 func PrintRunEvent(e *cli.Env, item replay.Item) {
-	if e.JSON {
-		PrintEvent(e, item)
-		return
-	}
 	ev := item.Event
-	text := fmt.Sprintf(runColumns, display.Time(ev.Time), item.Position, ev.CausalID, ev.Type, ev.EffectID, DescribeActor(ev.Actor), item.Summary)
-	e.Printf("%s", strings.TrimRight(cli.Sanitize(text), " "))
+	printEvent(e, item, runColumns, display.Time(ev.Time), item.Position, ev.CausalID, ev.Type, ev.EffectID, DescribeActor(ev.Actor), item.Summary)
 }
 
 const stepColumns = "%-24s  %-8s  %-16s  %-20s  %-26s  %-16s  %s"

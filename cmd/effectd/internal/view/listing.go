@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/paging"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -12,25 +13,8 @@ import (
 // Default and maximum values of --limit.
 const (
 	DefaultPageRows = 50
-	MaxPageRows     = 500
+	MaxPageRows     = paging.MaxRows
 )
-
-// ForEachEffect calls f for every effect that matches r, newest first.
-func ForEachEffect(ctx context.Context, l *client.Client, r wire.ListRequest, f func(*wire.Effect)) error {
-	for r.Limit = MaxPageRows; ; {
-		list, err := l.List(ctx, r)
-		if err != nil {
-			return err
-		}
-		for i := range list.Items {
-			f(&list.Items[i])
-		}
-		if list.Cursor == "" {
-			return nil
-		}
-		r.Cursor = list.Cursor
-	}
-}
 
 // UnsentStates are the states in which an effect is canceled when it loses its authority.
 var UnsentStates = []wire.State{wire.StatePrepared, wire.StatePermitted, wire.StateAdmitted}
@@ -40,20 +24,14 @@ var UnsentStates = []wire.State{wire.StatePrepared, wire.StatePermitted, wire.St
 func ListInStates(ctx context.Context, l *client.Client, r wire.ListRequest, states ...wire.State) (all []wire.Effect, _ error) {
 	seen := map[events.EffectID]bool{}
 	for _, state := range states {
-		for r.State, r.Limit, r.Cursor = string(state), MaxPageRows, ""; ; {
-			list, err := l.List(ctx, r)
-			if err != nil {
-				return nil, err
+		r.State = string(state)
+		err := paging.EachEffect(ctx, l, r, func(x *wire.Effect) {
+			if !seen[x.EffectID] {
+				all, seen[x.EffectID] = append(all, *x), true
 			}
-			for _, x := range list.Items {
-				if !seen[x.EffectID] {
-					all, seen[x.EffectID] = append(all, x), true
-				}
-			}
-			r.Cursor = list.Cursor
-			if r.Cursor == "" {
-				break
-			}
+		})
+		if err != nil {
+			return nil, err
 		}
 	}
 	return all, nil
@@ -61,7 +39,7 @@ func ListInStates(ctx context.Context, l *client.Client, r wire.ListRequest, sta
 
 // ListNotDone returns the ID, the business key and the maximum cost of every step that matches r.
 func ListNotDone(ctx context.Context, l *client.Client, r wire.ListRequest) (all []wire.Effect, _ error) {
-	err := ForEachEffect(ctx, l, r, func(x *wire.Effect) {
+	err := paging.EachEffect(ctx, l, r, func(x *wire.Effect) {
 		all = append(all, wire.Effect{EffectID: x.EffectID, BusinessKey: x.BusinessKey, MaxCost: x.MaxCost})
 	})
 	if err != nil {

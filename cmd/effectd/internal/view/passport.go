@@ -9,6 +9,7 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
@@ -23,11 +24,11 @@ func FetchPassport(ctx context.Context, l *client.Client, r wire.InclusionReques
 		return nil, err
 	}
 	p := &wire.Passport{V: events.Format, Proof: proof}
-	for cursor := ""; ; {
-		page, err := client.Call[wire.HistoryRequest, wire.History](ctx, l, wire.EffectHistory, wire.HistoryRequest{EffectID: r.EffectID, Cursor: cursor})
-		if err != nil {
-			return nil, err
-		}
+	pages, err := connect.History(ctx, l, r.EffectID)
+	if err != nil {
+		return nil, err
+	}
+	for _, page := range pages {
 		for _, item := range page.Items {
 			if slices.ContainsFunc(proof.Events, func(i wire.Included) bool { return i.Position == item.Position }) {
 				if item.Redacted {
@@ -38,11 +39,8 @@ func FetchPassport(ctx context.Context, l *client.Client, r wire.InclusionReques
 				p.Events = append(p.Events, item)
 			}
 		}
-		cursor = page.Cursor
-		if cursor == "" {
-			return p, nil
-		}
 	}
+	return p, nil
 }
 
 // WritePassport writes a passport to the file that --out names.

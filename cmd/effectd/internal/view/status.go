@@ -1,10 +1,13 @@
 package view
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -40,4 +43,24 @@ func DescribeRole(u events.User) string {
 		return string(u.Role)
 	}
 	return string(u.Role) + " (" + strings.Join(u.Groups, ", ") + ")"
+}
+
+// PrintUsersAndTasks prints the users of a replayed state, and then each tenant's tree of tasks.
+func PrintUsersAndTasks(p *cli.Page, users []events.User, tasks []wire.TenantTask, now time.Time) {
+	label := "users"
+	for _, u := range users {
+		p.Row(label, string(events.ActorOf(u.Tenant, u.Principal))+", "+DescribeRole(u))
+		label = ""
+	}
+	byTenant := map[events.Tenant][]wire.Task{}
+	for _, t := range tasks {
+		byTenant[t.Tenant] = append(byTenant[t.Tenant], t.Task)
+	}
+	for _, tenant := range slices.Sorted(maps.Keys(byTenant)) {
+		p.Line("")
+		if tenant != home.DefaultTenant {
+			p.Line("Tenant " + string(tenant))
+		}
+		PrintTaskTree(p, byTenant[tenant], now)
+	}
 }

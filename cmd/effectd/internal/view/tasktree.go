@@ -89,21 +89,3 @@ func (t *taskTreePrinter) formatLabel(x *wire.Task, top bool) string {
 	}
 	return text
 }
-
-// TenantTasks holds the tasks of one tenant.
-type TenantTasks struct {
-	Name  events.Tenant
-	Tasks []wire.Task
-}
-
-// GroupByTenant groups tasks, which must be sorted by tenant.
-func GroupByTenant(all []wire.TenantTask) (out []TenantTasks) {
-	for _, t := range all {
-		if len(out) == 0 || out[len(out)-1].Name != t.Tenant {
-			out = append(out, TenantTasks{Name: t.Tenant})
-		}
-		last := &out[len(out)-1]
-		last.Tasks = append(last.Tasks, t.Task)
-	}
-	return out
-}

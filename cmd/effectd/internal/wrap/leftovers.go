@@ -7,7 +7,6 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/replay"
-	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
@@ -37,17 +36,12 @@ func (r Records) ReadLeftovers(ctx context.Context, h *home.Home, now events.Ins
 	if err != nil {
 		return l, err
 	}
-	log, closeLog, err := connect.Target{Data: h.Dir()}.OpenLog(ctx)
-	if err != nil {
-		return l, err
-	}
-	defer closeLog()
 	scratch := projector.NewScratch(func() (projector.Directory, error) { return home.NewScratch() })
 	defer func() { _ = scratch.Close() }() // a later command removes an abandoned copy
 	fold := replay.New(replay.Point{})
 	fold.Relieve = scratch.Relieve
 	var ids []events.EffectID
-	err = logsource.ReadAll(ctx, log, 1, func(uint64, uint64) {}, func(entry events.Stored) error {
+	err = logsource.ReadDirectory(ctx, h.Dir(), func(entry events.Stored) error {
 		for _, ev := range entry.Events {
 			if ev.Type == events.TypePrepared {
 				ids = append(ids, ev.EffectID)

@@ -76,12 +76,10 @@ func keyOf(id jsontext.Value) any {
 
 func (m *message) param(name string) jsontext.Value { return decode[object](m.Params)[name] }
 
-func (m *message) meta(name string) jsontext.Value {
-	return decode[object](m.param("_meta"))[metaPrefix+name]
-}
-
 // revision returns the revision that the message states. It is empty before revision 2026-07-28.
-func (m *message) revision() string { return decode[string](m.meta("protocolVersion")) }
+func (m *message) revision() string {
+	return decode[string](decode[object](m.param("_meta"))[metaPrefix+"protocolVersion"])
+}
 
 // isRepeatable reports whether the request is one of the exceptions in invariant R1.
 func (m *message) isRepeatable() bool {
