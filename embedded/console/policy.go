@@ -90,8 +90,7 @@ func (v *userRequest) testCandidatePolicy(p *policyPage) bool {
 		err = candidate.CheckQuorums()
 	}
 	if err != nil {
-		var errs policy.Faults
-		if errors.As(err, &errs) {
+		if errs, ok := errors.AsType[policy.Faults](err); ok {
 			err = errs.In("policy")
 		}
 		p.Err = err

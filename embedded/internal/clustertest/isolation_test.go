@@ -52,7 +52,7 @@ func TestAnyServerCanBeCutOff(t *testing.T) {
 
 func testIsolation(t *testing.T, c isolation) {
 	s := testnode.NewService(t)
-	leader, servers := testnode.NewAnnouncingClusterFixture(t, s)
+	leader, servers := testnode.NewClusterFixtureWith(t, testnode.ClusterOptions{Announces: true}, s)
 	urls := servers.URL
 	if c.hasAllURLs {
 		urls = servers.URLs

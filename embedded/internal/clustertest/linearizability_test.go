@@ -214,7 +214,7 @@ func TestClusterIsLinearizable(t *testing.T) {
 			stores[i] = disks[i].store()
 		}
 	}
-	r, c := testnode.NewClusterFixtureInDirs(t, stores, s)
+	r, c := testnode.NewClusterFixtureWith(t, testnode.ClusterOptions{Stores: stores}, s)
 	serving := []string{"--nats", c.URLs(0), "--nkey", c.KeyFile}
 	nodes := []*testnode.Process{r.Serve(serving...)}
 	testnode.AwaitLeader(t, c.ConnectJetStream(1).Conn(), r.OpenHome().LedgerID())

@@ -44,7 +44,7 @@ func BenchmarkSlowNetwork(b *testing.B) {
 			if fault == "16-slots" {
 				l.slots = 16
 			}
-			servers := testnode.NewCluster(b, l.begin(), [3]string{})
+			servers := testnode.NewCluster(b, l.begin(), testnode.ClusterOptions{})
 			leader, _ := l.serveTwoNodes(servers.URL(0), servers.URL(1))
 			time.Sleep(settleTime)
 			url := servers.URL(0)

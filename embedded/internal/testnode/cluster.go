@@ -39,15 +39,15 @@ type ClusterServer struct {
 	exited       chan struct{}
 }
 
-// NewCluster starts a cluster of three servers, and configures them to accept the keys of the
-// partially initialized ledger in h. EFFECTD_BENCH_ROUND_TRIP adds a delay between the servers.
-// A server without an entry in stores gets a temporary directory.
-func NewCluster(t testing.TB, h *home.Home, stores [3]string) *Cluster {
-	t.Helper()
-	return newCluster(t, h, stores, false)
+// ClusterOptions configures the servers of a [Cluster].
+type ClusterOptions struct {
+	Stores    [3]string // a server without an entry gets a temporary directory
+	Announces bool      // the servers tell their clients about each other
 }
 
-func newCluster(t testing.TB, h *home.Home, stores [3]string, announces bool) *Cluster {
+// NewCluster starts a cluster of three servers, and configures them to accept the keys of the
+// partially initialized ledger in h. EFFECTD_BENCH_ROUND_TRIP adds a delay between the servers.
+func NewCluster(t testing.TB, h *home.Home, o ClusterOptions) *Cluster {
 	t.Helper()
 	c := &Cluster{TB: t}
 	roundTrip, err := time.ParseDuration(cmp.Or(os.Getenv("EFFECTD_BENCH_ROUND_TRIP"), "0"))
@@ -69,10 +69,10 @@ func newCluster(t testing.TB, h *home.Home, stores [3]string, announces bool) *C
 				routes = append(routes, fmt.Sprintf("nats-route://%s", c.proxies[i][j].Address))
 			}
 		}
-		text, err := h.ServerConfig(c.KeyFile, cmp.Or(stores[i], t.TempDir()))
+		text, err := h.ServerConfig(c.KeyFile, cmp.Or(o.Stores[i], t.TempDir()))
 		Must(t, err)
 		text += fmt.Sprintf("\nserver_name: s%d\nlisten: \"127.0.0.1:%d\"\ncluster {\n  name: c\n  listen: \"127.0.0.1:%d\"\n  advertise: \"127.0.0.1:%d\"\n  no_advertise: %t\n  pool_size: -1\n  routes: [%s]\n}\n",
-			i, m.Client, m.peer, unusedEndpoint, !announces, strings.Join(routes, ", "))
+			i, m.Client, m.peer, unusedEndpoint, !o.Announces, strings.Join(routes, ", "))
 		m.Config = filepath.Join(t.TempDir(), "server.conf")
 		Must(t, os.WriteFile(m.Config, []byte(text), 0o600))
 		c.Start(i)
@@ -147,12 +147,6 @@ func (c *Cluster) ConnectJetStream(i int) jetstream.JetStream {
 	return c.DialJetStream(c.URLs(i))
 }
 
-// connectToOtherServer connects to JetStream through a server other than i.
-func (c *Cluster) connectToOtherServer(i int) jetstream.JetStream {
-	c.Helper()
-	return c.DialJetStream(c.URL(i + 1))
-}
-
 func (c *Cluster) DialJetStream(url string) jetstream.JetStream {
 	c.Helper()
 	return dialAsLedger(c, url, c.KeyFile)
@@ -178,7 +172,7 @@ func (c *Cluster) Leader(js jetstream.JetStream) int {
 // do not list it as the leader or as an up-to-date replica of the log's stream.
 func (c *Cluster) AwaitServerLoss(i int) {
 	c.Helper()
-	js := c.connectToOtherServer(i)
+	js := c.DialJetStream(c.URL(i + 1))
 	Eventually(c, "the others notice that a server is lost", func() bool {
 		s, err := js.Stream(c.Context(), wire.LogStream)
 		if err != nil || s.CachedInfo().Cluster == nil || s.CachedInfo().Cluster.Leader == "" {
@@ -201,23 +195,11 @@ func (c *Cluster) StepDown(js jetstream.JetStream) {
 // NewClusterFixture creates a ledger whose log has three replicas on a new cluster.
 func NewClusterFixture(t testing.TB, s *Service, edits ...string) (*Fixture, *Cluster) {
 	t.Helper()
-	return NewClusterFixtureInDirs(t, [3]string{}, s, edits...)
+	return NewClusterFixtureWith(t, ClusterOptions{}, s, edits...)
 }
 
-// NewClusterFixtureInDirs is like NewClusterFixture, with a store directory for each server.
-func NewClusterFixtureInDirs(t testing.TB, stores [3]string, s *Service, edits ...string) (*Fixture, *Cluster) {
-	t.Helper()
-	return newClusterFixture(t, stores, false, s, edits)
-}
-
-// NewAnnouncingClusterFixture is like NewClusterFixture, but the servers tell their clients about
-// each other.
-func NewAnnouncingClusterFixture(t testing.TB, s *Service) (*Fixture, *Cluster) {
-	t.Helper()
-	return newClusterFixture(t, [3]string{}, true, s, nil)
-}
-
-func newClusterFixture(t testing.TB, stores [3]string, announces bool, s *Service, edits []string) (*Fixture, *Cluster) {
+// NewClusterFixtureWith is like [NewClusterFixture], with options for the servers.
+func NewClusterFixtureWith(t testing.TB, o ClusterOptions, s *Service, edits ...string) (*Fixture, *Cluster) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	begin := embedded.InitOptions{Data: dir, NATSURL: "nats://127.0.0.1:1", Logger: NewLogger()}
@@ -226,7 +208,7 @@ func newClusterFixture(t testing.TB, stores [3]string, announces bool, s *Servic
 	}
 	h, err := home.OpenBegun(dir)
 	Must(t, err)
-	c := newCluster(t, h, stores, announces)
+	c := NewCluster(t, h, o)
 	begin.NATSURL, begin.NKeyFile = c.URLs(0), c.KeyFile
 	Eventually(t, "init succeeds on the cluster", func() bool {
 		_, err = embedded.Init(t.Context(), begin)
