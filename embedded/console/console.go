@@ -75,7 +75,7 @@ type Config struct {
 
 	SessionFile string        // where sessions survive a restart; if empty, they do not
 	Provider    *sso.Provider // nil if single sign-on is disabled
-	LocalToken  string        // see [LocalLink]
+	LocalToken  string        // see [Link]
 
 	// Lookup finds the log's events that are not routine. Without it, the Log page searches for them, and
 	// the policy's page lists no revisions.

@@ -238,7 +238,7 @@ func (f *fixture) payWithLostResponse(run, step, account string, cents int) wire
 // requestSignInLink returns a sign-in link for a user.
 func (f *fixture) requestSignInLink(who string) string {
 	f.Helper()
-	at, err := console.Link(f.Context(), &http.Client{Transport: f.transport()}, f.url, events.ActorOf("main", events.Principal(who)), f.newSigner(who))
+	at, err := console.Link(f.Context(), &http.Client{Transport: f.transport()}, f.url, "", events.ActorOf("main", events.Principal(who)), f.newSigner(who))
 	if err != nil {
 		f.Fatal(err)
 	}

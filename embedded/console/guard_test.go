@@ -69,12 +69,12 @@ func TestSignInLinkWorksOnceAndSessionEndsWhenUserIsRemoved(t *testing.T) {
 func TestSignInLinkRequiresUserKey(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t)
-	_, err := console.Link(t.Context(), http.DefaultClient, w.url, "main/operator", w.newSigner("producer"))
+	_, err := console.Link(t.Context(), http.DefaultClient, w.url, "", "main/operator", w.newSigner("producer"))
 	if err == nil || !strings.Contains(err.Error(), "not valid for user") {
 		t.Errorf("signed with another key: %v", err)
 	}
 	var signed policy.Signed
-	_, err = console.Link(t.Context(), http.DefaultClient, w.url, "main/operator", func(text string) (policy.Signed, error) {
+	_, err = console.Link(t.Context(), http.DefaultClient, w.url, "", "main/operator", func(text string) (policy.Signed, error) {
 		var err error
 		signed, err = w.newSigner("operator")(strings.Replace(text, "localhost", "elsewhere", 1))
 		return signed, err

@@ -47,14 +47,11 @@ type linkResponse struct {
 
 // Link asks a console for a sign-in link. The link can be used once and is valid for one minute.
 // The `sign` function must sign the given text with the user's key.
-func Link(ctx context.Context, c *http.Client, console string, user events.Actor, sign func(text string) (policy.Signed, error)) (string, error) {
-	return LocalLink(ctx, c, console, "", user, sign)
-}
-
-// LocalLink is like [Link], but also proves that the caller has read `token` from the node's data
-// directory. A console that requires single sign-on issues no other link. The peer's address would
-// prove nothing, because a proxy or a tunnel also connects from the node's machine.
-func LocalLink(ctx context.Context, c *http.Client, console, token string, user events.Actor, sign func(text string) (policy.Signed, error)) (string, error) {
+//
+// The caller may prove that it has read `token` from the node's data directory. A console that
+// requires single sign-on issues no other link. The peer's address would prove nothing, because a
+// proxy or a tunnel also connects from the node's machine.
+func Link(ctx context.Context, c *http.Client, console, token string, user events.Actor, sign func(text string) (policy.Signed, error)) (string, error) {
 	at, err := url.Parse(console)
 	if err != nil {
 		return "", fmt.Errorf("parse console URL: %w", err)

@@ -228,11 +228,11 @@ func TestRequiredSingleSignOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, wrong := range []string{"", "guess"} {
-		if _, err := console.LocalLink(t.Context(), http.DefaultClient, w.url, wrong, "main/operator", w.newSigner("operator")); err == nil || !strings.Contains(err.Error(), "requires single sign-on") {
+		if _, err := console.Link(t.Context(), http.DefaultClient, w.url, wrong, "main/operator", w.newSigner("operator")); err == nil || !strings.Contains(err.Error(), "requires single sign-on") {
 			t.Errorf("link with the token %q: %v, want a refusal", wrong, err)
 		}
 	}
-	link, err := console.LocalLink(t.Context(), http.DefaultClient, w.url, token, "main/operator", w.newSigner("operator"))
+	link, err := console.Link(t.Context(), http.DefaultClient, w.url, token, "main/operator", w.newSigner("operator"))
 	if err != nil {
 		t.Fatal(err)
 	}

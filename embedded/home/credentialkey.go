@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/nats-io/nkeys"
+
+	"github.com/effectd/effectd/events/client"
 )
 
 // CredentialKey returns the key that is used to fingerprint secrets. It is derived from the ledger
@@ -24,7 +26,7 @@ func (h *Home) CredentialKey(file string) ([]byte, error) {
 	if kept, err := readFingerprintKey(file); err != nil || kept != nil {
 		return kept, err
 	}
-	key, err := LoadKey(file)
+	key, err := client.ReadKey(file)
 	if err != nil {
 		return nil, err
 	}

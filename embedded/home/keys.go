@@ -23,14 +23,9 @@ var ErrNoKeyFile = errors.New("no key file")
 // ErrNoLedgerKey is returned when the key with which the ledger connects to NATS is kept elsewhere.
 var ErrNoLedgerKey = errors.New("the ledger's NATS key is not in this directory")
 
-// LoadKey reads a user nkey from a seed file. The caller must wipe the key pair after use.
-func LoadKey(file string) (nkeys.KeyPair, error) {
-	return client.ReadKey(file)
-}
-
 // PublicKeyOf returns the public key for the seed in a file.
 func PublicKeyOf(file string) (string, error) {
-	key, err := LoadKey(file)
+	key, err := client.ReadKey(file)
 	if err != nil {
 		return "", err
 	}

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/effectd/effectd/events/client"
 )
 
 // If keys/ is not writable, the ledger key is created in the data directory.
@@ -20,7 +22,7 @@ func TestLedgerKeyWithReadOnlyKeysDir(t *testing.T) {
 	if again, err := h.LedgerKeyFile(); err != nil || again != first || first != filepath.Join(h.Dir(), "ledger.nk") {
 		t.Errorf("%s, then %s, %v", first, again, err)
 	}
-	if _, err := LoadKey(first); err != nil {
+	if _, err := client.ReadKey(first); err != nil {
 		t.Error(err)
 	}
 }

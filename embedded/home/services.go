@@ -10,6 +10,7 @@ import (
 
 	"github.com/effectd/effectd/embedded/natsserver"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 )
 
 // ServerConfig returns the configuration for an external NATS server. It includes the ledger's
@@ -73,7 +74,7 @@ func loadServicePublicKeys(file string) (map[natsserver.Service]string, error) {
 
 // LoadServiceKeys derives effectd's service keys from the seed in a file.
 func LoadServiceKeys(file string) (map[natsserver.Service]nkeys.KeyPair, error) {
-	key, err := LoadKey(file)
+	key, err := client.ReadKey(file)
 	if err != nil {
 		return nil, err
 	}

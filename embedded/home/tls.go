@@ -2,9 +2,7 @@ package home
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"time"
 )
@@ -63,29 +61,4 @@ func (c TLSConfig) LoadCertificate() (*Certificate, error) {
 // PEM returns the leaf certificate in PEM format, without its key.
 func (c *Certificate) PEM() string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Leaf.Raw}))
-}
-
-// Trust returns a TLS client configuration that trusts the given PEM certificates as root CAs and
-// verifies the server against the given name. If the name is empty, the server is verified against
-// the host name in its URL.
-func Trust(certificates []byte, name string) (*tls.Config, error) {
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(certificates) {
-		return nil, errors.New("tls: no PEM certificate found")
-	}
-	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: pool, ServerName: name}, nil
-}
-
-// TrustFile is like [Trust], but it reads the certificates from a file and always verifies the
-// server against the host name in its URL.
-func TrustFile(file string) (*tls.Config, error) {
-	text, err := ReadText(file)
-	if err != nil {
-		return nil, fmt.Errorf("tls: %w", err)
-	}
-	trust, err := Trust(text, "")
-	if err != nil {
-		return nil, fmt.Errorf("%w: %s", err, file)
-	}
-	return trust, nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 )
 
 func TestAddAndRemoveUser(t *testing.T) {
@@ -171,7 +172,7 @@ func TestLoadKeyErrorOmitsFileContents(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := LoadKey(file)
+		_, err := client.ReadKey(file)
 		if err == nil || !strings.Contains(err.Error(), file) || text != "" && strings.Contains(err.Error(), strings.TrimSpace(text)) {
 			t.Errorf("%q: %v", text, err)
 		}

@@ -25,15 +25,11 @@ import (
 //
 // Each of the ledger's nodes must adopt the log. The first node to do so recreates any streams that
 // were not restored, and the last one records the recovery. No node writes before then.
-func Adopt(ctx context.Context, opts site.Options) (r Recovered, err error) {
-	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream"})
-}
-
-// AdoptWithLoss is like [Adopt], but accepts a log that is missing entries that the ledger has
-// seen. Nothing is written until the owner confirms the loss, and all open effects then become
-// unknown.
-func AdoptWithLoss(ctx context.Context, opts site.Options) (r Recovered, err error) {
-	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream", AcceptLoss: true})
+//
+// With acceptLoss, the log may be missing entries that the ledger has seen. Nothing is then written
+// until the owner confirms the loss, and all open effects become unknown.
+func Adopt(ctx context.Context, opts site.Options, acceptLoss bool) (r Recovered, err error) {
+	return adopt(ctx, RecoverOptions{Options: opts, From: "restored stream", AcceptLoss: acceptLoss})
 }
 
 // adopt makes a stopped node trust the log on an external server. If o.Entries is not nil, adopt

@@ -118,7 +118,7 @@ func TestStandbyConsoleForwardsCommandsToLeader(t *testing.T) {
 	standby.Start()
 
 	operator := newBrowser(standby)
-	link, err := console.Link(t.Context(), http.DefaultClient, operator.at, "main/operator", func(text string) (policy.Signed, error) {
+	link, err := console.Link(t.Context(), http.DefaultClient, operator.at, "", "main/operator", func(text string) (policy.Signed, error) {
 		seed, err := os.ReadFile(filepath.Join(writer.Dir, "keys", "operator.nk"))
 		if err != nil {
 			return policy.Signed{}, err

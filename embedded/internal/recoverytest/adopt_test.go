@@ -59,7 +59,7 @@ func TestAdoptRecreatesAuxiliaryStreams(t *testing.T) {
 	r.WriteFile("effectd.yaml", "replicas: 1\n")
 	r.Opts.NATSURL, r.Opts.NKeyFile, r.Opts.FailoverTimeout = x.Server.ClientURL(), x.KeyFile, testnode.LongFailoverTimeout
 	restoreLog(t, x.Connect(), r.OpenHome().LedgerID(), entries)
-	done, err := offline.Adopt(t.Context(), r.Opts)
+	done, err := offline.Adopt(t.Context(), r.Opts, false)
 	if want := []string{wire.DenialStream, wire.PayloadStream, wire.RequestStream}; err != nil || !slices.Equal(done.Fresh, want) {
 		t.Fatalf("%v: recreated %v, want %v", err, done.Fresh, want)
 	}
@@ -115,7 +115,7 @@ func TestAdoptRefusesLogBehindFeed(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "effectd recover") {
 			t.Errorf("join before the recovery: %v", err)
 		}
-		if _, err := offline.Adopt(t.Context(), away.Opts); (err == nil) != c.good {
+		if _, err := offline.Adopt(t.Context(), away.Opts, false); (err == nil) != c.good {
 			t.Errorf("%d of %d entries: %v", len(c.entries), len(all), err)
 		}
 	}

@@ -240,12 +240,12 @@ func TestOutdatedNodeCannotRestoreToExternalServer(t *testing.T) {
 	if !errors.Is(err, offline.ErrPartlyRestored) {
 		t.Fatal(err)
 	}
-	wantRefused(offline.Adopt(t.Context(), standby.Opts))
+	wantRefused(offline.Adopt(t.Context(), standby.Opts, false))
 
 	if r, err := offline.Recover(t.Context(), offline.RecoverOptions{Options: leader.Opts, From: "export", Entries: testnode.NewEntryIterator(complete)}); err != nil || r.Unconfirmed {
 		t.Fatalf("%+v, %v", r, err)
 	}
-	if r, err := offline.Adopt(t.Context(), standby.Opts); err != nil || r.Unconfirmed {
+	if r, err := offline.Adopt(t.Context(), standby.Opts, false); err != nil || r.Unconfirmed {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	leader.Start()
@@ -277,7 +277,7 @@ func TestAcceptedLossOnExternalServerKeepsArchivedEntries(t *testing.T) {
 		t.Fatal(err)
 	}
 	restoreLog(t, js, a.OpenHome().LedgerID(), old)
-	done, err := offline.AdoptWithLoss(t.Context(), a.Opts)
+	done, err := offline.Adopt(t.Context(), a.Opts, true)
 	if err != nil || done.LastGood.Seq != archived || !done.Unconfirmed {
 		t.Fatalf("%+v, %v, want the log to reach entry %d", done, err, archived)
 	}

@@ -203,7 +203,7 @@ func TestReplacedNodeIsNotAwaitedAndItsBackupIsMissed(t *testing.T) {
 	if err != nil || !strings.Contains(r.Awaits, name) {
 		t.Fatalf("the first recovery awaits %q (%v), want %s", r.Awaits, err, name)
 	}
-	if r, err = offline.Adopt(t.Context(), successor.Opts); err != nil || r.Awaits != "" || r.Unconfirmed {
+	if r, err = offline.Adopt(t.Context(), successor.Opts, false); err != nil || r.Awaits != "" || r.Unconfirmed {
 		t.Errorf("the second recovery = %+v, %v; want a complete log", r, err)
 	}
 }

@@ -78,7 +78,7 @@ func TestOlderStandbyKeepsTheLogFromSwitching(t *testing.T) {
 	before := len(testnode.ReadAll(t, log))
 	stopOlder := sendOlderHeartbeats(t, x, id)
 
-	if _, err := offline.AdoptWithLoss(t.Context(), first.Opts); err == nil || !strings.Contains(err.Error(), "stop all nodes") {
+	if _, err := offline.Adopt(t.Context(), first.Opts, true); err == nil || !strings.Contains(err.Error(), "stop all nodes") {
 		t.Errorf("recovery: error = %v, want one that says to stop all nodes", err)
 	}
 	second := x.Join(first)

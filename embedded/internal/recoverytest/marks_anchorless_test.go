@@ -54,7 +54,7 @@ func TestRefusedRecoveryStopsEveryNode(t *testing.T) {
 	current, stale := o.nodes[0], o.nodes[1]
 	o.rollBackStream()
 	o.start(stale)
-	if _, err := offline.Adopt(t.Context(), current.Opts); !errors.Is(err, offline.ErrIncomplete) || !errors.Is(err, offline.ErrConflictRecorded) {
+	if _, err := offline.Adopt(t.Context(), current.Opts, false); !errors.Is(err, offline.ErrIncomplete) || !errors.Is(err, offline.ErrConflictRecorded) {
 		t.Errorf("recover = %v, want %v and %v", err, offline.ErrIncomplete, offline.ErrConflictRecorded)
 	}
 	testnode.Eventually(t, "the stale leader stops", func() bool { return !stale.Node.Ready().Trusted })
@@ -67,7 +67,7 @@ func TestRefusedRecoveryLeavesHealthyLedgerAlone(t *testing.T) {
 	tiertest.System(t)
 	o := newRollbackWorld(t, simLayout{isExternal: true})
 	o.start(o.nodes[1])
-	if _, err := offline.AdoptWithLoss(t.Context(), o.nodes[0].Opts); !errors.Is(err, offline.ErrLeaderRunning) || errors.Is(err, offline.ErrConflictRecorded) {
+	if _, err := offline.Adopt(t.Context(), o.nodes[0].Opts, true); !errors.Is(err, offline.ErrLeaderRunning) || errors.Is(err, offline.ErrConflictRecorded) {
 		t.Errorf("recover = %v, want only %v", err, offline.ErrLeaderRunning)
 	}
 	o.stopAll()
@@ -84,7 +84,7 @@ func TestRefusedRecoveryFromOtherStoreLeavesLedgerAlone(t *testing.T) {
 	_, err := offline.Recover(t.Context(), offline.RecoverOptions{Options: strayed.Opts, From: "export", AcceptLoss: true, Entries: exportEntries(o.copyOfBackup(n))})
 	testnode.Must(t, err)
 	useOriginalStore()
-	if _, err := offline.Adopt(t.Context(), strayed.Opts); !errors.Is(err, offline.ErrIncomplete) || errors.Is(err, offline.ErrConflictRecorded) {
+	if _, err := offline.Adopt(t.Context(), strayed.Opts, false); !errors.Is(err, offline.ErrIncomplete) || errors.Is(err, offline.ErrConflictRecorded) {
 		t.Errorf("recover = %v, want only %v", err, offline.ErrIncomplete)
 	}
 	o.sendOn(n, false)

@@ -245,7 +245,7 @@ func TestAcceptedLossInFormat1StopsEveryNode(t *testing.T) {
 	second := x.Join(first)
 	second.Stop()
 	stopOlder()
-	_, err := offline.AdoptWithLoss(t.Context(), first.Opts)
+	_, err := offline.Adopt(t.Context(), first.Opts, true)
 	testnode.Must(t, err)
 	if gap := testnode.FoldAndCheck(t, testnode.ReadAll(t, x.AttachLog(first.OpenHome().LedgerID()))).Head().Gap; gap == nil || !gap.OtherKeys {
 		t.Errorf("gap = %+v, want one whose idempotency keys were those of format 1", gap)

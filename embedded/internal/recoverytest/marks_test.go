@@ -181,7 +181,7 @@ func TestRolledBackStreamStopsEveryNode(t *testing.T) {
 	current, stale := o.nodes[0], o.nodes[1]
 	o.rollBackStream()
 	o.start(stale)
-	if _, err := offline.AdoptWithLoss(t.Context(), current.Opts); !errors.Is(err, offline.ErrLeaderRunning) {
+	if _, err := offline.Adopt(t.Context(), current.Opts, true); !errors.Is(err, offline.ErrLeaderRunning) {
 		t.Errorf("recover beside a leader = %v, want %v", err, offline.ErrLeaderRunning)
 	}
 	o.wantDistrust(current, "has recorded entry", "effectd recover")
@@ -268,7 +268,7 @@ func TestOutdatedProjectionDoesNotHideLostSend(t *testing.T) {
 			for range 4 {
 				o.sendNew()
 			}
-			if _, err := offline.Adopt(t.Context(), current.Opts); err == nil || !strings.Contains(err.Error(), "the data directory") {
+			if _, err := offline.Adopt(t.Context(), current.Opts, false); err == nil || !strings.Contains(err.Error(), "the data directory") {
 				t.Errorf("replacing the anchor = %v, want a refusal that names the data directory", err)
 			}
 			reason := o.wantDistrust(current, "the data directory", "effectd recover")

@@ -545,7 +545,7 @@ func (o *simOperator) runRecover(n *deployedNode, flags []string) offline.Recove
 	}
 	o.beside(n, func() {
 		if opts.Entries == nil && opts.AcceptLoss {
-			r, err = offline.AdoptWithLoss(o.Context(), n.Opts)
+			r, err = offline.Adopt(o.Context(), n.Opts, true)
 		} else {
 			r, err = offline.Recover(o.Context(), opts)
 		}

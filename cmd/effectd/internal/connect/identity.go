@@ -104,7 +104,7 @@ func (i Identity) Sign(text string) (policy.Signed, error) {
 	if err := i.CheckCanSign(); err != nil {
 		return policy.Signed{}, err
 	}
-	key, err := home.LoadKey(i.SeedFile)
+	key, err := client.ReadKey(i.SeedFile)
 	if err != nil {
 		return policy.Signed{}, err
 	}

@@ -93,7 +93,7 @@ func (s *demoState) createLinks() (Links, error) {
 		return l, err
 	}
 	client := &http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
-	l.URL, err = console.Link(s.ctx, client, l.ConsoleURL, "main/operator", func(text string) (policy.Signed, error) { return operator.Sign(text) })
+	l.URL, err = console.Link(s.ctx, client, l.ConsoleURL, "", "main/operator", func(text string) (policy.Signed, error) { return operator.Sign(text) })
 	if err != nil {
 		return l, err
 	}

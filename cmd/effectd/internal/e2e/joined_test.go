@@ -14,7 +14,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/cmd/effectd/internal/node"
-	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -143,7 +143,7 @@ func TestRulesCanBeManagedAfterEveryNodeIsReplaced(t *testing.T) {
 
 func wantStreamSizes(t *testing.T, url, ledgerKey string, want map[string]int64) {
 	t.Helper()
-	key, err := home.LoadKey(ledgerKey)
+	key, err := client.ReadKey(ledgerKey)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,9 +19,9 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/mcpserver"
 	"github.com/effectd/effectd/embedded"
-	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/payments"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/natsconn"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/certtest"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -146,7 +146,7 @@ func TestAgentIsServedOverTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	trust, err := home.TrustFile(ca.File)
+	trust, err := natsconn.Settings{CA: ca.File}.TLS(nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/client"
 )
 
 // ChaosCmd tests a contract under injected faults, on a temporary ledger.
@@ -75,7 +76,7 @@ func (c *ChaosCmd) runTrials(e *cli.Env, o chaos.Options) (chaos.Report, chaos.S
 }
 
 func signReport(r chaos.Report, keyFile string) (chaos.Signed, error) {
-	key, err := home.LoadKey(keyFile)
+	key, err := client.ReadKey(keyFile)
 	if err != nil {
 		return chaos.Signed{}, err
 	}

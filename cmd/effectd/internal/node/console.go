@@ -44,7 +44,7 @@ func (c *ConsoleCmd) Run(e *cli.Env) error {
 	user := events.ActorOf(who.Tenant, who.Principal)
 	client := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{TLSClientConfig: who.Trust}}
 	defer client.CloseIdleConnections()
-	url, err := console.LocalLink(e.Ctx, client, at, c.localToken(), user, func(text string) (policy.Signed, error) { return who.Sign(text) })
+	url, err := console.Link(e.Ctx, client, at, c.localToken(), user, func(text string) (policy.Signed, error) { return who.Sign(text) })
 	if err != nil {
 		return fmt.Errorf("sign in to %s as %s: %w", at, user, err)
 	}

@@ -158,11 +158,8 @@ func (c *RecoverCmd) recover(e *cli.Env, bars *cli.Progress) (r offline.Recovere
 	if c.Fork == "keep" {
 		return offline.KeepFork(e.Ctx, opts)
 	}
-	if c.NATS != "" && !c.hasRecoverySource() && c.AcceptLoss {
-		return offline.AdoptWithLoss(e.Ctx, opts)
-	}
 	if c.NATS != "" && !c.hasRecoverySource() {
-		return offline.Adopt(e.Ctx, opts)
+		return offline.Adopt(e.Ctx, opts, c.AcceptLoss)
 	}
 	if !c.hasRecoverySource() {
 		return offline.Recover(e.Ctx, offline.RecoverOptions{Options: opts, From: "damaged store", AcceptLoss: true,
