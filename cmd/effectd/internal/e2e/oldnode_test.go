@@ -26,6 +26,8 @@ func TestCommandsRefuseAnOldNodeBeforeTheySend(t *testing.T) {
 				switch wire.Verb(strings.TrimPrefix(r.URL.Path, wire.HTTPPrefix)) {
 				case wire.LedgerStatus:
 					fmt.Fprintf(w, `{"program": %q, "format": 8, "trusted": true, "clock_trusted": true, "nodes": [{"program": %q}]}`, answering, other)
+				case wire.LedgerUpgrade:
+					fmt.Fprint(w, `{"format": 8}`)
 				case wire.EffectSubmit:
 					submissions.Add(1)
 					fmt.Fprint(w, `{"effect_id": "01KD2Y5Q3A0000000000000001", "state": "settled", "outcome": "succeeded", "advice": "done"}`)

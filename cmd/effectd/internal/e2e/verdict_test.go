@@ -80,7 +80,7 @@ var ledgerStates = map[string]ledgerState{
 }
 
 func TestEveryCauseHasAState(t *testing.T) {
-	var covered []wire.Cause
+	covered := causes(wire.CauseOlder) // another node answers the reports; see TestNewNodeWaitsBesideOlderNode
 	for _, s := range ledgerStates {
 		covered = append(covered, s.causes...)
 	}
