@@ -92,6 +92,9 @@ func (w *World) Do(c aggregate.Command) aggregate.Decision { return w.Batch(c)[0
 // Batch decides commands in order and appends all their events as one entry.
 func (w *World) Batch(commands ...aggregate.Command) []aggregate.Decision {
 	w.At += events.Instant(time.Millisecond)
+	if len(commands) == 0 {
+		return nil
+	}
 	if open, _ := commands[0].(aggregate.OpenLedger); open.Upgrade && len(w.past) == 0 {
 		w.isReenacting = false
 	}
