@@ -74,6 +74,7 @@ def test_oversized_request_names_the_limit(ledger):
 
 def test_accepted_job_reports_its_completion():
     job = effect(outcome="succeeded", means="accepted", completion={"outcome": "failed"})
+    job["advice"] = "check_first"
     http = httpx.Client(transport=httpx.MockTransport(lambda _: httpx.Response(200, json=job)))
     result = effectd.Client("http://127.0.0.1", TOKEN, http_client=http).do(**ASK)
     assert result.completion == "failed"
