@@ -101,7 +101,7 @@ func TestLogReadFromObjectsIsLinearAndDelaysNobody(t *testing.T) {
 }
 
 // The node refuses an auditor without access to the log even if the server permits the request. A
-// server that lacks the permission denies only this verb.
+// server with the configuration of an earlier version denies only this verb.
 func TestLogReadOnMisconfiguredServer(t *testing.T) {
 	t.Parallel()
 	r := testnode.New(t, testnode.NewService(t))
@@ -117,8 +117,8 @@ func TestLogReadOnMisconfiguredServer(t *testing.T) {
 		testnode.WantRefusal(t, err, wire.Forbidden)
 	}
 	_, err := r.UserClient("auditor").LogRead(t.Context(), wire.LogReadRequest{From: 1})
-	if !errors.Is(err, client.ErrDenied) || !strings.Contains(err.Error(), "main.auditor.log.read") {
-		t.Errorf("without the permission: %v, want a denial that names the subject", err)
+	if !errors.Is(err, client.ErrDenied) || !strings.Contains(err.Error(), "effectd nats-config") {
+		t.Errorf("with an old configuration: %v, want a denial that names effectd nats-config", err)
 	}
 	r.OpenTask("shop", 100)
 	testnode.WantSettled(t, r.Submit("r", "1"), events.OutcomeSucceeded)
