@@ -135,7 +135,8 @@ func TestMalformedResponseDoesNotMeanNotFound(t *testing.T) {
 func queryOnePage(c *Contract, page Response, in Input) (Verdict, bool) {
 	requests := 0
 	f, _ := c.RunQuery(in, func(Call) (Response, error) {
-		if requests++; requests > 1 {
+		requests++
+		if requests > 1 {
 			return Response{}, errPagesRemain
 		}
 		return page, nil

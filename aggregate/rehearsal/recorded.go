@@ -92,7 +92,8 @@ func DecodeLogs(data []byte) (map[string]Log, error) {
 	}
 	all, name := map[string]Log{}, ""
 	for line := range bytes.Lines(text) {
-		if line = bytes.TrimSuffix(line, []byte("\n")); bytes.HasPrefix(line, []byte("#")) {
+		line = bytes.TrimSuffix(line, []byte("\n"))
+		if bytes.HasPrefix(line, []byte("#")) {
 			name = strings.TrimSpace(string(line[1:]))
 		} else {
 			all[name] = append(all[name], line)
