@@ -100,7 +100,7 @@ linters:
             - {pkg: "github.com/effectd/effectd/cmd/effectd/internal/tasks$", desc: "only root imports a family; move shared code to cli or view"}
   exclusions:
     rules:
-      - path: (^|/)(cmd|embedded)/|_test\.go$
+      - path: (^|/)(cmd|embedded|testkit/(alerttest|certtest|queueload|s3test))/|_test\.go$
         linters: [forbidigo]
         text: read the clock
       - path: _test\.go$|embedded/internal/testnode/

@@ -183,9 +183,7 @@ func (w *Walker) randomPrepare() aggregate.Command {
 func (w *Walker) randomAdmit() aggregate.Command {
 	id := w.pickEffect(wire.StatePermitted, wire.StatePrepared)
 	cmd := w.Admit(w.pickOwner(id), id)
-	kinds := 10
-	kinds = 12
-	switch w.Pick(kinds) {
+	switch w.Pick(12) {
 	case 0:
 		cmd.Request.BindingDigest = events.ZeroDigest
 	case 1:

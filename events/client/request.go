@@ -2,7 +2,6 @@ package client
 
 import (
 	jsonv1 "encoding/json"
-	stdjson "encoding/json"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
@@ -117,7 +116,7 @@ func pointerOrNil[S ~string](text S) *S {
 // silently alter: invalid UTF-8 and duplicate member names.
 var losslessOptions = json.JoinOptions(jsonv1.DefaultOptionsV1(), jsonv1.ReportErrorsWithLegacySemantics(false),
 	jsontext.AllowInvalidUTF8(false), jsontext.AllowDuplicateNames(false),
-	json.WithMarshalers(json.MarshalToFunc(func(to *jsontext.Encoder, n stdjson.Number) error {
+	json.WithMarshalers(json.MarshalToFunc(func(to *jsontext.Encoder, n jsonv1.Number) error {
 		if n == "" {
 			n = "0"
 		}

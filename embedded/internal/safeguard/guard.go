@@ -203,7 +203,7 @@ func (g *Guard) check(ctx context.Context, everything bool) (*trust.Evidence, er
 // node does not follow the log.
 func (g *Guard) findOlderNodes(ctx context.Context, facts trust.Facts) (trust.OlderNodes, error) {
 	if !facts.IsShared || facts.Fault != nil || g.store.Projection.State().IsWritable() {
-		return trust.OlderNodes{}, nil
+		return trust.OlderNodes{}, nil //nolint:nilerr // the verdict reports the fault
 	}
 	last, err := g.store.Log.Last(ctx)
 	var end events.Stored
