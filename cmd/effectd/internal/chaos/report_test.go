@@ -49,8 +49,9 @@ func TestRejectsUnforwardableContract(t *testing.T) {
 	for setting, refused := range map[string]bool{
 		"auth: {kind: basic, user: ID, password: KEY}":                                                       false,
 		"auth: {kind: aws_sigv4, service: s3, region: us-east-1, access_key_id: ID, secret_access_key: KEY}": true,
-		"tls: {cert: ID, key: KEY}":                                                                          true,
-		"proxy: http://127.0.0.1:3128\n  auth: {kind: basic, user: ID, password: KEY}":                       true,
+
+		"tls: {cert: ID, key: KEY}": true,
+		"proxy: http://127.0.0.1:3128\n  auth: {kind: basic, user: ID, password: KEY}": true,
 	} {
 		text := strings.NewReplacer("adapter:\n", "secrets: [ID, KEY]\nadapter:\n  "+setting+"\n", "http://127.0.0.1:8099", "https://127.0.0.1:8099").Replace(rehearsal.Charge(1).Text)
 		err := Options{Contract: text, File: "charge.yaml", Payload: events.Raw(`{"account":"a","amount":1}`)}.Validate()
