@@ -112,7 +112,8 @@ func (h *Home) withhold(c *Config) error {
 }
 
 func isSameLocation(a, b string) bool {
-	return strings.TrimRight(a, "/") == strings.TrimRight(b, "/") || isSameDir(a, b) || b != "" && a == AbsoluteLocation(b)
+	isAbsoluteForm := b != "" && a == AbsoluteLocation(b)
+	return strings.TrimRight(a, "/") == strings.TrimRight(b, "/") || isSameDir(a, b) || isAbsoluteForm
 }
 
 // AbsoluteLocation returns the location of a backup in a form that does not depend on the working

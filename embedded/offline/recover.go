@@ -469,7 +469,8 @@ func (rec *recovery) listCommands(store events.Digest, writer events.Incarnation
 	if isNewStore {
 		all = append(all, recovered)
 	}
-	if !state.IsWritable() && (isNewStore || rec.historyMissing || len(keys) > 0) {
+	hasRecords := isNewStore || rec.historyMissing || len(keys) > 0
+	if hasRecords && !state.IsWritable() {
 		all = append(all, aggregate.OpenLedger{LedgerID: head.LedgerID, Writer: writer, Node: d.Name(), Program: site.Program, Limits: head.Limits,
 			Fingerprint: store, Store: head.Store, Upgrade: true})
 	}

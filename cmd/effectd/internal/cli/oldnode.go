@@ -28,7 +28,8 @@ var upgradeCommands = []string{"ledger status", "ledger upgrade"}
 
 // refuseOldNode returns an error if the commands do not support one of the nodes.
 func (e *Env) refuseOldNode(who connect.Identity, l *client.Client) error {
-	if e.Command != nil && slices.Contains(upgradeCommands, e.Command.Path()) || isServedByThisRelease(who) {
+	isUpgradeCommand := e.Command != nil && slices.Contains(upgradeCommands, e.Command.Path())
+	if isUpgradeCommand || isServedByThisRelease(who) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(e.Ctx, versionTimeout)
