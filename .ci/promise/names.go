@@ -36,7 +36,7 @@ var (
 	exportedWord = regexp.MustCompile(`(?:\b(\w+)\.)?\b([A-Z]\w*)`)
 	// The standard library calls these methods, so a program uses them without naming them.
 	implicitMethod = regexp.MustCompile(`^(Error|Unwrap|Is|As|String|(Unm|M)arshal(JSON|Text))$`)
-	// The manual says that client.Client has a method for every request of the protocol.
+	// The manual promises a method of client.Client for every request of the protocol.
 	requestMethod = regexp.MustCompile(`^func \(\*client\.Client\)\.\w+\(ctx context\.Context(, \w+ wire\.\w+)?\)`)
 )
 

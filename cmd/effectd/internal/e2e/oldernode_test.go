@@ -95,8 +95,8 @@ func isNodeReady(t *testing.T, r embedded.Ready) bool {
 	return response.StatusCode == http.StatusOK
 }
 
-// A new node writes nothing to an old log while an older node runs, and gives the two ways on. It
-// continues by itself after either.
+// A new node writes nothing to an old log while an older node runs, and reports two remedies. It
+// becomes ready after either.
 func TestNewNodeWaitsBesideOlderNode(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
