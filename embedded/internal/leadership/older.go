@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/nats-io/nats.go"
+	"golang.org/x/mod/semver"
 
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
@@ -17,7 +19,13 @@ import (
 // programHeader is set on heartbeats and probe replies. Releases up to 0.10.0 omit it.
 const programHeader = "Effectd-Program"
 
-// FindOlderNodes listens for a few heartbeats, and returns the names of the running nodes of another
+// isEarlier reports whether a program is of an earlier release than another. One without a version is.
+func isEarlier(program, than string) bool {
+	version := func(p string) string { return "v" + strings.TrimPrefix(p, "effectd/") }
+	return semver.Compare(version(program), version(than)) < 0
+}
+
+// FindOlderNodes listens for a few heartbeats, and returns the names of the running nodes of an earlier
 // release. A standby of version 0.1.0 sends nothing, and is not found.
 func FindOlderNodes(ctx context.Context, peers Peers, self Identity) ([]string, error) {
 	var mu sync.Mutex
@@ -25,7 +33,7 @@ func FindOlderNodes(ctx context.Context, peers Peers, self Identity) ([]string, 
 	note := func(node string, h nats.Header) {
 		mu.Lock()
 		defer mu.Unlock()
-		if h.Get(programHeader) != self.Program {
+		if isEarlier(h.Get(programHeader), self.Program) {
 			found[node] = true
 		}
 	}
