@@ -240,10 +240,13 @@ func (v *View) IsBlockedByClock() bool { return !v.ClockTrusted && !v.IsStandby 
 
 func (v *View) nodeFindings() (all []Finding) {
 	if v.Distrusted != "" {
+		title, text := "The ledger is not trusted", "The ledger has stopped writing to the log and sending effects: "
+		if v.Cause == wire.CauseOlder { // a reader who expected no sends might pay by hand
+			title, text = "A node waits for older nodes", "This node waits, and the older nodes can still send effects: "
+		}
 		all = append(all, Finding{Alert: "EffectdNotTrusted", Unready: true, Dedicated: true, Remedy: v.Remedy,
 			Message: fmt.Sprintf("the ledger is not trusted: cause %s: %s", v.Cause, v.Distrusted),
-			Notice: &Notice{On: home.NotifyDistrust, Title: "The ledger is not trusted", Path: "/",
-				Text: "The ledger has stopped writing to the log and sending effects: " + v.Distrusted}})
+			Notice:  &Notice{On: home.NotifyDistrust, Title: title, Path: "/", Text: text + v.Distrusted}})
 	}
 	if !v.ClockTrusted && v.IsStandby {
 		all = append(all, Finding{Alert: "EffectdClockNotTrusted", Unready: v.Leaderless,
