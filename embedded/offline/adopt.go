@@ -225,11 +225,18 @@ func (rec *recovery) restoreOnServer(ctx context.Context, js jetstream.JetStream
 
 // checkNoOlderNodes fails if recording the recovery would switch the log's format while an older node runs.
 func (rec *recovery) checkNoOlderNodes(ctx context.Context) error {
-	older, err := trust.FindOlderNodes(ctx, rec.node.connections.Ledger, rec.node.dir.Home.LedgerID(), rec.audit.State().Format())
-	if err != nil {
-		return err
+	return rec.node.checkNoOlderNodes(ctx, rec.audit.State().Format())
+}
+
+// checkNoOlderNodes fails if a log in the given format must switch, and an older node runs. Unlike a node's
+// verdict, it does not advise `ledger upgrade`, because those nodes may be unable to write.
+func (n *offlineNode) checkNoOlderNodes(ctx context.Context, format int) error {
+	older, err := trust.FindOlderNodes(ctx, n.connections.Ledger, n.dir.Home.LedgerID(), format)
+	if err == nil && len(older.Names) > 0 {
+		err = fmt.Errorf("an older version of effectd is running (%s), and this command would switch the log from format %d; "+
+			"stop all nodes and run the command again", strings.Join(older.Names, ", "), format)
 	}
-	return older.Err()
+	return err
 }
 
 // noteRestore records on the log's stream that a restore has begun, which makes every node wait,

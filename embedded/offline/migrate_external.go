@@ -123,6 +123,13 @@ func (m *streamMigration) copyAndDeleteStream(ctx context.Context, info *jetstre
 	if err == nil {
 		_, err = m.node.checkMigrated(ctx, old, mark)
 	}
+	var last events.Stored
+	if err == nil {
+		last, err = eventlog.Seen(ctx, old, info.State.LastSeq)
+	}
+	if err == nil {
+		err = m.node.checkNoOlderNodes(ctx, last.V)
+	}
 	if err != nil {
 		return err
 	}

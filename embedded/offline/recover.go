@@ -439,7 +439,7 @@ func (rec *recovery) recordRecovery(ctx context.Context) (m anchor.Mark, err err
 		rec.gapStart = rec.findGapStart(ctx)
 	}
 	writer := events.Incarnation(site.NewID())
-	if commands := rec.listCommands(fingerprint, writer); len(commands) > 0 {
+	if commands := rec.listCommands(status, writer); len(commands) > 0 {
 		// A gap supersedes only the marks that are older than it, whatever this machine's clock says.
 		newest := rec.newestConflict()
 		if rec.historyMissing {
@@ -462,8 +462,9 @@ func (rec *recovery) recordRecovery(ctx context.Context) (m anchor.Mark, err err
 
 // listCommands returns the commands that record the recovery to a store. If there is anything to
 // record, they also switch a log that this version does not write.
-func (rec *recovery) listCommands(store events.Digest, writer events.Incarnation) (all []aggregate.Command) {
+func (rec *recovery) listCommands(status eventlog.Status, writer events.Incarnation) (all []aggregate.Command) {
 	state, d := rec.audit.State(), rec.node.dir
+	store := status.Fingerprint(d.Home.LedgerID())
 	head, recovered := state.Head(), aggregate.RecoverLedger{From: rec.from, Fingerprint: store, HistoryMissing: rec.historyMissing, Since: rec.gapStart}
 	keys, isNewStore := rec.listAlreadySent(), head.Fingerprint != store
 	if isNewStore {
@@ -472,7 +473,7 @@ func (rec *recovery) listCommands(store events.Digest, writer events.Incarnation
 	hasRecords := isNewStore || rec.historyMissing || len(keys) > 0
 	if hasRecords && !state.IsWritable() {
 		all = append(all, aggregate.OpenLedger{LedgerID: head.LedgerID, Writer: writer, Node: d.Name(), Program: site.Program, Limits: head.Limits,
-			Fingerprint: store, Store: head.Store, Upgrade: true})
+			Fingerprint: store, Store: site.DescribeStore(d.Options.NATSURL == "", status), Upgrade: true})
 	}
 	// In a store that is in use, the keys precede the gap, so that an interruption leaves the fork open.
 	all = append(all, keys...)

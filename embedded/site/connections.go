@@ -214,7 +214,12 @@ func (c *Connections) Replicas(cfg home.Config) int {
 
 // DescribeStore describes how the log is stored.
 func (c *Connections) DescribeStore(s eventlog.Status) events.Store {
-	if c.Server != nil {
+	return DescribeStore(c.Server != nil, s)
+}
+
+// DescribeStore is like [Connections.DescribeStore], for a log on a server of the given kind.
+func DescribeStore(isEmbedded bool, s eventlog.Status) events.Store {
+	if isEmbedded {
 		return events.Store{Kind: events.StoreEmbedded, Replicas: s.Replicas, Sync: events.SyncAlways}
 	}
 	return events.Store{Kind: events.StoreExternal, Replicas: s.Replicas, Sync: events.SyncServer}

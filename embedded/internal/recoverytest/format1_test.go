@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/offline"
@@ -81,6 +83,11 @@ func TestOlderStandbyKeepsTheLogFromSwitching(t *testing.T) {
 	if _, err := offline.Adopt(t.Context(), first.Opts, true); err == nil || !strings.Contains(err.Error(), "stop all nodes") {
 		t.Errorf("recovery: error = %v, want one that says to stop all nodes", err)
 	}
+	first.WriteFile("effectd.yaml", "replicas: 1\narchive: {dir: "+filepath.Join(t.TempDir(), "archive")+"}\n")
+	if _, err := offline.EnableArchive(t.Context(), first.Opts); err == nil || !strings.Contains(err.Error(), "stop all nodes and") {
+		t.Errorf("enabling the archive: error = %v, want one that says to stop all nodes", err)
+	}
+	first.WriteFile("effectd.yaml", "replicas: 1\n")
 	second := x.Join(first)
 	first.Start()
 	for _, r := range []*testnode.Fixture{first, second} {
@@ -103,5 +110,34 @@ func TestOlderStandbyKeepsTheLogFromSwitching(t *testing.T) {
 	first.Start()
 	if s := first.Status(); s.Format != events.NewestLogFormat || !s.Trusted {
 		t.Errorf("format %d, trusted %t, want format %d, trusted", s.Format, s.Trusted, events.NewestLogFormat)
+	}
+}
+
+// A recovery uploads nothing beside an older node. Afterwards, its switch describes the new store.
+func TestRecoveryToANewServerWaitsForOlderNodes(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	lost, r := newFormat1Fixture(t)
+	id := r.OpenHome().LedgerID()
+	entries := testnode.ReadAll(t, lost.AttachLog(id))
+	x := testnode.NewExternalServer(t, r.OpenHome(), t.TempDir())
+	r.Opts.NATSURL, r.Opts.NKeyFile = x.Server.ClientURL(), x.KeyFile
+	o := offline.RecoverOptions{Options: r.Opts, From: "export", Entries: testnode.NewEntryIterator(entries)}
+
+	stopOlder := sendOlderHeartbeats(t, x, id)
+	if _, err := offline.Recover(t.Context(), o); err == nil || !strings.Contains(err.Error(), "stop all nodes") {
+		t.Errorf("error = %v, want one that says to stop all nodes", err)
+	}
+	if _, err := x.Connect().Stream(t.Context(), wire.LogStream); !errors.Is(err, jetstream.ErrStreamNotFound) {
+		t.Errorf("looking up the log: error = %v, want no stream", err)
+	}
+	stopOlder()
+
+	if _, err := offline.Recover(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	all := testnode.ReadAll(t, x.AttachLog(id))
+	if opened, _ := all[len(all)-1].Events[0].Data.(events.LedgerOpened); opened.Format != events.NewestLogFormat || opened.Store.Kind != events.StoreExternal {
+		t.Errorf("the last entry opens %+v, want the newest format on an external store", opened)
 	}
 }

@@ -26,7 +26,7 @@
 //	X10 When the faults stop, every requested invoice is paid, refused by a person or a rule,
 //	    unknown, or listed as not done. That list is the one that the world expects.
 //	X11 Producers and operators who only follow the advice get every payable invoice paid, once.
-//	X12 (unused)
+//	X12 is reserved for a switch of the log format during a run.
 //	X13 A backlog leaves no faster than the newest version's `rate` and `hold_after` allow.
 //	X14 Under `duplicate: refuse`, approvers are never offered two effects for one invoice.
 //	X15 Queued requests are decided in order. However often one is delivered, it creates only its
