@@ -22,7 +22,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file tests the logs in rehearsal/logs, which the release of each log format wrote.
+// This file tests the logs in rehearsal/logs, which 0.10.0's writer made in each log format.
 //
 // To record the logs of a new format and their facts at its release, raise newestReleasedFormat, and run
 //

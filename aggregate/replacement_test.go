@@ -191,6 +191,16 @@ func TestRefusedReplacementWithdrawsNothing(t *testing.T) {
 	}
 }
 
+// A request that corrects nothing stops nothing, so its refusal must say that the open attempt remains.
+func TestRefusedReplacementOfTheSamePayloadLeavesItOpen(t *testing.T) {
+	w, _, open := newOpenInvoice(t)
+	inUnknownTask := invoiceRequest(9_000, open, func(r *wire.PrepareRequest) { r.TaskID = "none" })
+	if got := w.wantUnchanged(inUnknownTask, wire.UnknownTask, "can still be sent").NotReplaced; got != open {
+		t.Errorf("not_replaced = %q, want %s", got, open)
+	}
+	w.wantUnchanged(invoiceRequest(9_000, open, func(r *wire.PrepareRequest) { r.Operation = "charge" }), wire.BindingMismatch, "cannot change its operation")
+}
+
 // newOpenInvoice returns a ledger with an open attempt that takes most of the budget, and another step.
 func newOpenInvoice(t *testing.T) (w *billFixture, other, open events.EffectID) {
 	w = newInvoiceFixture(t, billRefusesDuplicates)
