@@ -11,7 +11,6 @@ import (
 	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
-// A tool is called only if every entry with its name has the schema that the contract pins.
 // A wrapped call is not sent even if its operation has not been retired.
 func TestWrappedCallEndsUnsent(t *testing.T) {
 	tiertest.Bubble(t, func(t *testing.T) {
@@ -26,6 +25,7 @@ adapter: {kind: mcp, command: [/missing/server], tool: any}, outcomes: [{when: r
 	})
 }
 
+// A tool is called only if every entry with its name has the schema that the contract pins.
 func TestToolMustMatchItsPinnedSchema(t *testing.T) {
 	pinned := mcpcall.Tool{Name: "pay", InputSchema: []byte(`{"type":"object","required":["to"]}`)}
 	reordered := mcpcall.Tool{Name: "pay", InputSchema: []byte(`{"required": ["to"], "type": "object"}`)}

@@ -44,8 +44,8 @@ func (d *Dispatcher) pacingOf(name events.OperationName, version int64) schedule
 
 // scanPacedEffects periodically looks for admitted effects of paced operations and queues them,
 // until ctx is canceled. The scan is needed because the log entry that admitted such an effect may
-// have been delivered before a takeover, or to another process that shares a durable consumer
-// (invariant D8). Each scan applies any change of pacing to the effects that are already queued.
+// have been delivered before a takeover (invariant D8). Each scan applies any change of pacing to
+// the effects that are already queued.
 func (d *Dispatcher) scanPacedEffects(ctx context.Context) {
 	var scanned uint64
 	var groupDelay time.Duration

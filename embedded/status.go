@@ -46,8 +46,8 @@ func (n *Node) Name() string { return n.self.Node }
 // Writes reports whether this node is the leader.
 func (n *Node) Writes() bool { return n.ledger.IsLeader() }
 
-// Distrust marks the ledger as untrusted, which permanently stops this node from writing. Code that
-// reads the log calls Distrust when it finds damage.
+// Distrust marks the ledger as untrusted, which permanently stops this node from writing. Tests use
+// it in place of damage.
 func (n *Node) Distrust(reason string) { n.ledger.Distrust(reason) }
 
 // Standing returns the parts of the ledger's status that the projection cannot provide. It includes

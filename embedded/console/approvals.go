@@ -47,12 +47,7 @@ type earlierCall struct {
 
 // PolicyReason returns the reason why approval is required, omitting any details about denials,
 // duplicates, other requests, earlier calls and limits. Pages show those details separately, with amounts formatted as currency.
-func (a *approval) PolicyReason() string {
-	if short := a.Pending.ShortReason; short != nil {
-		return *short
-	}
-	return a.Pending.Reason
-}
+func (a *approval) PolicyReason() string { return *a.Pending.ShortReason }
 
 // An inbox holds one page of the list of effects that are awaiting approval.
 type inbox struct {

@@ -62,7 +62,7 @@ func (o *onceCall) reportNotFound(ctx context.Context) error {
 	e := o.effect
 	switch c := e.Check; {
 	case c == nil:
-		return fmt.Errorf("%w; %sthe node has not offered that; upgrade it to 0.10.0 or later", newUnknownError(e), futile)
+		return fmt.Errorf("%w; %sthe node is too old to accept it; upgrade it to 0.10.0 or later", newUnknownError(e), futile)
 	case c.Obstacle != "" && c.WaitMS > 0:
 		return fmt.Errorf("%w: %s%s; do not use another key; %w", ErrOutcomeUnknown, futile, c.Obstacle, ErrTryLater)
 	case c.Obstacle != "":

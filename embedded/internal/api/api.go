@@ -7,7 +7,7 @@
 //	console (console.go) ─ session ┘
 //
 // A standby serves reads itself. It forwards the commands of HTTP clients and of the console to the
-// leader, which receives those on NATS directly. Package embedded supplies the handlers.
+// leader. Commands on NATS reach the leader directly. Package embedded supplies the handlers.
 package api
 
 import (

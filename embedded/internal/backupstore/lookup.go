@@ -35,7 +35,7 @@ func (d directory) Digest(ctx context.Context, seq uint64) (events.Digest, error
 	return events.DigestBytes(line), nil
 }
 
-// LogAfter stops at the entry that End returns, like [directory.Log].
+// LogAfter stops at the entry that End returns, like [directory.wholeLog].
 func (d directory) LogAfter(ctx context.Context, seq uint64) (*archive.Reader, error) {
 	if seq == 0 {
 		return d.wholeLog(ctx)

@@ -23,7 +23,7 @@ type Identity struct {
 	Program     string
 }
 
-// Config connects a [Member] to the rest of its node. Timers, Clock, Logger and the callbacks
+// Config connects a [Member] to the rest of its node. Timers, Clock, Logger and IsLastChoice
 // are optional.
 type Config struct {
 	Self Identity

@@ -122,8 +122,3 @@ func countItems(items []attention.Item) map[[2]string]int64 {
 	}
 	return counts
 }
-
-// pointToAttention returns a clause about where the remedies of some work are, after a semicolon.
-func (v *View) pointToAttention(r Reader, t events.Tenant, work string) string {
-	return "; " + r.command(t, attentionCommand) + " shows how to continue " + work
-}

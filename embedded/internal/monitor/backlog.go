@@ -37,8 +37,8 @@ func (v *View) backlogFindings(r Reader) (all []Finding) {
 		}
 		pace, advice := b.describeLimit(v.State, r, tenant, name, v.Now)
 		f := Problem{Check: "backlog", Warning: true, Message: fmt.Sprintf("operation %s cannot clear its backlog at %s, so about %d of %d "+
-			"waiting effects will expire; %s%s",
-			name, pace, late, effects, advice, v.pointToAttention(r, tenant, "those that expire"))}.toFinding()
+			"waiting effects will expire; %s; %s shows how to continue those that expire",
+			name, pace, late, effects, advice, r.command(tenant, attentionCommand))}.toFinding()
 		f.Tenant, f.Operation = tenant, name
 		all = append(all, f)
 	}

@@ -83,7 +83,7 @@ function checkAnswer(answer) {
 async function reportNotFound(call, effect) {
   const { effect_id, check } = effect;
   const why = "check returned NotFound, which does not count";
-  if (!check) throw unknownError(call, effect, `${why} because the node has not offered that; upgrade it to 0.10.0 or later`);
+  if (!check) throw unknownError(call, effect, `${why} because the node is too old to accept it; upgrade it to 0.10.0 or later`);
   if (check.wait_ms) {
     const next = `call again with the same key in ${Math.ceil(check.wait_ms / 1000)} s`;
     throw asTryLater(new OutcomeUnknown(`${call.label} may have been performed: ${why} yet, because ${check.obstacle}; ${next}, and do not use another key`, effect));

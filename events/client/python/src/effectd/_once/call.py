@@ -347,7 +347,7 @@ class Call:
 
     def _settle_not_found(self) -> None:
         terms = self._effect.get("check") or {
-            "obstacle": "the node has not offered that; upgrade it to 0.10.0 or later"
+            "obstacle": "the node is too old to accept it; upgrade it to 0.10.0 or later"
         }
         if "obstacle" in terms:
             detail = f"check returned NotFound, which does not count because {terms['obstacle']}"
