@@ -23,7 +23,7 @@ type UnwrapCmd struct {
 // An unwrapReport is the command's JSON output.
 type unwrapReport struct {
 	File string `json:"file"`
-	Data string `json:"data,omitzero"` // empty if no entry of the file is known to have been wrapped
+	Data string `json:"data,omitzero"` // empty if the ledger has never wrapped a server
 	wrap.Unwrapped
 	wrap.Leftovers
 	StillWrapped []string `json:"still_wrapped,omitempty"` // other files
@@ -47,6 +47,8 @@ func (c *UnwrapCmd) Run(e *cli.Env) error {
 		}
 	} else if wrap.DataDir(file) != "" {
 		return clierr.Hint(err, findOriginalsAdvice)
+	} else {
+		r.Warnings = []string{fmt.Sprintf("no unknown calls are listed, because %v; if the file was wrapped before, pass --data with its ledger", err)}
 	}
 	if len(r.Restored) > 0 || len(r.Foreign) == 0 {
 		e.Show(r, r.print)
@@ -64,10 +66,15 @@ func (r *unwrapReport) unwrap(e *cli.Env, h *home.Home, file *clientconfig.File)
 	if err != nil {
 		return err
 	}
-	own := records.Of(file)
-	if r.Unwrapped, err = own.Unwrap(h, file); err != nil || own.IsEmpty() {
+	if r.Unwrapped, err = records.Unwrap(h, file); err != nil || records.IsEmpty() {
 		return err
 	}
+	// A moved or copied file can no longer be traced to its records once it has been restored.
+	own := records.Of(file)
+	if own.IsEmpty() {
+		own = records
+	}
+	cli.RaiseMemoryLimitForReplay()
 	r.Data, r.StillWrapped = h.Dir(), records.FilesInUse()
 	if r.Leftovers, err = own.ReadLeftovers(e.Ctx, h, events.InstantOf(e.Now())); err != nil {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("cannot list the unknown calls and the rules that stop applying: %v; find the cause with "+
@@ -96,7 +103,7 @@ func (r *unwrapReport) print(p *cli.Page) {
 		printList(p, "These calls are unknown, and may have been performed. Check each one before the agent repeats it:", describeCalls(r.Unknown))
 		p.Line("While a node runs, effectd get EFFECT" + data + " shows how to settle one.")
 	}
-	printList(p, "These calls have not been sent. This version cancels them when its node starts, as it does for the guard command below. "+
+	printList(p, "These calls have not been sent. The guard command below starts this version's node, which cancels them. "+
 		"An earlier version's node can still send them, so decide them with that version first, or run effectd stop"+data+":", describeCalls(r.Waiting))
 	printList(p, "These calls were waiting, and will never be sent:", describeCalls(r.Canceled))
 	printList(p, "These rules stop applying to the servers' tools, even under guard:", r.Rules)

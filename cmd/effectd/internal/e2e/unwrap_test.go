@@ -113,6 +113,17 @@ func TestUnwrapRestoresEveryKindOfFile(t *testing.T) {
 	}
 }
 
+// The first run may have been interrupted before it listed the calls.
+func TestRepeatedUnwrapOfACopyListsTheUnknownCalls(t *testing.T) {
+	t.Parallel()
+	w := unpackWrapped(t)
+	copied := filepath.Join(t.TempDir(), ".mcp.json")
+	writeFileInDir(t, filepath.Dir(copied), ".mcp.json", strings.Replace(readFile(t, w.file), `"mcp",`, `"mcp", "--verbose",`, 1))
+	w.do(t, "unwrap", copied).want(t, 0).wantStdout(t, "Restored notes", "notes/args were not carried over", "step lost")
+	w.do(t, "unwrap", copied).want(t, 0).wantStdout(t, "nothing was changed", "step lost")
+	w.run(t, "unwrap", copied, "--data", t.TempDir()).want(t, 0).wantStdout(t, "no unknown calls are listed", "pass --data")
+}
+
 func TestUnwrapLosesNoEdit(t *testing.T) {
 	t.Parallel()
 	w := unpackWrapped(t)
