@@ -53,6 +53,21 @@ func TestCommandsRefuseAnOldNodeBeforeTheySend(t *testing.T) {
 	}
 }
 
+// On such a log, a correction might not stop the old request.
+func TestCorrectionIsRefusedOnAnOldLog(t *testing.T) {
+	t.Parallel()
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if verb := wire.Verb(strings.TrimPrefix(r.URL.Path, wire.HTTPPrefix)); verb == wire.EffectSubmit {
+			t.Errorf("the node got %s, want no submission", verb)
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"program": "effectd/0.10.0", "format": 6, "trusted": true, "clock_trusted": true}`)
+	}))
+	defer api.Close()
+	command := invocation{dir: t.TempDir(), env: map[string]string{"EFFECTD_URL": api.URL, "EFFECTD_TOKEN": "effectd.main.agent." + strings.Repeat("a", 43)}}
+	command.run(t, "submit", "-t", "march", "-o", "pay", "--run-id", "r", "--step", "s", "--replace", "{}").want(t, 1).wantStderr(t, "format 6", "effectd ledger upgrade")
+}
+
 func TestUpgradeFailsIfTheLeaderKeepsAnOldFormat(t *testing.T) {
 	t.Parallel()
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

@@ -170,6 +170,9 @@ func (c *SettleCmd) sign(e *cli.Env, l *client.Client, who connect.Identity, x *
 	}
 	s := policy.NewSettlement(status.LedgerID, events.ActorOf(who.Tenant, who.Principal), events.InstantOf(e.Now()), x, *r)
 	f := words.ForecastSettlement(x, r.Outcome, r.Cost)
+	if status.Format < 4 && !words.IsFree(f.Before) { // such a log keeps a job's charge, so the forecast would be wrong
+		return cli.CheckLogFormat(&status)
+	}
 	show := func(p *cli.Page) { PrintSettlement(p, &s, x, r.Evidence, f) }
 	if x.ByCaller && f.Caution != "" {
 		err = e.RequireConsent(c.Yes, "Have the call and all work that it started ended, and do you sign this?", show)

@@ -85,7 +85,9 @@ func warnIfShredIsUnrecorded(ctx context.Context, e *cli.Env, l *client.Client, 
 		return
 	}
 	cause, remedy := "the log has not recorded the erasure", "repeat this command once the ledger writes to its log"
-	if err != nil {
+	if status, statusErr := l.Status(ctx); statusErr == nil && status.Format < 7 {
+		cause, remedy = "log formats before 7 cannot record the erasure", `run "effectd ledger upgrade", and repeat this command`
+	} else if err != nil {
 		cause = "the effect's history could not be read to check that the log has recorded the erasure"
 		remedy = `unless "effectd history" shows it, ` + remedy
 	}

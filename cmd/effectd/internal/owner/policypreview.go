@@ -43,6 +43,9 @@ func (c *policyApplyCmd) confirmEndedWork(e *cli.Env, h *home.Home, text []byte)
 		p.Units = func() words.Units { return words.NewUnits(status.Units) }
 		printEndedWork(p, ended)
 		p.Field("warning", "sending continues until the policy is applied, so some of these may still be sent; do not do them by hand from this list")
+		if status.Format < 7 { // such a log refuses `retry --replace`
+			return
+		}
 		tenants := map[events.Tenant]bool{}
 		for _, x := range ended {
 			tenants[x.Tenant] = true

@@ -189,13 +189,18 @@ func (c *userRemoveTokenCmd) Run(e *cli.Env) error {
 			false: "takes effect when this node next starts; any other nodes accept the token until then"}[known])
 	})
 	if !e.JSON {
-		c.noteRequests(e, id)
+		c.noteRequests(e, h, id)
 	}
 	return nil
 }
 
 // noteRequests tells what becomes of the requests that were made with a removed token.
-func (c *userRemoveTokenCmd) noteRequests(e *cli.Env, id string) {
+func (c *userRemoveTokenCmd) noteRequests(e *cli.Env, h *home.Home, id string) {
+	if status, err := askStatus(e, h); err == nil && status.Format < 7 { // only a node of an earlier version sends from such a log
+		e.Note("warning: in log format %d, the node keeps retrying this token's requests; revoke those that effectd list --token %s shows",
+			status.Format, id+selectOperator(events.Tenant(c.Tenant)))
+		return
+	}
 	list := "effectd list --token " + id + selectOperator(events.Tenant(c.Tenant))
 	e.Note("note: the node makes no further attempts for this token's requests, but it still sends a first attempt that it has accepted; "+
 		"to find them, run: %s", list)
