@@ -3,6 +3,7 @@ package mcpserver
 import (
 	"encoding/base64"
 	"encoding/json/jsontext"
+	"strings"
 	"testing"
 
 	"github.com/effectd/effectd/events/wire"
@@ -28,4 +29,20 @@ func FuzzUpstreamResult(f *testing.F) {
 			t.Errorf("the answer %q became %+v, want plain JSON", body, kept)
 		}
 	})
+}
+
+func TestScrubbedDataIsReplacedByANotice(t *testing.T) {
+	for block, isWithheld := range map[string]bool{
+		`{"type":"image","mimeType":"image/png","data":"AAAA[secret KEY]AAAA"}`: true,
+		`{"type":"audio","mimeType":"audio/wav","data":"[secret]"}`:             true,
+		`{"type":"resource","resource":{"uri":"a:b","blob":"AA[secret KEY]"}}`:  true,
+		`{"type":"resource","resource":{"uri":"a:[secret KEY]","blob":"AAAA"}}`: false,
+		`{"type":"text","text":"[secret KEY]"}`:                                 false,
+	} {
+		kept := &wire.Response{Body: `{"content":[` + block + `,{"type":"image","mimeType":"image/png","data":"AAAA"}]}`}
+		got := decodeUpstreamResult(kept).Content
+		if strings.Contains(string(got[0]), "not passed on") != isWithheld || !isWithheld && string(got[0]) != block || len(extractToolContent(kept.Body)) != 2 {
+			t.Errorf("%s: content = %s, want two valid blocks, and a notice as the first: %t", block, got, isWithheld)
+		}
+	}
 }
