@@ -66,13 +66,13 @@ func (r *unwrapReport) unwrap(e *cli.Env, h *home.Home, file *clientconfig.File)
 	if err != nil {
 		return err
 	}
-	if r.Unwrapped, err = records.Unwrap(h, file); err != nil || records.IsEmpty() {
-		return err
-	}
 	// A moved or copied file can no longer be traced to its records once it has been restored.
 	own := records.Of(file)
 	if own.IsEmpty() {
 		own = records
+	}
+	if r.Unwrapped, err = own.Unwrap(h, file); err != nil || own.IsEmpty() {
+		return err
 	}
 	cli.RaiseMemoryLimitForReplay()
 	r.Data, r.StillWrapped = h.Dir(), records.FilesInUse()

@@ -15,6 +15,6 @@ func CheckLogFormat(s *wire.Status) error {
 		return nil
 	}
 	message := fmt.Sprintf("the log is in format %d, and this command needs format %d; nothing was changed", max(s.Format, 1), events.OldestWrittenLogFormat)
-	return clierr.Hint(wire.NewError(wire.Unsupported, message), 
+	return clierr.Hint(wire.NewError(wire.Unsupported, message),
 		"run effectd ledger upgrade while every node runs 0.8.0 to 0.10.0, or stop all nodes and start this version")
 }
