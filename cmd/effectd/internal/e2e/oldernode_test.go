@@ -9,6 +9,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit"
@@ -152,10 +155,19 @@ func TestSwitchKeepsWorkOfKilledOlderNode(t *testing.T) {
 	t.Parallel()
 	c := startOldCluster(t)
 	c.begin("hanging")
-	slow := c.begin("slow")
+	c.begin("slow")
 	c.server.signalAndWait(t, syscall.SIGTERM)
 	close(c.answerSlow)
-	awaitTextInFile(t, filepath.Join(c.dir, "spool", "slots"), string(slow.EffectID))
+	// A record is in the file before its header makes it count.
+	eventually(t, "the spool has the result", func() bool {
+		copied, err := spool.Open(vfs.Default, copyDirWithCp(t, filepath.Join(c.dir, "spool")), 1<<30)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer copied.Close()
+		records, _, _ := copied.All()
+		return len(records) == 1
+	})
 	c.node.signalAndWait(t, syscall.SIGKILL)
 
 	_, c.url = startNATS(t, c.config)
