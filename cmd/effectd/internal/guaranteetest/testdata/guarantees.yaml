@@ -765,6 +765,7 @@
       tests:
         - aggregate.TestFaultyCorrectionStopsTheOldRequest
         - aggregate/internal/explorer.TestEveryPlainHistory
+        - aggregate/internal/explorer.TestEveryPlainHistoryOfAStep
         - embedded/internal/effecttest.TestMalformedDirectCorrectionStopsTheOldRequest
 
     - guarantee: A step that the policy has denied continues only with a business key, and only if it is still wanted
@@ -833,6 +834,7 @@
       tests:
         - aggregate.TestOperatorReissuesOnlyWorkThatIsStillWanted
         - aggregate.TestRequestThatThePolicyDeniesIsDecided
+        - aggregate/internal/explorer.TestEveryPlainHistoryOfAStep
 
     - guarantee: An operator does not send a request whose business key a later step has requested
       code: [aggregate/retry_reissue.go]

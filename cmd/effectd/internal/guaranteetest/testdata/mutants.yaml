@@ -1335,6 +1335,20 @@ unread correction holds nothing:
   new: "return isFresh && false"
   test: embedded/internal/recoverytest.TestCorrectionInQueueThatIsOffHoldsOnlyItsProducer
 
+explorer finds that no step is reissued:
+  guarantee: An operator reissues only a step
+  file: aggregate/retry_reissue.go
+  old: "case e.IsCall() && s.precedesGap(e):"
+  new: "case true: return onlyByCallingAgain; case e.IsCall() && s.precedesGap(e):"
+  test: aggregate/internal/explorer.TestEveryPlainHistoryOfAStep
+
+explorer finds that no correction stops a step:
+  guarantee: A direct correction stops the old request
+  file: aggregate/replacement.go
+  old: "if c.Decided || !attempts.has(c.Replaces) {"
+  new: "if true || c.Decided || !attempts.has(c.Replaces) {"
+  test: aggregate/internal/explorer.TestEveryPlainHistoryOfAStep
+
 withdrawn step is reissued:
   guarantee: An operator reissues only a step
   file: aggregate/retry_reissue.go
