@@ -48,7 +48,7 @@ func (v Verdict) Choices() []string {
 	case v.Cause == wire.CauseRestartNeeded:
 		return []string{adviceNewProcess}
 	case v.Cause == wire.CauseOlder:
-		return []string{"stop all nodes of older versions; this node then switches the log's format by itself",
+		return []string{"stop all nodes of older versions; this node then switches the log's format automatically",
 			"or, to avoid downtime, first run 0.8.0 to 0.10.0 on the other nodes, and with that version: effectd ledger upgrade"}
 	}
 	return nil
@@ -87,7 +87,7 @@ func Judge(e *Evidence) Verdict {
 	case e.Place.Mismatch != "":
 		return e.unconfirmed(wire.CauseCopy, e.Place.Mismatch)
 	case len(e.Older.Names) > 0:
-		return advise(wire.CauseOlder, e.Older.Err(), "this node then continues by itself", "")
+		return advise(wire.CauseOlder, e.Older.Err(), "this node then continues automatically", "")
 	}
 	return Verdict{}
 }

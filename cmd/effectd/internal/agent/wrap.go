@@ -88,7 +88,10 @@ func refuseClient(ctx context.Context, e *cli.Env, err error) error {
 				return
 			}
 			reply := map[string]any{"jsonrpc": "2.0", "id": request.ID, "error": jsonrpc.Error{Code: jsonrpc.CodeInternalError, Message: "effectd: " + err.Error()}}
-			if request.ID != nil && (out.Encode(reply) != nil || request.Method == "initialize") {
+			if request.ID == nil { // a notification
+				continue
+			}
+			if out.Encode(reply) != nil || request.Method == "initialize" {
 				return
 			}
 		}
