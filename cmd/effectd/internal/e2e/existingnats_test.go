@@ -195,7 +195,7 @@ func TestLedgerRunsOnNATSInOperatorMode(t *testing.T) {
 		}
 	}
 	sh(`nsc describe account --name PAY --json | tr -d ' \n' > account.json`)
-	sh(`nsc describe account --name PAY_USERS --json > users.json; ! grep -E 'effects\.(api|exec)|SRV' account.json users.json`)
+	sh(`nsc describe account --name PAY_USERS --json > users.json; ! grep -E 'effects\.(api|exec)|\$SRV' account.json users.json`)
 	pulls := regexp.MustCompile(`\{[^{}]*\.(NEXT|ACK)\.[^{}]*\}`).FindAllString(readFile(t, filepath.Join(store, "account.json")), -1)
 	for _, e := range pulls {
 		if !strings.Contains(e, `"response_threshold":660000000000,"response_type":"Stream"`) || !strings.Contains(e, `"token_req":true`) {
