@@ -150,7 +150,7 @@ func TestReleasedFormatKeepsItsDecisions(t *testing.T) {
 			t.Errorf("%d entries, want the %d of %s", len(got), len(want), file)
 		}
 	}
-	check("start", rehearsal.New().Entries)
+	check("start", rehearsal.NewIn(format).Entries)
 	for i, walk := range pinnedWalks {
 		check(walk.name, walk.run(format, uint64(i)))
 	}
@@ -169,14 +169,18 @@ func loadReleasedEventTypes(t *testing.T, format int) (schemas map[string]json.R
 	return schemas
 }
 
-// run performs the walk in the newest format, and returns its log.
+// run performs the walk in a format that this version writes, and returns its log.
 func (p pinnedWalk) run(format int, seed uint64) []events.Stored {
-	w := &rehearsal.Walker{World: rehearsal.New(), Calm: p.isCalm, Controls: p.hasControls, Pick: rand.New(rand.NewPCG(uint64(format), seed)).IntN}
+	w := &rehearsal.Walker{World: rehearsal.NewIn(format), Calm: p.isCalm, Controls: p.hasControls, Pick: rand.New(rand.NewPCG(uint64(format), seed)).IntN}
 	switch {
 	case p.isUpgrade:
 		earlier := rehearsal.Recorded(fmt.Sprintf("format%d/extras", format-1)).Entries
 		w.World = rehearsal.Resume(earlier[:len(earlier)/3])
-		w.Upgrade()
+		if format == events.NewestLogFormat {
+			w.Upgrade()
+		} else {
+			w.TakeOverWith(rehearsal.Recorded(fmt.Sprintf("format%d/upgraded", format)).Entries[len(w.Entries)])
+		}
 		registerExtraOperations(w.World)
 	case p.hasExtras:
 		w.Do(w.OpenTask(rehearsal.Operator, "extras", "", events.Amounts{"usd_cents": 1_000_000}, rehearsal.Producer))

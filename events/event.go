@@ -7,7 +7,7 @@ const Format = 1
 // NewestLogFormat is the newest entry format that this version reads and writes. The format
 // determines which members and events an entry may contain, and which decision rules apply to the
 // entry. This version reads every earlier format.
-const NewestLogFormat = 8
+const NewestLogFormat = 9
 
 // OldestWrittenLogFormat is the oldest entry format that this version writes. A ledger keeps a format
 // from this one on until it is upgraded (see [LedgerOpened]), so that the nodes of neighboring

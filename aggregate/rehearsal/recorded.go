@@ -52,6 +52,16 @@ func (w *World) Upgrade() {
 	w.mustDo(open)
 }
 
+// TakeOverWith restarts the node with a recorded entry, as the world that recorded it did. This version
+// opens and upgrades a log only in the newest format, so no command leads to the one before it.
+func (w *World) TakeOverWith(opened events.Stored) {
+	w.Takeover()
+	w.At, w.decided = opened.Time, w.decided+1
+	w.State.Apply(&opened)
+	w.State.ClearTouched()
+	w.Entries = append(w.Entries, opened)
+}
+
 // EncodeLog returns the contents of a file with one log.
 func EncodeLog(entries []events.Stored) []byte {
 	var text []byte

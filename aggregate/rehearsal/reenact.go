@@ -16,7 +16,7 @@ import (
 
 // This file lets a test go through a history that a writer of an earlier log format has recorded.
 
-// Reenact is like [New] for a test that begins in the given log format.
+// Reenact is like [NewIn] for a test that begins in the given log format.
 //
 // If this version no longer writes that format, the world decides nothing before [World.Upgrade].
 // Each command applies the entry that the old writer made of it, from testdata/logs/TEST.jsonl.zst.
@@ -26,8 +26,8 @@ import (
 // A test that needs several logs of one format must ask for them in a fixed order.
 func Reenact(t testing.TB, format int) *World {
 	t.Helper()
-	if format == events.NewestLogFormat {
-		return New()
+	if format >= events.OldestWrittenLogFormat {
+		return NewIn(format)
 	}
 	n, _ := reenactments.LoadOrStore(reenactment{t, format}, new(int))
 	*n.(*int)++

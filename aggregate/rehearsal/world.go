@@ -2,6 +2,7 @@ package rehearsal
 
 import (
 	"encoding/binary"
+	"fmt"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -53,6 +54,22 @@ func New() *World { return NewLimited(Limits) }
 func NewLimited(l events.Limits) *World {
 	w := Empty()
 	w.mustDo(w.startIncarnation(l))
+	return w.withDefaults()
+}
+
+// NewIn is like [New] in any log format that this version writes. The ledger keeps that format until
+// [World.Upgrade].
+func NewIn(format int) *World {
+	if format == events.NewestLogFormat {
+		return New()
+	}
+	w := Empty()
+	w.TakeOverWith(Recorded(fmt.Sprintf("format%d/start", format)).Entries[0])
+	return w.withDefaults()
+}
+
+// withDefaults adds the default rules and the task "t" to an open ledger.
+func (w *World) withDefaults() *World {
 	w.mustDo(aggregate.ChangeAccess{Users: Users()})
 	for _, c := range Contracts() {
 		w.mustDo(aggregate.RegisterOperation{Contract: c})
