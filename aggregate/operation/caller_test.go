@@ -31,6 +31,7 @@ func TestCallersOperationRefusesWhatNeedsTheNodeToSend(t *testing.T) {
 
 func TestPayloadWithoutASchemaRaisesNoDoubt(t *testing.T) {
 	c, err := operation.Propose("f", []byte(smallestCaller+`exposes: [cents, order]
+payload: protected
 cost: {usd_cents: payload.cents}
 unique: {key: "${payload.order}"}
 conditions: [{when: payload.cents > 0, message: must be positive}]

@@ -128,7 +128,7 @@ type Contract struct {
 	referenceUses []referenceUse
 	sampled       []string
 	secretUses    []secretUse
-	warnings      []Doubt
+	doubts        []Doubt
 	expiresKey    Doubt // the place of `expires`; zero if the file does not set it
 
 	exchangesToken bool // a request exchanges a web identity token
@@ -323,6 +323,10 @@ func (c *compiler) parseContract(root *node) *Contract {
 	if c.format >= 8 {
 		keys = append(keys, "per_resource")
 	}
+	if c.format >= formatWithReasons {
+		keys = append(keys, "because")
+		c.checkReasons(root.get("because"))
+	}
 	s := c.parseSection(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response", "webhook")...)
 	c.parseIntValue(s.get("format"), 1, 1, 1) // validate the file format version, which must be 1
 	out := &Contract{
@@ -374,7 +378,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 	c.warnAboutUnusedSecrets(out, s.get("secrets"))
 	c.checkStatedWait(out, s.get("expires"))
 	c.warnAboutAbsences(out, s.get("reconcile"))
-	out.referenceUses, out.secretUses, out.warnings = l.referenceUses, c.secretUses, c.warnings
+	out.referenceUses, out.secretUses, out.doubts = l.referenceUses, c.secretUses, c.doubts
 	out.sampled = l.sampled
 	out.computeGuarantees()
 	return out

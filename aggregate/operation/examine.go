@@ -23,6 +23,7 @@ type Doubt struct {
 	// Warning is true if the problem is minor: either it only causes a request to be refused before
 	// anything is sent, or whether it occurs depends on how the service responds.
 	Warning bool
+	Hazard  Hazard // the name of an error that `because` can lift
 }
 
 // An Examination is the result of evaluating a contract's expressions on sample inputs.
@@ -62,41 +63,38 @@ func newExaminer(c *Contract) (*examiner, []sample) {
 	return x, samples
 }
 
-// Examine evaluates every expression of a proposed contract on sample inputs.
+// Examine evaluates every expression of a proposed contract on sample inputs. It also reports the
+// contract's [Contract.Refusals].
 func Examine(c *Contract) Examination {
 	x, samples := newExaminer(c)
 	x.out.Payloads = len(samples)
-	x.checkOverwrite()
 	if len(samples) == 0 {
-		x.checkRepeats(nil)
 		x.reportProblem("input", "cannot generate a payload that satisfies this schema, so no expression was tested", "add a valid payload to \"examples\" at the "+
 			"top level of the input schema", true)
-		x.out.Doubts = append(x.out.Doubts, c.warnings...)
-		return x.out
+	} else {
+		x.checkExpressions(samples)
 	}
+	x.findRefusals(samples)
+	slices.SortStableFunc(x.out.Doubts, func(a, b Doubt) int { return cmp.Or(a.Line-b.Line, a.Column-b.Column) })
+	return x.out
+}
+
+func (x *examiner) checkExpressions(samples []sample) {
 	for _, s := range samples {
 		x.checkResourceKeyAndCost(s)
 		x.checkRequests(s)
 	}
 	x.checkConditions(samples)
-	x.checkRules("outcomes", c.outcomes, samples)
-	x.checkAmbiguousStatuses(samples[0])
-	x.checkRepeats(samples)
-	if r := c.Reconcile; r != nil {
+	x.checkRules("outcomes", x.outcomes, samples)
+	if r := x.Reconcile; r != nil {
 		x.checkRules("reconcile.rules", r.rules, samples)
 		if x.find("reconcile.resubmit_rules") != nil {
-			x.checkRules("reconcile.resubmit_rules", c.resubmitRules, samples)
+			x.checkRules("reconcile.resubmit_rules", x.resubmitRules, samples)
 		}
 		if next := x.find("reconcile.query.next"); next != nil {
 			x.checkExpression(next.key, r.query.next, x.buildSampleResponses(next, samples[0]), samples)
 		}
-		for i := range r.rules {
-			x.checkListRule(&r.rules[i])
-		}
 	}
-	x.out.Doubts = append(x.out.Doubts, c.warnings...)
-	slices.SortStableFunc(x.out.Doubts, func(a, b Doubt) int { return cmp.Or(a.Line-b.Line, a.Column-b.Column) })
-	return x.out
 }
 
 // reportProblem records a problem at a contract key, unless that key already has a problem of equal
@@ -326,6 +324,22 @@ func (x *examiner) checkRules(key string, rules []rule, samples []sample) {
 			x.checkExpression(r.name+"."+name, p, matching, samples)
 		}
 		x.checkRetryAfter(r, matching, samples[0])
+	}
+}
+
+// checkRetryAfter warns if a rule's `retry_after` gives only values that are not delays. The type
+// checker cannot tell, because a member of a response has no static type.
+func (x *examiner) checkRetryAfter(r *rule, responses []Response, s sample) {
+	if r.retryAfter == nil {
+		return
+	}
+	isDelay := func(a Response) bool {
+		v, err := r.retryAfter.eval(x.sampleScope(s, a))
+		return err == nil && (v.Type() == types.DurationType || v.Type() == types.TimestampType)
+	}
+	if !slices.ContainsFunc(responses, isDelay) {
+		x.reportProblem(r.name+".retry_after", "the value is not a duration or a timestamp, so it delays nothing",
+			`convert it, as in duration(string(response.json.wait) + "s")`, true)
 	}
 }
 

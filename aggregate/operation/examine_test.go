@@ -9,15 +9,19 @@ import (
 	"testing"
 )
 
+// withPlainPayload adds `payload: plain` to a contract that does not say where its payloads go.
+func withPlainPayload(text string) string {
+	if strings.Contains(text, "\npayload:") {
+		return text
+	}
+	return text + "\npayload: plain\n"
+}
+
 // examineSource compiles the contract in text and calls [Examine] on it. It returns the result,
 // along with a string that lists the reported problems, one per line.
 func examineSource(t *testing.T, text string) (Examination, string) {
 	t.Helper()
-	c, err := Propose("x.yaml", []byte(text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	x := Examine(c)
+	x := Examine(mustPropose(t, withPlainPayload(text)))
 	var lines []string
 	for _, d := range x.Doubts {
 		lines = append(lines, fmt.Sprintf("%d %s: %s", d.Line, d.Key, d.Says))
@@ -113,9 +117,9 @@ outcomes:
 	}
 }
 
-// Examine warns about a `no_effect` rule that matches an ambiguous HTTP status, meaning one that a
+// Examine refuses a `no_effect` rule that matches an ambiguous HTTP status, meaning one that a
 // service can return even after it has started to perform the action.
-func TestWarnAboutAmbiguousStatuses(t *testing.T) {
+func TestAmbiguousStatusesAreRefused(t *testing.T) {
 	for when, want := range map[string]string{
 		"response.status >= 400 && response.status < 500": "matches status 408", "response.status in [400, 409]": "matches status 409", "response.status != 200": "matches status 408",
 		"response.status >= 500": "matches status 500", "response.status in [400, 401, 404, 422, 429]": "", "response.status == 409 && response.json.code == 'exists'": "",
@@ -124,7 +128,7 @@ func TestWarnAboutAmbiguousStatuses(t *testing.T) {
 	} {
 		for _, outcome := range []string{"no_effect", "failed"} {
 			x, _ := examineSource(t, "name: x\nversion: 1\ninput: {type: object}\nresource: x\nadapter: {kind: http, method: POST, url: 'http://localhost/'}\noutcomes:\n  - {when: \""+when+"\", outcome: "+outcome+"}\n")
-			if got := fmt.Sprint(x.Doubts); (len(x.Doubts) > 0) != (want != "") || !strings.Contains(got, want) || want != "" && !x.Doubts[0].Warning {
+			if got := fmt.Sprint(x.Doubts); (len(x.Doubts) > 0) != (want != "") || !strings.Contains(got, want) || want != "" && x.Doubts[0].Hazard != noEffectOnServerError {
 				t.Errorf("%s, %s: %s, want %s", when, outcome, got, want)
 			}
 		}

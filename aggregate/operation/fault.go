@@ -54,7 +54,7 @@ type compiler struct {
 	inputSchema  *node
 	send         *request // the adapter's request; nil until it has been parsed
 	secretUses   []secretUse
-	warnings     []Doubt
+	doubts       []Doubt // they do not prevent compiling
 	faults       Faults
 }
 
@@ -74,6 +74,12 @@ func (c *compiler) errorAt(line, column int, key, format string, args ...any) {
 func (c *compiler) err() error {
 	if len(c.faults) == 0 {
 		return nil
+	}
+	// A mistake explains an error at its key, such as a brace in a URL.
+	for _, d := range c.doubts {
+		if i := slices.IndexFunc(c.faults, func(f Fault) bool { return f.Key == d.Key }); i >= 0 && d.isMistake() {
+			c.faults[i].Message = d.Says + "; " + d.Next
+		}
 	}
 	c.sortFaults()
 	return c.faults

@@ -2,8 +2,12 @@ package operation
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
+	"strings"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
 // minHiddenDigits is the minimum number of digits that a number must have in order to be scrubbed.
@@ -48,4 +52,55 @@ func appendHiddenValues(out []string, v any) []string {
 		}
 	}
 	return out
+}
+
+// checkPayloadMode refuses a file that would put fields which it does not expose into the log, without saying so.
+func (x *examiner) checkPayloadMode() {
+	if x.root.get("payload") != nil {
+		return
+	}
+	fields, isClosed := findPossibleFields(x.schema, 0)
+	slices.Sort(fields)
+	hidden := slices.DeleteFunc(slices.Compact(fields), func(name string) bool { return slices.Contains(x.Exposes, name) })
+	next := `add "payload: protected" to keep only the exposed fields in the log, or "payload: plain" if nothing in a payload will ever have to be erased`
+	if !isClosed {
+		hidden = append(hidden, "any field that the schema does not list")
+	}
+	if len(hidden) > 0 {
+		x.add("payload", "missing, so these fields would stay in the log for good, although they are not exposed: "+strings.Join(hidden, ", "), next, false)
+	}
+}
+
+// maxFieldSearchDepth ends the search in a schema whose alternatives refer to itself.
+const maxFieldSearchDepth = 4
+
+// findPossibleFields returns the top-level fields that a schema allows by name, and whether it forbids all others.
+func findPossibleFields(schema *jsonschema.Schema, depth int) (fields []string, isClosed bool) {
+	if depth > maxFieldSearchDepth {
+		return nil, false
+	}
+	isFalse := func(s *jsonschema.Schema) bool { return s != nil && s.Bool != nil && !*s.Bool }
+	all := withConjuncts(schema)
+	forbidsUnevaluated, evaluatesOthers := false, false
+	for _, s := range all {
+		named := slices.DeleteFunc(slices.Collect(maps.Keys(s.Properties)), func(name string) bool { return isFalse(s.Properties[name]) })
+		if s.AdditionalProperties == false && len(s.PatternProperties) == 0 || isFalse(s) {
+			return named, true
+		}
+		if s.MaxProperties != nil && *s.MaxProperties == 0 {
+			return nil, true
+		}
+		fields = append(fields, named...)
+		forbidsUnevaluated = forbidsUnevaluated || isFalse(s.UnevaluatedProperties)
+		evaluatesOthers = evaluatesOthers || s.AdditionalProperties != nil || len(s.PatternProperties)+len(s.DependentSchemas) > 0 || s.If != nil
+		for _, alternatives := range [][]*jsonschema.Schema{s.AnyOf, s.OneOf} {
+			areClosed := len(alternatives) > 0
+			for _, alternative := range alternatives {
+				more, closes := findPossibleFields(alternative, depth+1)
+				fields, areClosed, evaluatesOthers = append(fields, more...), areClosed && closes, true
+			}
+			isClosed = isClosed || areClosed
+		}
+	}
+	return fields, isClosed || forbidsUnevaluated && !evaluatesOthers
 }

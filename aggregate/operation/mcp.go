@@ -86,7 +86,8 @@ func (c *compiler) checkToolReceivesKey(m *MCP, top section) {
 	case resubmit != nil && resubmit.value == true:
 		c.errorf(resubmit, "the tool does not receive the idempotency key, so a resubmission would repeat the action; %s", remedy)
 	case top.get("idempotency") != nil:
-		c.warn(top.get("idempotency"), "the tool does not receive the idempotency key, so it cannot recognize a repeated call", remedy)
+		c.refuse(top.get("idempotency"), keyNotSent, "the tool does not receive the idempotency key, so it would act again on a call that "+
+			"effectd takes for a harmless repeat", remedy+`, or remove "idempotency"`)
 	}
 }
 

@@ -34,7 +34,7 @@ func (h header) isWriteCondition() bool {
 
 func (x *examiner) checkOverwrite() {
 	if x.KeepTrying && x.MayOverwrite() {
-		x.add("keep_trying", "the node's retry of this unconditional "+x.send.method+" may arrive after a newer write to the same resource, and overwrite it",
-			`remove "keep_trying", or add a "precondition" with "required: true"`, true)
+		x.addHazard(retryOverwrites, "keep_trying", "the node's retry of this unconditional "+x.send.method+" may arrive after a newer write to the same resource, and overwrite it",
+			`remove "keep_trying", or add a "precondition" with "required: true"`)
 	}
 }

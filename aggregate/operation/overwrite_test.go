@@ -44,9 +44,9 @@ outcomes:
 			if got := c.MayOverwrite(); got != tc.want {
 				t.Errorf("%+v: MayOverwrite = %t, want %t", tc, got, tc.want)
 			}
-			isWarned := slices.ContainsFunc(Examine(c).Doubts, func(d Doubt) bool { return d.Key == "keep_trying" && d.Warning })
-			if want := tc.want && keepsTrying; isWarned != want {
-				t.Errorf("%+v with keep_trying %t: warning = %t, want %t", tc, keepsTrying, isWarned, want)
+			isRefused := slices.ContainsFunc(Examine(c).Doubts, func(d Doubt) bool { return d.Key == "keep_trying" && d.Hazard == retryOverwrites && !d.Warning })
+			if want := tc.want && keepsTrying; isRefused != want {
+				t.Errorf("%+v with keep_trying %t: refused = %t, want %t", tc, keepsTrying, isRefused, want)
 			}
 			if want := !tc.want && !keepsTrying; c.CouldKeepTrying() != want {
 				t.Errorf("%+v with keep_trying %t: suggestion = %t, want %t", tc, keepsTrying, !want, want)

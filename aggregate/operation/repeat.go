@@ -43,30 +43,20 @@ func rulesRead(rules []rule, variable string) bool {
 // the first request is still running.
 func (i *Idempotency) hasPromise() bool { return i != nil && i.Concurrent }
 
-// RepeatWarnings returns the warnings of [Examine] about a request that a proxy may repeat.
-func (c *Contract) RepeatWarnings() []Fault {
-	if s := c.send; s == nil || !isRepeatedByMethod(s.method) && s.encoding == encodingJSON && (s.body != nil || s.defaultBody) {
-		return nil // no sample is needed, because a JSON body is never empty
-	}
-	x, samples := newExaminer(c)
-	x.checkRepeats(samples)
-	return c.toFaults(x.out.Doubts)
-}
-
 func isRepeatedByMethod(method string) bool { return method != "POST" && method != "PATCH" }
 
-// checkRepeats warns if a proxy may repeat the request, and the service may then act twice or a
+// checkRepeats reports a request that a proxy may repeat, if the service may then act twice or a
 // rule may mistake the response to the second request for the outcome of the first.
 func (x *examiner) checkRepeats(samples []sample) {
-	if x.send == nil || x.ReadOnly {
+	if x.send == nil {
 		return
 	}
 	header, key := x.findReplayHeader(samples)
 	unpromised := header != "" && !x.Idempotency.hasPromise()
 	if unpromised {
-		x.add(key, "a request without a body has the header "+header+", so proxies such as Caddy and Traefik repeat it if "+
+		x.addHazard(repeatedByProxy, key, "a request without a body has the header "+header+", so proxies such as Caddy and Traefik repeat it if "+
 			"their connection breaks, and the contract does not promise that the service then acts only once",
-			"set idempotency.concurrent if the service promises that, send a body, or use a header with another name in idempotency.header", true)
+			"set idempotency.concurrent if the service promises that, send a body, or use a header with another name in idempotency.header")
 	}
 	var statuses []int64
 	outcomes := []events.Outcome{events.OutcomeNoEffect}
@@ -90,9 +80,9 @@ func (x *examiner) checkRepeats(samples []sample) {
 			continue
 		}
 		if status := x.findRepeatStatus(r, statuses, isNamed, s); status != 0 {
-			x.add(r.name+".when", fmt.Sprintf("the rule records %s for status %d, but if a proxy retries the %s "+
-				"request, the service can return %[2]d even though the first request took effect", r.outcome, status, x.send.method),
-				"remove this status from the rule, so that the effect stays unknown until it is reconciled", true)
+			x.addHazard(refusalOfRepeat, r.name+".when", fmt.Sprintf("the rule records %s for status %d, but if a proxy retries the %s "+
+				"request, the service can return %[2]d even though the first request took effect, and the action could then be done twice", r.outcome, status, x.send.method),
+				"remove this status from the rule, so that the effect stays unknown until it is reconciled")
 		}
 	}
 }

@@ -9,11 +9,11 @@ import (
 func TestKeyHeaderOnRequestWithoutBody(t *testing.T) {
 	const (
 		promise = "idempotency: {scope: account, retention: 24h, concurrent: true, mismatch: rejected}\n"
-		hook    = "secrets: [S]\nwebhook: {verify: {scheme: stripe, secret: S}, rules: [{when: true, outcome: succeeded}], "
+		hook    = "secrets: [S]\nwebhook: {verify: {scheme: stripe, secret: S}, rules: [{when: request.json.paid, outcome: succeeded}], "
 		refusal = "outcomes: [{when: response.status == 412, outcome: no_effect}]\n"
 	)
 	query := func(url, when string) string {
-		return "reconcile: {query: {url: 'https://api.example/" + url + "'}, rules: [{when: " + when + ", outcome: succeeded}]}\n"
+		return "reconcile: {query: {url: 'https://api.example/" + url + "'}, rules: [{when: response.status == 200 && " + when + ", outcome: succeeded}]}\n"
 	}
 	for _, tc := range []struct {
 		adapter, more string
@@ -39,15 +39,16 @@ func TestKeyHeaderOnRequestWithoutBody(t *testing.T) {
 		{"body: none\nheaders: {x-idempotency-key: '${effect_id}'}", "", true, []string{"adapter.headers.x-idempotency-key"}},
 		{"body: none", promise + "outcomes: [{when: response.status == 409, outcome: no_effect}]", true, []string{"outcomes[0].when"}},
 	} {
-		c := mustPropose(t, postContract(tc.adapter, tc.more))
+		c := mustPropose(t, withPlainPayload(postContract(tc.adapter, tc.more)))
 		call, err := c.HTTPSend(newInputWithPayload(t, `{}`))
 		if got := slices.ContainsFunc(call.Header, func(h [2]string) bool { return isReplayHeader(h[0]) }); err != nil || got != tc.hasHeader {
 			t.Errorf("%q, %q: key header %t, error %v; want %t", tc.adapter, tc.more, got, err, tc.hasHeader)
 		}
 		var loaded, examined []string
-		for _, w := range c.RepeatWarnings() {
+		for _, w := range c.Refusals(c.Format) {
 			loaded = append(loaded, w.Key)
 		}
+		loaded = slices.Compact(loaded) // a 409 is ambiguous without a proxy too
 		for _, d := range Examine(c).Doubts {
 			if d.Line > 1 && (strings.Contains(d.Says, "proxy") || strings.Contains(d.Says, "proxies")) {
 				examined = append(examined, d.Key)

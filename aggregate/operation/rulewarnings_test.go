@@ -15,7 +15,16 @@ func assertExamineWarning(t *testing.T, text, want string) {
 	}
 }
 
-func TestWarnAboutRulesThatCanMatchWrongListItem(t *testing.T) {
+// assertExamineHazard is like assertExamineWarning for an error with the given name.
+func assertExamineHazard(t *testing.T, text string, h Hazard, want string) {
+	t.Helper()
+	x, got := examineSource(t, text)
+	if want == "" && got != "" || want != "" && (len(x.Doubts) != 1 || x.Doubts[0].Warning || x.Doubts[0].Hazard != h || !strings.HasPrefix(got, want)) {
+		t.Errorf("got  %s\nwant %s… (%s)\nfor\n%s", got, want, h, text)
+	}
+}
+
+func TestRulesThatCanMatchWrongListItemAreRefused(t *testing.T) {
 	const (
 		unchecked = "12 reconcile.rules[0].when: the rule reads the outcome from a list"
 		exists    = "response.json.data.exists(x, x.key == idempotency_key)"
@@ -23,13 +32,14 @@ func TestWarnAboutRulesThatCanMatchWrongListItem(t *testing.T) {
 	)
 	for _, tc := range []struct{ when, ref, want string }{
 		{"size(response.json.data) > 0", "response.json.data[0].id", unchecked},
-		{"response.json.size() > 0", "'a'", unchecked},
+		{"response.status == 200 && response.json.size() > 0", "'a'", unchecked},
 		{"response.json.data != []", "'a'", unchecked},
 		{"response.json.data.exists(x, x.paid == true)", "'a'", unchecked},
 		{"response.status == 200", "response.json.data[0].id", unchecked},
 		{"response.json.data.exists(effect_id, effect_id == 'a')", "'a'", unchecked},
 		{"size(xml.children(response.xml.R, 'item')) > 0", "'a'", unchecked},
 		{exists, "response.json.data[0].id", "14 reconcile.rules[0].provider_ref: the expression selects a list item by index"},
+		{exists + " && response.json.data[0].paid", "'a'", "12 reconcile.rules[0].when: the condition searches a list, but also selects"},
 		{exists, filtered, ""},
 		{"size(response.json.data) > 0", filtered, ""},
 		{"response.json.data[0].effect == effect_id", "response.json.data[0].id", ""},
@@ -38,14 +48,14 @@ func TestWarnAboutRulesThatCanMatchWrongListItem(t *testing.T) {
 	} {
 		text := postContract("", "reconcile:\n  query: {url: 'https://api.example/?k=${idempotency_key}', next: response.links.next}\n  rules:\n    - when: "+quoteYAML(tc.when)+
 			"\n      outcome: succeeded\n      provider_ref: "+quoteYAML(tc.ref)+"\n    - {when: size(response.json.data) == 0, not_found: true}")
-		assertExamineWarning(t, text, tc.want)
+		assertExamineHazard(t, text, listWithoutKey, tc.want)
 		if x, _ := examineSource(t, text); len(x.Untried) > 0 {
 			t.Errorf("%s: no sample response matches %v", tc.when, x.Untried)
 		}
 	}
 }
 
-func TestWarnAboutNoEffectOn404ForIdempotentMethods(t *testing.T) {
+func TestNoEffectOn404ForIdempotentMethodsIsRefused(t *testing.T) {
 	const warning = "9 outcomes[0].when: the rule records no_effect for status 404, but if a proxy retries"
 	for _, tc := range []struct{ method, rule, want string }{
 		{"DELETE", "when: response.status == 404, outcome: no_effect", warning},
@@ -58,7 +68,7 @@ func TestWarnAboutNoEffectOn404ForIdempotentMethods(t *testing.T) {
 		{"DELETE", `when: 'response.status == 412 && response.headers.server == "store"', outcome: no_effect`, ""},
 		{"DELETE", `when: 'response.status == 404 && response.xml.Error.Code == "NoSuchBucket"', outcome: no_effect`, ""},
 	} {
-		assertExamineWarning(t, strings.Replace(postContract("", "outcomes: [{"+tc.rule+"}]"), "POST", tc.method, 1), tc.want)
+		assertExamineHazard(t, strings.Replace(postContract("", "outcomes: [{"+tc.rule+"}]"), "POST", tc.method, 1), refusalOfRepeat, tc.want)
 	}
 }
 

@@ -23,7 +23,17 @@ func (emptyList) MarshalJSON() ([]byte, error) { return []byte("[]"), nil }
 func (emptyList) String() string { return "[]" }
 
 // buildSampleResponses builds responses that contain the fields that a rule reads.
-func (x *examiner) buildSampleResponses(rule *node, s sample) (out []Response) {
+func (x *examiner) buildSampleResponses(rule *node, s sample) []Response {
+	r := x.findReads(rule, s)
+	statuses := r.equals[pathKey([]any{"response", "status"})]
+	for _, usual := range []int64{200, 201, 404, 400, 0, 1, 500} {
+		statuses = append(statuses, usual)
+	}
+	return r.buildResponses(placeholderValues, statuses)
+}
+
+// findReads returns the fields that the expressions at and below a node read.
+func (x *examiner) findReads(rule *node, s sample) *readSet {
 	var sources []string
 	var collect func(n *node)
 	collect = func(n *node) {
@@ -44,11 +54,12 @@ func (x *examiner) buildSampleResponses(rule *node, s sample) (out []Response) {
 	for _, source := range sources {
 		r.addSource(source)
 	}
-	statuses := r.equals[pathKey([]any{"response", "status"})]
-	for _, usual := range []int64{200, 201, 404, 400, 0, 1, 500} {
-		statuses = append(statuses, usual)
-	}
-	for _, filler := range placeholderValues {
+	return r
+}
+
+// buildResponses builds a response for each status, and for each value of the fields whose type is unknown.
+func (r *readSet) buildResponses(fillers, statuses []any) (out []Response) {
+	for _, filler := range fillers {
 		body, err := json.Marshal(r.sampleValue(filler, "response", "json"))
 		if err != nil {
 			continue

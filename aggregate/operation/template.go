@@ -155,7 +155,7 @@ func (c *compiler) compileEscapedTemplate(n *node, l *exprCompiler, s varSet, es
 		if p.source == "" {
 			t.parts = append(t.parts, templatePart{literal: p.literal})
 			before += p.literal
-			c.warnAboutBareExpression(n, p.literal)
+			c.refuseBareExpression(n, p.literal)
 			continue
 		}
 		prog, err := l.compile(p.source, s, textKinds...)

@@ -123,18 +123,18 @@ func TestBusinessKeyFromOptionalFieldCausesWarning(t *testing.T) {
 	}
 }
 
-func TestLikelyMistakesInBusinessKeyCauseWarnings(t *testing.T) {
+func TestLikelyMistakesInBusinessKeyAreRefused(t *testing.T) {
 	for declaration, want := range map[string]string{
-		`{key: "${payload.invoice}", within: 6m}`:           "6m is read as 6 minutes; for 6 months, write 180d",
+		`{key: "${payload.invoice}", within: 6m}`:           "6m is read as 6 minutes, after which the same action can be done again; for 6 months, write 180d",
 		`{key: "${payload.invoice}/{payload.vendor}"}`:      "write ${payload.vendor}",
 		`{key: "${payload.invoice}/{{ payload.vendor }}"}`:  "write ${payload.vendor}",
 		`{key: "${payload.invoice}/$payload.vendor"}`:       "write ${payload.vendor}",
 		`{key: "${payload.invoice}/$${payload.vendor}{a}"}`: "",
 		`{key: "${payload.invoice}", within: 360s}`:         "",
 	} {
-		got := compileWithUniqueKey(t, "unique: "+declaration).Warnings()
+		got := compileWithUniqueKey(t, "unique: "+declaration).Refusals(8)
 		if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0].Message, want)) {
-			t.Errorf("%s: warnings = %v, want %q", declaration, got, want)
+			t.Errorf("%s: errors = %v, want %q", declaration, got, want)
 		}
 	}
 }

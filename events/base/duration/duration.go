@@ -99,5 +99,5 @@ func MinutesWarningParts(text string) (problem, advice string) {
 		plural = ""
 	}
 	return fmt.Sprintf("%s is read as %d minute%s", text, n, plural),
-		fmt.Sprintf("for %d month%s, write %dd, or write %ds to keep it without this warning", n, plural, n*daysPerMonth, n*60)
+		fmt.Sprintf("for %d month%s, write %dd, or write %ds to keep it", n, plural, n*daysPerMonth, n*60)
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 
@@ -101,7 +100,7 @@ func RegisteredIn(ctx context.Context, log eventlog.Log) (map[rulesync.Operation
 // Warnings returns the contracts' warnings, each with its file name and line number.
 func Warnings(contracts []*operation.Contract) (warnings []string) {
 	for _, c := range contracts {
-		for _, w := range slices.Concat(c.Warnings(), c.RepeatWarnings()) {
+		for _, w := range c.Warnings() {
 			warnings = append(warnings, w.String())
 		}
 	}

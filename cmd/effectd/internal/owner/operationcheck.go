@@ -51,6 +51,8 @@ type finding struct {
 	Says    string `json:"says"`
 	Next    string `json:"next,omitzero"`
 	Warning bool   `json:"warning,omitzero"` // a warning does not fail the check
+	// Name is set for an error that `because` can lift.
+	Name operation.Hazard `json:"name,omitzero"`
 }
 
 // GuaranteeDescriptions maps each guarantee to two descriptions: one for operations that provide
@@ -91,7 +93,8 @@ func (c *operationCheckCmd) Run(e *cli.Env) error {
 		}
 		k := checkOperationFile(file, source, c.newLookupFunc(file))
 		for _, d := range slices.Concat(keyWarnings[file], deadlineWarnings[file], c.checkReferences(file, source)) {
-			k.Found = append(k.Found, finding{d.Line, d.Column, d.Key, d.Says, d.Next, d.Warning})
+			k.Found = append(k.Found, finding{d.Line, d.Column, d.Key, d.Says, d.Next, d.Warning, d.Hazard})
+			k.Good = k.Good && d.Warning
 		}
 		bad = bad || !k.Good
 		if e.JSON {
@@ -198,7 +201,7 @@ func checkOperationFile(file string, source []byte, secret func(name string) (st
 	out.Payloads, out.Rules, out.Untried = x.Payloads, x.Rules, x.Untried
 	for _, d := range x.Doubts {
 		out.Good = out.Good && d.Warning
-		out.Found = append(out.Found, finding{d.Line, d.Column, d.Key, d.Says, d.Next, d.Warning})
+		out.Found = append(out.Found, finding{d.Line, d.Column, d.Key, d.Says, d.Next, d.Warning, d.Hazard})
 	}
 	for _, f := range c.CheckSecrets(secret) {
 		out.Good = false

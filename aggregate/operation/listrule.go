@@ -1,7 +1,6 @@
 package operation
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
@@ -12,47 +11,10 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// This file contains the checks that [Examine] uses to warn about rules that could record the wrong
-// outcome.
-
-// checkAmbiguousStatuses warns if a rule records `no_effect` or `failed` for an ambiguous HTTP status,
-// such as 500. A service can return such a status even if it has already started or finished the action.
-func (x *examiner) checkAmbiguousStatuses(s sample) {
-	if x.Kind != KindHTTP {
-		return
-	}
-	for _, status := range []int64{408, 409, 424, 444, 460, 499, 500, 501, 502, 503, 504} {
-		v, matches := x.Classify(Response{Status: status, Body: []byte("{}")}, x.sampleInput(s))
-		isNotDone := v.Outcome == events.OutcomeNoEffect || v.Outcome == events.OutcomeFailed
-		if matches && isNotDone {
-			x.reportProblem(v.Rule+".when", fmt.Sprintf("the rule matches status %d, but a service can return this status even "+
-				"if the action is in progress or has finished; recording %s would then allow the action to be repeated", status, v.Outcome),
-				"remove this status from the rule unless the service guarantees that the action was not performed; if no "+
-					"rule matches, the effect stays unknown until it is reconciled", true)
-		}
-	}
-}
-
-// checkRetryAfter warns if a rule's `retry_after` gives only values that are not delays. The type
-// checker cannot tell, because a member of a response has no static type.
-func (x *examiner) checkRetryAfter(r *rule, responses []Response, s sample) {
-	if r.retryAfter == nil {
-		return
-	}
-	isDelay := func(a Response) bool {
-		v, err := r.retryAfter.eval(x.sampleScope(s, a))
-		return err == nil && (v.Type() == types.DurationType || v.Type() == types.TimestampType)
-	}
-	if !slices.ContainsFunc(responses, isDelay) {
-		x.reportProblem(r.name+".retry_after", "the value is not a duration or a timestamp, so it delays nothing",
-			`convert it, as in duration(string(response.json.wait) + "s")`, true)
-	}
-}
-
-// checkListRule warns if a query rule could match a list item that belongs to a different effect.
+// checkListRule reports a query rule that could match a list item that belongs to a different effect.
 // This can happen if the service ignores the query's filter and returns unrelated items.
 func (x *examiner) checkListRule(r *rule) {
-	if r.notFound {
+	if r.notFound || r.testsOnlyForLack { // an unrelated item only keeps such a rule from matching
 		return
 	}
 	const next = "select the list item that belongs to this effect, as in response.json.data.filter(item, item.key == " +
@@ -66,17 +28,21 @@ func (x *examiner) checkListRule(r *rule) {
 			continue
 		}
 		when.any = when.any || use.any && !identifiesEffect(r.expressionsByKey()[key])
-		if use.indexed && when.searched && !when.indexed && identifiesEffect(r.when) {
-			x.add(r.name+"."+key, "the expression selects a list item by index, so it may not select the item that matched "+
-				"the \"when\" condition", next, true)
+		if len(use.indexed) > 0 && len(when.searched) > 0 && len(when.indexed) == 0 && identifiesEffect(r.when) {
+			x.addHazard(listWithoutKey, r.name+"."+key, "the expression selects a list item by index, so it may not select the item that matched "+
+				"the \"when\" condition", next)
 		}
 	}
-	// Do not warn if the `provider_ref` expression selects this effect's item. That expression acts
+	if slices.ContainsFunc(when.indexed, func(list string) bool { return slices.Contains(when.searched, list) }) && identifiesEffect(r.when) {
+		x.addHazard(listWithoutKey, r.name+".when", "the condition searches a list, but also selects an item by index, which may "+
+			"belong to another effect", next)
+	}
+	// The rule is safe if the `provider_ref` expression selects this effect's item. That expression acts
 	// as an additional condition, because the rule matches only if it produces a provider reference
 	// (invariant O9).
 	if when.any && !identifiesEffect(r.when) && !identifiesEffect(r.providerRef) {
-		x.add(r.name+".when", "the rule reads the outcome from a list without checking idempotency_key, effect_id or "+
-			"provider_ref; if the service ignores the query's filter, the rule may match an item that belongs to another effect", next, true)
+		x.addHazard(listWithoutKey, r.name+".when", "the rule reads the outcome from a list without checking idempotency_key, effect_id or "+
+			"provider_ref; if the service ignores the query's filter, the rule can record the outcome of another effect's item", next)
 	}
 }
 
@@ -87,8 +53,8 @@ func identifiesEffect(p *program) bool {
 // A listUse describes how an expression uses the lists in a response.
 type listUse struct {
 	any      bool
-	searched bool // the list is searched by a macro such as exists or filter
-	indexed  bool // the list is indexed by position, without being filtered first
+	searched []string // the lists that are searched by a macro such as exists or filter
+	indexed  []string // the lists that are indexed by position, without being filtered first
 }
 
 // analyzeListUse determines how the expression in n uses the lists in a response. The optional
@@ -109,7 +75,7 @@ func analyzeListUse(n, scalar *node) (use listUse) {
 	}
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if e.Kind() == ast.ComprehensionKind && inBody(e.AsComprehension().IterRange()) {
-			use.any, use.searched = true, true
+			use.any, use.searched = true, append(use.searched, pathKey(newReadSet().resolvePath(e.AsComprehension().IterRange())))
 		}
 		if e.Kind() != ast.CallKind {
 			return
@@ -123,7 +89,9 @@ func analyzeListUse(n, scalar *node) (use listUse) {
 			byName := len(args) == 2 && args[1].Kind() == ast.LiteralKind && args[1].AsLiteral().Type() == types.StringType
 			if !byName && inBody(args[0]) {
 				use.any = true
-				use.indexed = use.indexed || args[0].Kind() != ast.ComprehensionKind
+				if args[0].Kind() != ast.ComprehensionKind {
+					use.indexed = append(use.indexed, pathKey(newReadSet().resolvePath(args[0])))
+				}
 			}
 		case "size":
 			use.any = use.any || inBody(args[0])

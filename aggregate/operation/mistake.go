@@ -1,0 +1,113 @@
+package operation
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/types"
+
+	"github.com/effectd/effectd/events/base/duration"
+)
+
+// This file finds plain mistakes. They refuse a new version whatever `because` says, but a registered one
+// must still compile.
+
+// refuse records a mistake, or the hazard h.
+func (c *compiler) refuse(n *node, h Hazard, danger, safeForm string) {
+	d := Doubt{Line: n.line, Column: n.column, Key: n.key, Says: danger, Next: safeForm, Hazard: h}
+	if !slices.Contains(c.doubts, d) {
+		c.doubts = append(c.doubts, d)
+	}
+}
+
+func (d Doubt) isMistake() bool { return !d.Warning && d.Hazard == "" }
+
+// refuseMinutes refuses a business key's lifetime such as 6m, whose author may have meant months.
+func (c *compiler) refuseMinutes(n *node) {
+	if n == nil {
+		return
+	}
+	if message, next := duration.MinutesWarningParts(n.text); message != "" {
+		c.refuse(n, "", message+", after which the same action can be done again", next)
+	}
+}
+
+const variablePattern = `((?:payload|secret|references|precondition)[.\[][^{}]*?|idempotency_key|effect_id|provider_ref)`
+
+var (
+	// bareExpressionPattern matches text that is an expression in another template language, such as
+	// {payload.a}, {{ payload.a }} or $payload.a. It does not match the result of the escape $${.
+	bareExpressionPattern = regexp.MustCompile(`(?:^|[^$])(\{\{? *` + variablePattern + ` *\}\}?)|(\$\(?((?:payload|secret|references)(?:\.\w+)+)\)?)`)
+	// placeholderPattern matches a parameter as an API's manual writes it, such as {account}.
+	placeholderPattern = regexp.MustCompile(`(?:^|[^$])(\{\{? *(\w+) *\}\}?)`)
+	// substitutionPattern matches ${payload.a}, which only a template expands.
+	substitutionPattern = regexp.MustCompile(`\$\{ *` + variablePattern + ` *\}`)
+)
+
+const isLiteralText = " is literal text, so it is the same for every effect"
+
+// findBareExpression returns the part of a literal text that looks like an expression, and that expression.
+func findBareExpression(literal string) (text, expression string) {
+	if m := bareExpressionPattern.FindStringSubmatch(literal); m != nil {
+		return m[1] + m[3], m[2] + m[4]
+	}
+	return "", ""
+}
+
+// refuseBareExpression refuses a template whose literal text looks like an expression.
+func (c *compiler) refuseBareExpression(n *node, literal string) {
+	text, expression := findBareExpression(literal)
+	for _, m := range placeholderPattern.FindAllStringSubmatch(literal, -1) {
+		if c.inputSchema.get("properties").get(m[2]) != nil {
+			text, expression = m[1], "payload."+m[2]
+		}
+	}
+	if text != "" {
+		c.refuse(n, "", text+isLiteralText, "to insert the value, write ${"+expression+"}")
+	}
+}
+
+// checkLiteralText refuses what looks like an expression in a program's argument, or in a string inside an
+// expression, as in '{"to": "${payload.to}"}'.
+func (x *examiner) checkLiteralText() {
+	for _, list := range []string{"adapter.argv", "adapter.command"} {
+		if n := x.find(list); n != nil {
+			for _, item := range n.items {
+				if text, _ := findBareExpression(item.text); text != "" {
+					x.add(item.key, text+isLiteralText, "remove it, and let the program read the value from its input", false)
+				}
+			}
+		}
+	}
+	keys := []string{"adapter.content", "reconcile.query.next"}
+	for _, request := range []string{"adapter", "reconcile.query", "preview.query"} {
+		keys = append(keys, request+".body", request+".params")
+	}
+	for _, r := range x.allRules() {
+		keys = append(keys, r.name+".when", r.name+".provider_ref")
+	}
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		n := x.find(key)
+		if n == nil || !strings.ContainsAny(n.text, "{$") {
+			continue
+		}
+		tree := parseExpression(n)
+		if tree == nil {
+			continue
+		}
+		for _, e := range ast.MatchDescendants(ast.NavigateAST(tree), ast.KindMatcher(ast.LiteralKind)) {
+			literal, _ := e.AsLiteral().(types.String)
+			text, expression := findBareExpression(string(literal))
+			if m := substitutionPattern.FindStringSubmatch(string(literal)); m != nil {
+				text, expression = m[0], m[1]
+			}
+			if text != "" {
+				x.add(key, text+isLiteralText, "in an expression, write "+expression+" without quotes and braces, and join strings with +", false)
+				break
+			}
+		}
+	}
+}

@@ -1,0 +1,209 @@
+package operation
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/effectd/effectd/events"
+)
+
+// This file finds the rules that can record an outcome which the response does not prove.
+
+var (
+	serverErrors = statusRange(500, 599)
+	// gatewayRefusals can come before the service has looked at the request or its key.
+	gatewayRefusals = []int64{401, 403, 404, 429}
+	// ambiguousStatuses can come while the action is running, or after it has finished.
+	ambiguousStatuses = slices.Concat([]int64{408, 409, 424, 444, 460, 499}, serverErrors, []int64{303})
+	// killedStatuses are the exit codes of a script whose command has timed out, was killed or has lost its connection.
+	killedStatuses = []int64{137, 143, 130, 124, 255}
+)
+
+func statusRange(first, last int64) (all []int64) {
+	for status := first; status <= last; status++ {
+		all = append(all, status)
+	}
+	return all
+}
+
+func (r *rule) isFailure() bool { return Verdict{Outcome: r.outcome}.isFailure() }
+
+// checkSendRules checks the rules for the response to a send and to a resubmission.
+func (x *examiner) checkSendRules(s sample) {
+	x.checkStatuses(x.outcomes, s)
+	x.checkDefaults(x.outcomes, s)
+	if x.Reconcile == nil || !x.Reconcile.ResubmitSameKey {
+		return
+	}
+	x.checkStatuses(x.resubmitRules, s)
+	x.checkDefaults(x.resubmitRules, s)
+	for i, r := range x.resubmitRules {
+		if !r.isFailure() {
+			continue
+		}
+		if status, found := x.findUnprovenStatus(x.resubmitRules, i, gatewayRefusals, nil, s); found {
+			x.addHazard(refusalOfRepeat, r.name+".when", fmt.Sprintf("the rule records %s if a resubmission gets status %d, but the "+
+				"first request may have taken effect, and the action could then be done twice", r.outcome, status),
+				`give "reconcile.resubmit_rules" only the rules for the responses that the service replays, such as its success`)
+		}
+	}
+}
+
+// checkStatuses reports each rule that concludes a failure or a success from a status that proves neither.
+func (x *examiner) checkStatuses(rules []rule, s sample) {
+	ambiguous, unsuccessful := ambiguousStatuses, slices.Concat(serverErrors, gatewayRefusals, []int64{400})
+	refusal, success := `response.status == 400 && response.json.code == "invalid_request"`, "response.status in [200, 201]"
+	switch x.Kind {
+	case KindExec:
+		ambiguous, unsuccessful, refusal, success = killedStatuses, killedStatuses, "response.status == 3", "response.status == 0"
+	case KindNATS: // an executor may pass on the status of a service
+		ambiguous, unsuccessful, refusal, success = serverErrors, serverErrors, "response.status == 2", "response.status == 0"
+	case KindMCP:
+		ambiguous, unsuccessful, success = []int64{1}, []int64{1}, "response.status == 0"
+		refusal = `response.status == 1 && response.json.structuredContent.code == "invalid_request"`
+	}
+	for i := range rules {
+		switch r := &rules[i]; {
+		case r.outcome == events.OutcomeSucceeded:
+			x.checkSuccess(rules, i, unsuccessful, success, s)
+		case x.Kind == KindMCP && r.outcome == events.OutcomeFailed: // `isError` is the tool's own report of a failure
+		case r.isFailure():
+			if status, found := x.findUnprovenStatus(rules, i, ambiguous, x.buildVagueResponses(r, s), s); found {
+				x.addHazard(noEffectOnServerError, r.name+".when", fmt.Sprintf("the rule matches status %d, which can also come while the "+
+					"action is running or after it has finished, so recording %s can let it be done twice", status, r.outcome),
+					"match only the refusals that the service documents, as in "+refusal+"; any other response leaves the effect "+
+						"unknown until it is reconciled")
+			}
+		}
+	}
+}
+
+// checkSuccess reports rules[i] if it takes an error for a success. A 404 or 410 is an absence, from which a
+// rule concludes that something has been deleted.
+func (x *examiner) checkSuccess(rules []rule, i int, unsuccessful []int64, safeForm string, s sample) {
+	switch status, found := x.findUnprovenStatus(rules, i, unsuccessful, nil, s); {
+	case !found:
+	case Response{Status: status}.IsNotFound():
+		x.addAbsenceByStatus(&rules[i], status)
+	default:
+		x.addHazard(successOnError, rules[i].name+".when", fmt.Sprintf("the rule matches status %d, so it can record an action that "+
+			"never happened as succeeded", status), "match only the responses that report a success, as in "+safeForm)
+	}
+}
+
+func (x *examiner) addAbsenceByStatus(r *rule, status int64) {
+	danger := "the action could then be done twice"
+	if r.outcome == events.OutcomeSucceeded {
+		danger = "an action that never happened would then count as succeeded"
+	}
+	x.addHazard(absenceByStatus, r.name+".when", fmt.Sprintf("the rule takes status %d to mean that the service has no such record, but "+
+		"a router gives the same response while the service is away, and %s", status, danger),
+		`also test for something that only the service sends, as in response.status == 404 && response.json.code == "no_such_charge"`)
+}
+
+// checkQueryRules checks the rules for the response to a query, which is also the poll of a job.
+func (x *examiner) checkQueryRules(s sample) {
+	if x.Reconcile == nil {
+		return
+	}
+	rules, unsuccessful := x.Reconcile.rules, slices.Concat([]int64{404, 410}, serverErrors, statusRange(300, 401), statusRange(403, 499))
+	for i := range rules {
+		switch r := &rules[i]; {
+		case r.means == events.MeansAccepted && x.QueryNeedsProviderRef(): // the job stays as it is
+		case r.outcome == events.OutcomeSucceeded:
+			x.checkSuccess(rules, i, unsuccessful, `response.status == 200 && response.json.status == "paid"`, s)
+		case (r.notFound || r.isFailure()) && x.canSettleByAbsence(r):
+			status, found := x.findUnprovenStatus(rules, i, unsuccessful, nil, s)
+			if !found {
+				status, found = x.findUnprovenStatus(rules, i, serverErrors, x.buildVagueResponses(r, s), s)
+			}
+			if found {
+				x.addAbsenceByStatus(r, status)
+			}
+		}
+		x.checkListRule(&rules[i])
+	}
+	x.checkDefaults(rules, s)
+}
+
+// canSettleByAbsence reports whether a query's rule can count for a response that shows no record.
+func (c *Contract) canSettleByAbsence(r *rule) bool {
+	return c.Kind != KindCaller && c.Reconcile.SettlingWindow > 0 && (!r.notFound || c.Reconcile.NotFoundIsConclusive)
+}
+
+func (x *examiner) checkWebhookRules(s sample) {
+	if x.Webhook == nil {
+		return
+	}
+	for _, r := range x.Webhook.rules {
+		if r.means != events.MeansAccepted && !r.when.readsPath("request") {
+			x.addHazard(outcomeByDefault, r.name+".when", fmt.Sprintf("the rule records %s for any event, including one that reports "+
+				"another outcome", r.outcome), `name the events that prove this outcome, as in request.json.type == "paid"`)
+		}
+	}
+	x.checkDefaults(x.Webhook.rules, s)
+}
+
+// statePattern matches the members in which services say how far an action has come.
+var statePattern = regexp.MustCompile(`(?i)(status|state)$|^(type|event|event_type)$`)
+
+// checkDefaults reports a rule that gives a final outcome for a state that no rule names, such as "pending".
+// It takes a response that would be a success, and changes only its state.
+func (x *examiner) checkDefaults(rules []rule, s sample) {
+	for _, success := range rules {
+		if success.outcome != events.OutcomeSucceeded {
+			continue
+		}
+		root, status := "response", int64(0)
+		if success.kind == ruleWebhook {
+			root = "request"
+		} else if success.kind == ruleQuery || x.Kind == KindHTTP {
+			status = 200
+		}
+		reads := x.findReads(x.find(success.name), s)
+		hasState, namesState := false, false
+		for _, path := range x.findReads(x.find(success.name+".when"), s).pathsBelow(root, "json") {
+			if name, _ := path[len(path)-1].(string); statePattern.MatchString(name) {
+				hasState, namesState = true, namesState || slices.ContainsFunc(reads.equals[pathKey(path)], func(v any) bool { return v != "unnamed" })
+				reads.equals[pathKey(path)] = []any{"unnamed"}
+			}
+		}
+		body, err := json.Marshal(reads.sampleValue("x1", root, "json"))
+		if !hasState || err != nil {
+			continue
+		}
+		if named := reads.equals[pathKey([]any{"response", "status"})]; len(named) > 0 {
+			status, _ = named[0].(int64)
+		}
+		v, ok := x.match(rules, x.sampleScope(s, Response{Status: status, Body: body}))
+		if !ok {
+			continue
+		}
+		r := &rules[slices.IndexFunc(rules, func(r rule) bool { return r.name == v.Rule })]
+		isFinal := r.name == success.name && r.means == events.MeansCompleted && !namesState
+		if v.NotFound || v.NoRecord {
+			isFinal = x.canSettleByAbsence(r)
+		} else if v.isFailure() {
+			isFinal = true
+		}
+		if isFinal && reads.includes(x.findReads(x.find(r.name+".when"), s), root) {
+			x.addHazard(outcomeByDefault, r.name+".when", `the rule also matches a state that no rule names, such as "pending", so it can `+
+				"record a false outcome, and let the action be done twice", "name the states that prove this outcome, as in "+root+
+				`.json.status in ["a", "b"]; any other state leaves the outcome open`)
+		}
+	}
+}
+
+// pathsBelow returns the recorded paths that are longer than the prefix, and begin with it.
+func (r *readSet) pathsBelow(prefix ...any) [][]any {
+	return slices.DeleteFunc(slices.Clone(r.paths), func(p []any) bool { return len(p) <= len(prefix) || !slices.Equal(p[:len(prefix)], prefix) })
+}
+
+// includes reports whether a sample of r has every part of the body and the headers that `other` reads.
+func (r *readSet) includes(other *readSet, root string) bool {
+	return !slices.ContainsFunc(other.pathsBelow(root), func(p []any) bool {
+		return p[1] != "status" && (p[1] != "json" || !slices.ContainsFunc(r.paths, func(own []any) bool { return slices.Equal(own, p) }))
+	})
+}
