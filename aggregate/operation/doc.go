@@ -59,4 +59,6 @@
 //	    that is not provably complete or not decoded. The outcome is then unknown.
 //	O18 A query, a preview and an action by GET forbid a cached response. One that a cache has
 //	    marked proves neither an absence nor the outcome of such an action.
+//	O19 A new version is refused if it has a plain mistake, leaves open where its hidden fields go,
+//	    or has a hazard for which `because` gives no reason. A registered version always compiles.
 package operation

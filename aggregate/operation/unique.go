@@ -63,7 +63,7 @@ func (c *compiler) parseUniqueSection(n *node, l *exprCompiler, exposes []string
 		Approval: c.parseEnumValue(s.get("duplicate"), "refuse", "approval") == "approval",
 		template: c.compileTargetTemplate(key, l, varPayload, exposes, func(string) func(string) (string, error) { return normalizeKeyValue }),
 	}
-	c.warnAboutMinutes(s.get("within"))
+	c.refuseMinutes(s.get("within"))
 	u.Approvals, u.Approvers = int(c.parseIntValue(s.get("approvals"), 1, events.MaxApprovals, 0)), c.parseTokenValue(s.get("approvers"))
 	for _, name := range []string{"approvers", "approvals"} {
 		if who := s.get(name); who != nil && !u.Approval {
