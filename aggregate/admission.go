@@ -37,19 +37,6 @@ import (
 // permit's expiry, only decides new commands or builds views. aggregate/audit rechecks permits in
 // its permit.go and admissions in its admit.go, which need the same change.
 
-// permitTTLBeforeFormat5 is the default permit TTL of a ledger that was created before log format 5.
-const permitTTLBeforeFormat5 = 5 * time.Minute
-
-// WithDefaultPermitTTL returns the limits with an unset permit TTL replaced by this ledger's
-// default. A ledger that was created in log format 5 or later has no default. An older ledger keeps
-// its five minutes after an upgrade, because its owner may rely on them.
-func (h Head) WithDefaultPermitTTL(limits events.Limits) events.Limits {
-	if limits.PermitTTLMS == 0 && h.CreatedIn < formatWithLastingPermits {
-		limits.PermitTTLMS = permitTTLBeforeFormat5.Milliseconds()
-	}
-	return limits
-}
-
 // issuePolicyPermit returns a permit for a new effect if the policy allows the effect to be
 // committed. Otherwise it returns nil.
 func (tx *draft) issuePolicyPermit(e *Effect, chain []*Task, secrets Credential) *events.Permit {

@@ -23,6 +23,9 @@ func (c Config) WithDefaultLimits(defaults events.Limits) Config {
 	return c.completeLimits(c.namedLimits)
 }
 
+// NamesPermitTTL reports whether the file sets permit_ttl.
+func (c Config) NamesPermitTTL() bool { return c.namedPermitTTL != 0 }
+
 // completeLimits returns c with the given limits, and with defaults for those that are zero.
 func (c Config) completeLimits(l LimitsConfig) Config {
 	d := c.defaultLimits

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
@@ -40,7 +39,7 @@ func PermitTTLWarnings(ctx context.Context, h *home.Home, contracts []*operation
 	}
 	ttl, edit := time.Duration(cfg.PermitTTL), "replace that setting in "+h.ConfigFile()+" with this line"
 	if ttl == 0 {
-		ttl, edit = readUnsetPermitTTL(ctx, h), "add this line to "+h.ConfigFile()
+		ttl, edit = askPermitTTL(ctx, h), "add this line to "+h.ConfigFile()
 	}
 	remedy := fmt.Sprintf("%s, and run effectd policy apply: permit_ttl: %s", edit, duration.FormatWithoutDays(longest))
 	warnings := map[string][]operation.Doubt{}
@@ -50,40 +49,13 @@ func PermitTTLWarnings(ctx context.Context, h *home.Home, contracts []*operation
 	return warnings
 }
 
-// readUnsetPermitTTL returns the permit TTL of a ledger whose effectd.yaml sets none: the one in
-// force if the node is running, and otherwise the ledger's default. It returns zero if there is no
-// limit, or if the ledger cannot be read.
-func readUnsetPermitTTL(ctx context.Context, h *home.Home) time.Duration {
-	target := connect.Target{Data: h.Dir()}
-	limits, err := askLimits(ctx, target)
+// askPermitTTL returns the permit TTL that is in force on the running node, or zero.
+func askPermitTTL(ctx context.Context, h *home.Home) time.Duration {
+	c, err := connect.Target{Data: h.Dir()}.Dial(events.RoleOperator)
 	if err != nil {
-		limits = readDefaultLimits(ctx, target)
-	}
-	return time.Duration(limits.PermitTTLMS) * time.Millisecond
-}
-
-func askLimits(ctx context.Context, target connect.Target) (events.Limits, error) {
-	c, err := target.Dial(events.RoleOperator)
-	if err != nil {
-		return events.Limits{}, err
+		return 0
 	}
 	defer c.Close()
-	status, err := c.Status(ctx)
-	return status.Limits, err
-}
-
-// readDefaultLimits returns limits that have only the permit TTL which the log's first entry implies.
-func readDefaultLimits(ctx context.Context, target connect.Target) (unset events.Limits) {
-	log, closeLog, err := target.OpenLog(ctx)
-	if err != nil {
-		return unset
-	}
-	defer closeLog()
-	first, err := log.Read(ctx, 1, 1)
-	if err != nil || len(first) == 0 {
-		return unset
-	}
-	state := aggregate.New()
-	state.Apply(&first[0])
-	return state.Head().WithDefaultPermitTTL(unset)
+	status, _ := c.Status(ctx)
+	return time.Duration(status.Limits.PermitTTLMS) * time.Millisecond
 }
