@@ -341,7 +341,7 @@ func (r *review) producerRemedies() (all []wire.Remedy) {
 		return []wire.Remedy{r.forProducer(wire.Remedy{Who: events.RoleProducer, Verb: wire.EffectBegin})}
 	case isAdmissible:
 		return []wire.Remedy{r.forProducer(submit)}
-	case advice == wire.AdviceRetry && !e.IsCall():
+	case advice == wire.AdviceRetry && !e.IsCall() && arithmeticObstacle(r.contract(), e) == "":
 		retry := submit
 		retry.Retry = true
 		all = append(all, r.forProducer(retry))

@@ -14,7 +14,7 @@ import (
 
 // changeKey registers a version of "bill" whose business key has another prefix.
 func (w *billFixture) changeKey(version int64, prefix string) {
-	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(rehearsal.Bill(version).Text, `"account/`, `"`+prefix+`/`, 1))})
+	w.mustDo(w.RegisterBeside(rehearsal.Contract(strings.Replace(rehearsal.Bill(version).Text, `"account/`, `"`+prefix+`/`, 1))))
 }
 
 // Invariant A21.
@@ -373,7 +373,7 @@ func TestFormerKeyStopsOnlyTheSameWork(t *testing.T) {
 	w := newBillFixture(t)
 	w.pay(billHoldsKeyForever)
 	finer := strings.Replace(rehearsal.Bill(7).Text, `"account/`, `"${payload.amount}/`, 1)
-	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(finer)})
+	w.mustDo(w.RegisterBeside(rehearsal.Contract(finer)))
 	w.mustDo(w.billCommand(rehearsal.Producer, 0, 6))
 	wantRefusal(t, w.Do(w.billCommand(rehearsal.Producer, 0, 5)), wire.DuplicateEffect)
 	w.mustDo(aggregate.RetireOperation{Name: "bill", Version: billHoldsKeyForever})

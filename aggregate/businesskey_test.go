@@ -39,7 +39,7 @@ func (w *billFixture) govern(kind int64) {
 	if newest := w.State.Operation("bill", 0); newest == nil {
 		w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Bill(kind)})
 	} else if v := newest.Contract.Version; (v-kind)%rehearsal.BillKinds != 0 {
-		w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Bill((v/rehearsal.BillKinds+1)*rehearsal.BillKinds + kind)})
+		w.mustDo(w.RegisterBeside(rehearsal.Bill((v/rehearsal.BillKinds+1)*rehearsal.BillKinds + kind)))
 	}
 }
 

@@ -24,19 +24,21 @@ import (
 // would end.
 //
 // A contract is one version of an operation. A registered version never changes, and can only be
-// retired. A change can name the revision that it is based on, and is then refused if another
-// change came first. The chapter has no numbered invariant.
+// retired. A later version closes it to new steps and changed payloads (A39), and has a new business
+// key only if the owner accepts the earlier effects that lack it (A40). A change can name the revision
+// that it is based on, and is then refused if another change came first.
 //
 // This file has the lookups, the evaluation of the policy for one action, and [ApplyConfig].
 // configuration_commands.go decides the other changes, and the commands that open the ledger,
-// upgrade its format or record a node. Packages operation and policy define what the texts mean,
-// and user.go covers identities. See specification sections 11, 13.
+// upgrade its format or record a node. configuration_versions.go relates the versions of an
+// operation. Packages operation and policy define what the texts mean, and user.go covers
+// identities. See specification sections 11, 13.
 //
 // Replay: Apply reaches the methods of [rules], the lookups of users and contracts, and
 // [State.authorize]. It compiles contracts and evaluates the policy, so an edit in packages
 // operation and policy can change a replay too. It reaches none of configuration_commands.go.
-// aggregate/audit rechecks those commands' events, mostly in its rules.go, which needs the same
-// change.
+// aggregate/audit rechecks those commands' events, mostly in its rules.go and versions.go, which
+// need the same change.
 
 // rules contains the logged contracts, policy, users and pauses. It is immutable.
 type rules struct {
@@ -66,6 +68,8 @@ type rules struct {
 type Operation struct {
 	Contract *operation.Contract
 	Retired  bool
+	// ClosedAt is the time since which a later version has closed this one, or zero.
+	ClosedAt events.Instant
 }
 
 // User returns a principal's entry in the logged user list, with its expiries in ledger time.
@@ -148,6 +152,11 @@ func (r *rules) withOperation(format int, name events.OperationName, d events.Op
 	n.versions = maps.Clone(r.versions)
 	vs := append(slices.Clone(n.versions[name]), &Operation{Contract: c})
 	slices.SortFunc(vs, func(a, b *Operation) int { return int(a.Contract.Version - b.Contract.Version) })
+	for i := 1; i < len(vs); i++ {
+		if next := vs[i].Contract.After(vs[i-1].Contract); next != vs[i].Contract {
+			vs[i] = &Operation{Contract: next, Retired: vs[i].Retired, ClosedAt: vs[i].ClosedAt}
+		}
+	}
 	n.versions[name] = vs
 	return &n
 }
@@ -158,12 +167,18 @@ func contractName(name events.OperationName, version int64) string {
 }
 
 func (r *rules) withRetiredVersion(name events.OperationName, version int64) *rules {
+	return r.withVersion(name, version, func(o *Operation) { o.Retired = true })
+}
+
+// withVersion returns a copy of the rules in which a copy of one version has been changed.
+func (r *rules) withVersion(name events.OperationName, version int64, change func(*Operation)) *rules {
 	n := *r
 	n.versions = maps.Clone(r.versions)
 	vs := slices.Clone(n.versions[name])
 	for i, o := range vs {
 		if o.Contract.Version == version {
-			vs[i] = &Operation{Contract: o.Contract, Retired: true}
+			vs[i] = new(*o)
+			change(vs[i])
 		}
 	}
 	n.versions[name] = vs

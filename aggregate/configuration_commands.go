@@ -94,6 +94,11 @@ func (c RegisterOperation) decide(tx *draft) *wire.Error {
 			"format %d; run effectd ledger upgrade, or remove the unsupported setting: %v",
 			name, c.Contract.MinFormat(), tx.s.Format(), err))
 	}
+	if tx.s.Format() >= formatWithClosedVersions { // before that, only the node that proposes the file refuses it
+		if refusal := tx.s.CheckNewKey(c.Contract); refusal != nil {
+			return refusal
+		}
+	}
 	about := systemSubject
 	about.operation = name
 	return tx.emitRuleChange(about, "operation", events.OperationRegistered{Attribution: loggable(c.Attribution), Version: version, Digest: c.Contract.Digest, Contract: c.Contract.Text})

@@ -32,7 +32,7 @@ func TestContractKeepsItsRegistrationFormat(t *testing.T) {
 	w := rehearsal.Reenact(t, 1)
 	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: newFormatDependentContract("2")}))
 	w.Upgrade()
-	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: newFormatDependentContract("3")}))
+	mustSucceed(t, w.Do(w.RegisterBeside(newFormatDependentContract("3"))))
 
 	submit := func(version int64, causal events.CausalID, payload string) aggregate.Decision {
 		cmd := rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: "t", Operation: "note", Version: version,
@@ -40,9 +40,10 @@ func TestContractKeepsItsRegistrationFormat(t *testing.T) {
 		cmd.Admit = true
 		return w.Do(cmd)
 	}
-	first := mustSucceed(t, submit(2, "1", `{"to":"nobody","pages":4}`))
-	if got := w.State.Effect(first.EffectID).Prepared.Binding.MaxCost["wires"]; got != 0 {
-		t.Errorf("the old contract costs %d", got)
+	mustSucceed(t, submit(2, "1", `{"to":"nobody","pages":8}`))
+	half := rehearsal.Submit(rehearsal.Producer, "note", `{"to":"nobody","pages":4}`, "run", "1").Payload
+	if got, err := w.State.Operation("note", 2).Contract.Bound(half); err != nil || got["wires"] != 0 {
+		t.Errorf("the old contract costs %v (%v), want 0 wires", got, err)
 	}
 	wantRefusal(t, submit(3, "2", `{"to":"nobody","pages":4}`), wire.InputSchemaViolation)
 	second := mustSucceed(t, submit(3, "3", `{"to":"a@b.example","pages":4}`))

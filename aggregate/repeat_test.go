@@ -46,7 +46,7 @@ func requestWithOther(t *testing.T, member string) aggregate.Prepare {
 func newWorldWithRequest(t *testing.T, c aggregate.Prepare) (*rehearsal.World, events.EffectID) {
 	t.Helper()
 	w, charge := rehearsal.New(), rehearsal.RetryingCharge()
-	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: charge}))
+	mustSucceed(t, w.Do(w.RegisterBeside(charge)))
 	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(charge.Text, "name: charge", "name: twin", 1))}))
 	mustSucceed(t, w.Do(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`}))
 	mustSucceed(t, w.Do(w.OpenTask(rehearsal.Operator, "other", "", events.Amounts{"usd_cents": 100}, rehearsal.Producer)))

@@ -29,8 +29,9 @@ import (
 //
 // request_binding.go has the context, the expiry, required guarantees, the idempotency key and
 // previews. request_evaluation.go validates the payload, and evaluates the contract's expressions
-// and the policy. request_reference.go handles payloads that refer to other effects, and
-// request_runs.go the runs that share their steps. See specification sections 3, 6, 13.
+// and the policy. request_reference.go handles payloads that refer to other effects,
+// request_runs.go the runs that share their steps, and request_arithmetic.go the contracts of log
+// format 1. See specification sections 3, 6, 13.
 //
 // Replay: Apply reaches [State.taskEndReason], [State.stepKeys], [State.isReadOnly],
 // [Prepare.validate], [Prepare.computeTerms] and nearly all of request_reference.go. The rest only
@@ -285,6 +286,9 @@ func (c Prepare) buildPrepared(tx *draft, user events.User, chain []*Task) (*eve
 		prepared.OnPermit = events.OnPermitAdmit
 	}
 	prepared.Traceparent, prepared.Tracestate, prepared.RequestedExpiry = c.Traceparent, c.Tracestate, requested
+	if c.isClosedOut(tx.s.contract(&prepared.Binding)) {
+		prepared.QueuedAt = c.Queued
+	}
 	return prepared, nil
 }
 
@@ -300,7 +304,7 @@ func (c Prepare) chooseContract(tx *draft) (*operation.Contract, *wire.Error) {
 	case op.Retired:
 		return nil, wire.FieldError(wire.OperationRetired, "operation", "this version of the operation has been retired")
 	}
-	if refusal := c.checkPerformer(op); refusal != nil {
+	if refusal := cmp.Or(c.checkPerformer(op), c.checkOpen(tx.s, op)); refusal != nil {
 		return nil, refusal
 	}
 	if refusal := tx.checkRecognized(op.Contract); refusal != nil {
@@ -318,6 +322,9 @@ func (c Prepare) chooseContract(tx *draft) (*operation.Contract, *wire.Error) {
 func (c Prepare) bindTerms(tx *draft, contract *operation.Contract) (events.Binding, *wire.Error) {
 	r := &c.Request
 	if refusal := c.validate(contract); refusal != nil {
+		return events.Binding{}, refusal
+	}
+	if refusal := c.checkArithmetic(tx.s, contract); refusal != nil {
 		return events.Binding{}, refusal
 	}
 	if err := contract.CheckPrecondition(r.Precondition); errors.Is(err, operation.ErrNoPrecondition) {

@@ -157,7 +157,7 @@ func TestPermitExpiresAtEarliestBound(t *testing.T) {
 	w := rehearsal.New()
 	text := strings.ReplaceAll(rehearsal.Charge(1).Text, "retention: 24h", "retention: 90s")
 	contract := rehearsal.Contract(strings.Replace(text, "version: 1", "version: 2", 1))
-	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: contract}))
+	mustSucceed(t, w.Do(w.RegisterBeside(contract)))
 	permitted := func(cmd aggregate.Prepare) time.Duration {
 		e := w.State.Effect(mustSucceed(t, w.Do(cmd)).EffectID)
 		return e.Permit.ExpiresAt.Sub(e.CreatedAt)
@@ -172,7 +172,7 @@ func TestPermitExpiresAtEarliestBound(t *testing.T) {
 		t.Errorf("the permit is valid for %s, want 300 s", got)
 	}
 	seen := rehearsal.Contract(strings.NewReplacer("version: 1", "version: 3", "from: precondition.etag}", "from: precondition.etag, validity: 20s}").Replace(rehearsal.Charge(1).Text))
-	mustSucceed(t, w.Do(aggregate.RegisterOperation{Contract: seen}))
+	mustSucceed(t, w.Do(w.RegisterBeside(seen)))
 	cmd = submitCharge("4")
 	cmd.Request.Version, cmd.Request.Precondition = 3, events.Raw(`{"etag":"x"}`)
 	if got := permitted(cmd); got != 20*time.Second {

@@ -189,6 +189,14 @@ func TestAtMostOneAttemptTakesEffect(t *testing.T) {
 					}
 					return true
 				})
+			case n < 3: // a send is declined, and its producer replaces it
+				w.State.Longest(wire.StateDispatched, func(e *aggregate.Effect, _ events.Instant) bool {
+					w.Do(w.Report(e.ID, events.OutcomeFailed, events.Amounts{"usd_cents": 0}))
+					replacement := rehearsal.Retry(e, e.TaskID())
+					replacement.Replaces = e.ID
+					w.Do(w.Claim(w.Do(replacement).EffectID))
+					return false
+				})
 			case n < 50:
 				w.Do(w.Retrying())
 			default:

@@ -221,7 +221,7 @@ func (s *State) destinationObstacle(to destination, e *Effect, at events.Instant
 	case s.operatorExpiry(e, to.contract, at) <= at:
 		return producersExpiryHasPassed
 	}
-	return ""
+	return arithmeticObstacle(to.contract, e)
 }
 
 // reissueObstacle explains why no operator can reissue e, the latest attempt of its step, under any version

@@ -22,7 +22,7 @@ type retryFixture struct {
 
 func newRetryFixture(t *testing.T) retryFixture {
 	w := retryFixture{rehearsal.New(), t}
-	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()})
+	w.mustDo(w.RegisterBeside(rehearsal.RetryingCharge()))
 	t.Cleanup(func() { checkAuditAndDigest(t, w.World) })
 	return w
 }

@@ -144,6 +144,8 @@ type operationRecord struct {
 	events.OperationRegistered
 	Retired bool `json:"retired,omitzero"`
 	Format  int  `json:"format,omitzero"` // log format at registration; 0 means format 1
+
+	ClosedAt events.Instant `json:"closed_at,omitzero"` // since log format 9
 }
 
 // Record returns an encoded record, or false if the state has no such record.
@@ -239,7 +241,7 @@ func (s *State) rulesRecord() rulesRecord {
 		if format < formatWithContractFormats {
 			format = 0 // Version 0.1.0 omits this field, and the stored record must stay identical.
 		}
-		l.Operations = append(l.Operations, operationRecord{Name: o.Contract.Name, Retired: o.Retired, Format: format,
+		l.Operations = append(l.Operations, operationRecord{Name: o.Contract.Name, Retired: o.Retired, Format: format, ClosedAt: o.ClosedAt,
 			OperationRegistered: events.OperationRegistered{Version: o.Contract.Version, Digest: o.Contract.Digest, Contract: o.Contract.Text}})
 	}
 	return l
@@ -322,8 +324,8 @@ func (s *State) loadRules(value []byte) error {
 		defer runtime.KeepAlive(kept)
 		for _, o := range l.Operations {
 			s.rules = s.rules.withOperation(max(o.Format, 1), o.Name, o.OperationRegistered)
-			if o.Retired {
-				s.rules = s.rules.withRetiredVersion(o.Name, o.Version)
+			if o.Retired || o.ClosedAt != 0 {
+				s.rules = s.rules.withVersion(o.Name, o.Version, func(v *Operation) { v.Retired, v.ClosedAt = o.Retired, o.ClosedAt })
 			}
 		}
 	})

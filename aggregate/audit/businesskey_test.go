@@ -20,7 +20,7 @@ type businessKeyLog struct {
 
 func newBusinessKeyLog() businessKeyLog {
 	w := rehearsal.New()
-	w.Batch(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)}, aggregate.RegisterOperation{Contract: rehearsal.Bill(2)},
+	w.Batch(aggregate.RegisterOperation{Contract: rehearsal.Bill(1)}, w.RegisterBeside(rehearsal.Bill(2)),
 		aggregate.ChangePolicy{Text: rehearsal.BillPolicy})
 	bill := func(account string, version int64, admit bool) events.EffectID {
 		cmd := rehearsal.PrepareAs(rehearsal.Producer, wire.PrepareRequest{TaskID: "t", Operation: "bill", Version: version,

@@ -40,7 +40,7 @@ var memberChanges = map[string]func(*events.Prepared){
 func isChangedRetryUnfounded(t *testing.T, change func(*events.Prepared)) bool {
 	w := rehearsal.New()
 	must := mustDoIn(t, w)
-	must(aggregate.RegisterOperation{Contract: rehearsal.RetryingCharge()})
+	must(w.RegisterBeside(rehearsal.RetryingCharge()))
 	must(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
 	must(w.OpenTask(rehearsal.Operator, "other", "", events.Amounts{"usd_cents": 100}, rehearsal.Producer))
 	keys := map[events.RunID]events.IdempotencyKey{}

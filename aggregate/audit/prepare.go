@@ -182,6 +182,8 @@ func (a *Audit) checkContract(e *effectRecord) {
 		a.report.Protected++
 		return
 	}
+	a.check(ruleContracts, a.head.Format < 9 || !c.Miscalculates(payload, b.Precondition), ContractMismatch, "the contract is from log format 1, and today's "+
+		"arithmetic gives the payload another cost or request")
 	bound, err := c.Bound(payload)
 	a.check(ruleContracts, err == nil && maps.Equal(bound, b.MaxCost), ContractMismatch, "\"max_cost\" does not match the maximum "+
 		"cost that the contract computes for the payload")

@@ -124,7 +124,7 @@ func TestGapDoesNotBlockReads(t *testing.T) {
 		}
 		register := func(replacements ...string) {
 			t.Helper()
-			must(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.NewReplacer(replacements...).Replace(readOnlyContractYAML))})
+			must(w.RegisterBeside(rehearsal.Contract(strings.NewReplacer(replacements...).Replace(readOnlyContractYAML))))
 		}
 		wantBlocked := func(version int64, step events.CausalID, want bool) {
 			t.Helper()

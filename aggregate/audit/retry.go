@@ -58,6 +58,7 @@ func (a *Audit) requireOfAttempt(ok bool, message string) bool {
 func (a *Audit) checkLaterAttempt(e *effectRecord) {
 	link, require := e.Prepared.Binding.Retry, a.requireOfAttempt
 	if link == nil {
+		a.checkOpenVersion(e, nil)
 		return
 	}
 	a.requireFormat3("a retry")
@@ -69,6 +70,7 @@ func (a *Audit) checkLaterAttempt(e *effectRecord) {
 	if !require(previous != nil, "the previous attempt does not exist, or has been garbage-collected") {
 		return
 	}
+	a.checkOpenVersion(e, previous)
 	require(!previous.Retried, "the previous attempt has already been retried or replaced")
 	want := previous.link()
 	want.Previous, want.Number, want.Replaces, want.Reissues = previous.ID, want.Number+1, false, false

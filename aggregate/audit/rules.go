@@ -40,6 +40,8 @@ type rules struct {
 	contracts  map[contractVersion]*contract
 	versions   map[events.OperationName]operation.Versions
 	commits    map[events.EffectID]bool // cached commit decisions for open effects
+
+	hasRotatedPayloadKey bool
 }
 
 type contractVersion struct {
@@ -49,7 +51,8 @@ type contractVersion struct {
 
 type contract struct {
 	*operation.Contract
-	retired bool
+	retired  bool
+	closedAt events.Instant // zero unless a later version has closed this one
 }
 
 func newRules() rules {
@@ -77,6 +80,7 @@ func (a *Audit) applyRuleChange(ev *events.Event) {
 		a.rules.configRevision = d.Revision
 	case events.KeyChanged:
 		a.check(ruleLedger, a.head.Format >= 2, UnknownVersion, "this event type is not allowed in log format 1")
+		a.rules.hasRotatedPayloadKey = a.rules.hasRotatedPayloadKey || d.Key == events.KeyOfPayloads
 		if d.Key == events.KeyOfHeads {
 			former, err := checkpoint.ParseVerifier(d.Former)
 			if err == nil {
@@ -103,6 +107,7 @@ func (a *Audit) applyRuleChange(ev *events.Event) {
 		if a.check(ruleTransitions, c != nil && !c.retired, IllegalTransition, "the event retires an operation version that "+
 			"is not registered or has already been retired") {
 			c.retired = true
+			a.rules.noteClosings(ev.Operation, ev.Time)
 		}
 	case events.PolicyChanged:
 		a.checkPolicyChanged(d)
@@ -169,8 +174,10 @@ func (a *Audit) checkOperationRegistered(ev *events.Event, d events.OperationReg
 	a.check(ruleDigests, c.Digest == d.Digest, DigestMismatch, "the recorded digest does not match the contract's text")
 	a.check(ruleChanges, c.Name == ev.Operation && c.Version == d.Version, OperationMismatch, "the contract's name or version does not match the event")
 	if a.rules.contracts[key] == nil {
+		a.checkNewKey(c)
 		a.rules.contracts[key] = &contract{Contract: c}
 		a.rules.versions[c.Name] = append(a.rules.versions[c.Name], c)
+		a.rules.noteClosings(c.Name, ev.Time)
 	}
 }
 

@@ -211,11 +211,13 @@ type fileAdapterConfig struct {
 	path    *template
 	content *program // computes the file's content; if nil, the payload itself is written
 	mode    uint32
+	// inheritsMode is set if the file has no mode, and is from log format 9 or later; see [Contract.After].
+	inheritsMode bool
 }
 
 func (c *compiler) parseFileAdapter(n *node, l *exprCompiler, exposes []string) *fileAdapterConfig {
 	s := c.parseSection(n, "kind", "root", "path", "content", "mode")
-	out := &fileAdapterConfig{root: c.parseStringValue(s.requireField("root")), mode: defaultFileMode}
+	out := &fileAdapterConfig{root: c.parseStringValue(s.requireField("root")), mode: fileModeBeforeFormat9}
 	if root := s.get("root"); out.root != "" && (!path.IsAbs(out.root) || path.Clean(out.root) != out.root || out.root == "/") {
 		c.errorf(root, "must be an absolute path to a directory other than \"/\"; trailing slashes, repeated slashes, "+
 			"and \".\" or \"..\" segments are not allowed")
@@ -233,11 +235,16 @@ func (c *compiler) parseFileAdapter(n *node, l *exprCompiler, exposes []string) 
 			c.errorf(n, "must be permission bits in octal, from 0000 to 0777, such as 0644")
 		}
 		out.mode = uint32(mode)
+	} else if c.format >= 9 {
+		out.mode, out.inheritsMode = defaultFileMode, true
 	}
 	return out
 }
 
-const defaultFileMode = 0o644
+const (
+	defaultFileMode       = 0o600
+	fileModeBeforeFormat9 = 0o644
+)
 
 // isLocalPath reports whether p, when joined to a root directory, stays inside that directory.
 func isLocalPath(p string) bool {

@@ -31,6 +31,8 @@ type Unique struct {
 	// they must belong to. By default, any one approver is enough.
 	Approvals int
 	Approvers string
+	// Since is the version for which the owner accepts that earlier effects lack the key, or zero.
+	Since int64
 
 	template     *template
 	line, column int
@@ -52,16 +54,21 @@ func (u *Unique) Pattern() *regexp.Regexp {
 // maxBusinessKeyLen is the maximum length of a normalized business key, in bytes.
 const maxBusinessKeyLen = 1024
 
-func (c *compiler) parseUniqueSection(n *node, l *exprCompiler, exposes []string) *Unique {
+func (c *compiler) parseUniqueSection(n *node, l *exprCompiler, out *Contract) *Unique {
 	if n == nil || c.format < 3 {
 		return nil
 	}
-	s := c.parseSection(n, c.withFormat4Keys([]string{"key", "within", "duplicate"}, "approvers", "approvals")...)
+	keys := c.withFormat4Keys([]string{"key", "within", "duplicate"}, "approvers", "approvals")
+	if c.format >= 9 {
+		keys = append(keys, "since")
+	}
+	s := c.parseSection(n, keys...)
 	key := s.requireField("key")
 	u := &Unique{
 		Within:   c.parseDurationValue(s.get("within"), time.Second, maxRetention, 0),
 		Approval: c.parseEnumValue(s.get("duplicate"), "refuse", "approval") == "approval",
-		template: c.compileTargetTemplate(key, l, varPayload, exposes, func(string) func(string) (string, error) { return normalizeKeyValue }),
+		Since:    c.parseIntValue(s.get("since"), 1, max(out.Version, 1), 0),
+		template: c.compileTargetTemplate(key, l, varPayload, out.Exposes, func(string) func(string) (string, error) { return normalizeKeyValue }),
 	}
 	c.refuseMinutes(s.get("within"))
 	u.Approvals, u.Approvers = int(c.parseIntValue(s.get("approvals"), 1, events.MaxApprovals, 0)), c.parseTokenValue(s.get("approvers"))

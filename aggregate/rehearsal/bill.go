@@ -53,7 +53,10 @@ func (w *Walker) Billing() aggregate.Command {
 		if w.Pick(2) == 0 {
 			next = Contract(next.Text + "keep_trying: true\n")
 		}
-		return aggregate.RegisterOperation{Contract: next}
+		if w.State.Format() >= 9 && w.Pick(4) == 0 { // it closes the others, unless it is refused for its key
+			return aggregate.RegisterOperation{Contract: next}
+		}
+		return w.RegisterBeside(next)
 	}
 	if text, _, _ := w.State.Policy(); strings.HasPrefix(text, Policy) && !strings.Contains(text, billPolicies) {
 		return aggregate.ChangePolicy{Text: text + billPolicies}
@@ -102,6 +105,9 @@ func (w *Walker) Billing() aggregate.Command {
 	}
 	cmd := PrepareAs(w.pickProducer(), r)
 	cmd.Admit = w.Pick(4) > 0
+	if closedAt := w.State.Operation("bill", r.Version).ClosedAt; closedAt != 0 && cmd.Admit {
+		cmd.Queued = w.State.Head().Clock.WallTime(closedAt.Add(time.Duration(w.Pick(4)-3) * time.Millisecond))
+	}
 	w.requests = append(w.requests, cmd)
 	return cmd
 }

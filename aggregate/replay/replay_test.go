@@ -202,7 +202,8 @@ func TestCompareReportsChangesBetweenPoints(t *testing.T) {
 	if refusal != nil {
 		t.Fatal(refusal)
 	}
-	if d.Policy == nil || d.Policy.Is.Revision != d.Policy.Was.Revision+1 || len(d.Users) != 1 || d.Users[0].Is != nil || len(d.Operations) != 1 || d.Operations[0].Was != nil {
+	if d.Policy == nil || d.Policy.Is.Revision != d.Policy.Was.Revision+1 || len(d.Users) != 1 || d.Users[0].Is != nil || len(d.Operations) != 2 ||
+		!d.Operations[0].Is.Closed || d.Operations[1].Was != nil {
 		t.Errorf("rules: %+v", d)
 	}
 	if len(d.Tasks) != 1 || d.Tasks[0].Is.TaskID != "t" || d.Tasks[0].Is.Budgets["usd_cents"].Spent != 100 || d.Tasks[0].Was.Budgets["usd_cents"].Reserved != 100 {
