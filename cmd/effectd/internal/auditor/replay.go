@@ -96,6 +96,8 @@ func formatOperationNames(all []wire.Operation) string {
 		names[i] = string(o.Name) + " v" + words.Number(o.Version)
 		if o.Retired {
 			names[i] += " (retired)"
+		} else if o.Closed {
+			names[i] += " (closed)"
 		}
 	}
 	return strings.Join(names, ", ")

@@ -88,6 +88,8 @@ func (p *Plan) warnAboutTerms(task wire.Task) {
 	case p.Summary.New+p.Summary.Resumed == 0:
 	case p.terms.Retired:
 		p.warn("this version of the operation is retired, so new requests will be refused")
+	case p.terms.Closed && p.Summary.New > 0:
+		p.warn("a later version has closed this version of the operation, so new steps and corrections will be refused")
 	case p.terms.Refused:
 		p.warn("the policy does not allow this user to use the operation, so new requests will be denied")
 	case task.Closed != nil, task.ExpiresAt.Time().Before(time.Now()):

@@ -19,11 +19,13 @@ import (
 type Version struct {
 	Name   events.OperationName
 	Number int64
-	// Key is empty if the version has no key. A running node reports the key that applies to the
+	// Key is empty if the version has no key. The ledger reports the key that applies to the
 	// version, which a newer version may have declared.
 	Key     string
 	Exposes []string // nil if the node does not report the exposed fields
 	Active  bool     // false if the version has been retired
+	// Registered is false for a version that only a file has, and Closed is then false too.
+	Registered, Closed bool
 }
 
 // VersionOf returns the version that a contract declares.
@@ -37,40 +39,50 @@ func VersionOf(c *operation.Contract) Version {
 
 // Versions returns the registered operation versions, for use with [KeyWarnings].
 //
-// It normally queries the running node. If no node is running, it reads the log instead, but only
-// if one of the contracts has a business key or conditions, and might have an earlier version.
-//
-// Versions returns an error only if the archive is unreadable. Otherwise, it omits any version that
-// it cannot read.
-func Versions(ctx context.Context, data string, contracts []*operation.Contract) ([]Version, error) {
+// It omits them unless one of the contracts has a business key, or the node is running. It returns an error only
+// if the archive is unreadable. Otherwise, it omits any version that it cannot read.
+func Versions(ctx context.Context, data string, contracts []*operation.Contract) (all []Version, err error) {
 	contracts = slices.DeleteFunc(slices.Clone(contracts), func(c *operation.Contract) bool { return c.Version == 1 })
 	if len(contracts) == 0 {
 		return nil, nil
 	}
-	target := connect.Target{Data: data}
-	listed, err := listOperations(ctx, target)
-	if errors.Is(err, connect.ErrNotRunning) && slices.ContainsFunc(contracts, func(c *operation.Contract) bool { return c.Unique != nil || c.HasConditions() }) {
-		registered, err := readOperationsFromLog(ctx, target)
-		var logged []Version
-		for _, o := range registered {
-			v := VersionOf(o.Contract)
-			v.Active = !o.Retired
-			logged = append(logged, v)
-		}
-		if errors.Is(err, eventlog.ErrArchive) {
-			return logged, fmt.Errorf("could not compare business keys with all registered versions: %w", err)
-		}
-		return logged, nil
+	listed, err := listOperations(ctx, connect.Target{Data: data})
+	if errors.Is(err, connect.ErrNotRunning) && slices.ContainsFunc(contracts, func(c *operation.Contract) bool { return c.Unique != nil }) {
+		listed, err = listOperationsFromLog(ctx, data)
 	}
-	var all []Version
 	for _, o := range listed {
-		v := Version{Name: o.Name, Number: o.Version, Exposes: o.Exposes, Active: !o.Retired}
+		v := Version{Name: o.Name, Number: o.Version, Exposes: o.Exposes, Active: !o.Retired, Registered: true, Closed: o.Closed}
 		if o.Unique != nil {
 			v.Key = o.Unique.Key
 		}
 		all = append(all, v)
 	}
+	if errors.Is(err, eventlog.ErrArchive) {
+		return all, fmt.Errorf("could not compare business keys with all registered versions: %w", err)
+	}
 	return all, nil
+}
+
+// isListed reports whether c is among the registered versions.
+func isListed(c *operation.Contract, versions []Version) bool {
+	return slices.ContainsFunc(versions, func(v Version) bool { return v.Registered && v.Name == c.Name && v.Number == c.Version })
+}
+
+// listAllOperations lists the registered versions from the running node, or else from the log.
+func listAllOperations(ctx context.Context, data string) ([]wire.Operation, error) {
+	listed, err := listOperations(ctx, connect.Target{Data: data})
+	if errors.Is(err, connect.ErrNotRunning) {
+		return listOperationsFromLog(ctx, data)
+	}
+	return listed, err
+}
+
+func listOperationsFromLog(ctx context.Context, data string) (all []wire.Operation, err error) {
+	state, err := readVersionsFromLog(ctx, data)
+	for _, o := range state.Operations() {
+		all = append(all, state.OperationView(o))
+	}
+	return all, err
 }
 
 func listOperations(ctx context.Context, target connect.Target) ([]wire.Operation, error) {
@@ -83,26 +95,23 @@ func listOperations(ctx context.Context, target connect.Target) ([]wire.Operatio
 	return list.Items, err
 }
 
-// readOperationsFromLog returns the operation versions that are registered in the log. If reading the
-// log fails, it returns the versions that it has read so far along with the error.
-func readOperationsFromLog(ctx context.Context, target connect.Target) (all []*aggregate.Operation, err error) {
-	err = logsource.ReadDirectory(ctx, target.Data, func(s events.Stored) error {
-		for _, ev := range s.Events {
-			if d, ok := ev.Data.(events.OperationRegistered); ok {
-				if c, err := operation.CompileIn(s.V, "contract", []byte(d.Contract)); err == nil {
-					all = append(all, &aggregate.Operation{Contract: c})
-				}
-			} else if d, ok := ev.Data.(events.OperationRetired); ok {
-				for _, o := range all {
-					if o.Contract.Name == ev.Operation && o.Contract.Version == d.Version {
-						o.Retired = true
-					}
-				}
+func readOperationsFromLog(ctx context.Context, target connect.Target) ([]*aggregate.Operation, error) {
+	state, err := readVersionsFromLog(ctx, target.Data)
+	return state.Operations(), err
+}
+
+// readVersionsFromLog returns a state that has only the log's operations. If reading the log fails, it returns
+// those that it has read so far along with the error.
+func readVersionsFromLog(ctx context.Context, data string) (*aggregate.State, error) {
+	state := aggregate.New()
+	return state, logsource.ReadDirectory(ctx, data, func(s events.Stored) error {
+		for i, ev := range s.Events {
+			if ev.Type == events.TypeLedgerOpened || ev.Type == events.TypeOperationRegistered || ev.Type == events.TypeOperationRetired {
+				state.ApplyEvent(&s, i)
 			}
 		}
 		return nil
 	})
-	return all, err
 }
 
 // KeyWarnings compares c's business key with the keys of the operation's earlier versions in
@@ -120,8 +129,8 @@ func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
 	case previous.Number == 0 || previous.Key == this.Key:
 	case slices.ContainsFunc(others, this.isSupersededBy): // the newer version has its own warnings
 	case previous.Key == "":
-		warn(fmt.Sprintf("version %d has no key, so its past effects hold none, and each of those actions can be repeated once; its unsent "+
-			"effects end, and its unknown effects cannot be resubmitted", previous.Number), "make sure that your programs do not request those actions again")
+		warn(fmt.Sprintf("version %d has no key, so its unsent effects end, and its unknown effects cannot be resubmitted", previous.Number),
+			"load this version when it has none")
 	case this.Key == "":
 		warn(fmt.Sprintf("version %d had the business key %q, but this version has no key, so duplicate effects will not be detected", previous.Number, previous.Key),
 			"keep the \"unique\" section unless it is safe to repeat the action")
@@ -137,26 +146,24 @@ func (v Version) isSupersededBy(other Version) bool {
 	return other.Name == v.Name && other.Number > v.Number && other.Active
 }
 
-// VersionsToRetire returns a warning for each earlier active version in `others` that avoids c's
-// conditions, or that does not expose the fields of c's business key. The ledger refuses every
-// request for the second kind while c is the newest version.
+// VersionsToRetire returns a warning for each earlier version in `others` that stays open, and does not expose the
+// fields of c's business key. The ledger refuses every request for it while c is the newest version.
 func VersionsToRetire(c *operation.Contract, others []Version) (warnings []operation.Doubt) {
 	if slices.ContainsFunc(others, VersionOf(c).isSupersededBy) {
 		return nil
 	}
 	for _, v := range others {
-		if v.Name != c.Name || v.Number >= c.Version || !v.Active {
-			continue
+		isClosed := v.Closed
+		if !isListed(c, others) {
+			isClosed = c.Closes(v.Number)
 		}
-		retire := fmt.Sprintf("move its producers to version %d, and retire it: effectd operation retire %s %d", c.Version, v.Name, v.Number)
-		if c.HasConditions() {
-			warnings = append(warnings, operation.Doubt{Line: 1, Column: 1, Key: "conditions", Next: retire, Warning: true,
-				Says: fmt.Sprintf("version %d is not retired, and these conditions do not apply to a request that names it", v.Number)})
+		if v.Name != c.Name || v.Number >= c.Version || !v.Active || isClosed {
+			continue
 		}
 		if field := c.KeyFieldHiddenBy(&operation.Contract{Exposes: v.Exposes}); field != "" && v.Exposes != nil {
 			warnings = append(warnings, newKeyWarning(c,
 				fmt.Sprintf("this key also applies to version %d, which does not expose payload.%s, so every request for that version is refused", v.Number, field),
-				retire))
+				fmt.Sprintf("move its producers to version %d, and retire it: effectd operation retire %s %d", c.Version, v.Name, v.Number)))
 		}
 	}
 	return warnings

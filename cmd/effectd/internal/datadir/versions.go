@@ -3,7 +3,9 @@ package datadir
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
@@ -28,6 +30,20 @@ func CompareVersions(ctx context.Context, h *home.Home, contracts []*operation.C
 	found := rulesync.CompareVersions(contracts, retired, registered)
 	unapplied = found.Unapplied()
 	return unapplied, slices.DeleteFunc(append(found.Older, found.Weaker...), func(w string) bool { return slices.Contains(unapplied, w) })
+}
+
+// WeakerVersions describes each earlier version that takes new steps, and lacks safeguards of the newest one.
+func WeakerVersions(ctx context.Context, h *home.Home) (found []string) {
+	retired, _ := h.Retired()                    // a load reports the error
+	listed, _ := listAllOperations(ctx, h.Dir()) // after an error, it has the versions that were read
+	for _, o := range listed {
+		if len(o.Lacks) > 0 && !slices.Contains(retired, home.Retired{Operation: o.Name, Version: o.Version}) {
+			found = append(found, fmt.Sprintf("version %d of %s takes new steps, so a request that names it avoids these safeguards of the newest version: %s; "+
+				"close it by applying a new version that does not list it in \"also_accept\", which needs log format 9, or cancel its unsent effects "+
+				"and end it: effectd operation retire %[2]s %[1]d", o.Version, o.Name, strings.Join(o.Lacks, ", ")))
+		}
+	}
+	return found
 }
 
 // IsRegistered reports whether the running node, or else the log, shows that a version is registered.

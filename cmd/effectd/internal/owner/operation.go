@@ -59,6 +59,8 @@ func PrintOperations(p *cli.Page, items []wire.Operation, now time.Time) {
 		name := string(o.Name) + " v" + words.Number(o.Version)
 		if o.Retired {
 			name += " (retired)"
+		} else if o.Closed {
+			name += " (closed)"
 		}
 		lines := wrapList(supportedGuarantees(o), 34)
 		p.Row(name, o.Adapter, cmp.Or(display.Join(o.Units), "-"), lines[0], o.Description)
@@ -67,7 +69,7 @@ func PrintOperations(p *cli.Page, items []wire.Operation, now time.Time) {
 		}
 	}
 	for _, o := range items {
-		if o.Unique != nil && !o.Retired {
+		if o.Unique != nil && o.TakesNewSteps() {
 			p.Line(string(o.Name) + " v" + words.Number(o.Version) + " " + describeUnique(o.Unique))
 		}
 		if !o.Until.IsZero() && !o.Retired {

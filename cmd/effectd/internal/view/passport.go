@@ -45,7 +45,7 @@ func FetchPassport(ctx context.Context, l *client.Client, r wire.InclusionReques
 
 // WritePassport writes a passport to the file that --out names.
 func WritePassport(file string, p *wire.Passport) error {
-	if err := os.WriteFile(file, append(events.CanonicalOf(p), '\n'), 0o644); err != nil {
+	if err := os.WriteFile(file, append(events.CanonicalOf(p), '\n'), 0o600); err != nil {
 		return fmt.Errorf("--out: %w", err)
 	}
 	return nil
