@@ -94,12 +94,12 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	case events.LedgerRecovered:
 		s.applyRecovered(ev, pos, &d)
 	case events.OperationRegistered:
-		s.setRules(s.rules.withOperation(s.Format(), ev.Operation, d))
+		s.setRules(s.rules.withOperation(s.Format(), ev.Operation, d).withClosings(ev.Operation, ev.Time))
 		if s.Format() >= formatWithNewestUnique {
 			s.head.Retractions++ // the new version may declare a business key
 		}
 	case events.OperationRetired:
-		s.setRules(s.rules.withRetiredVersion(ev.Operation, d.Version))
+		s.setRules(s.rules.withRetiredVersion(ev.Operation, d.Version).withClosings(ev.Operation, ev.Time))
 		s.head.Retractions++
 	case events.PolicyChanged:
 		s.setRules(s.rules.withPolicy(d, s.Format() >= formatWithQuorums))

@@ -25,9 +25,11 @@ const (
 
 	// configuration.go
 	formatWithContractFormats  = 2 // a stored contract has the format in which it was registered
+	formatWithExactArithmetic  = 2 // a contract calculates in decimal
 	formatWithLimitChanges     = 2 // the ledger's limits change only by an event of their own
 	formatWithHiddenOperations = 2 // a producer is shown only the operations that the policy may allow it
 	formatWithHandovers        = 8 // `ledger-opened` records that the previous leader handed over
+	formatWithClosedVersions   = 9 // a version closes earlier ones, and can have `also_accept` and `unique.since`
 
 	// user.go
 	formatWithRemovedTokens = 7 // the state remembers a removed token, so that it differs from an expired one

@@ -174,4 +174,8 @@
 //	A38 A query that does not show an action frees an unknown effect's step only if it began a positive
 //	    settling window after every send had ended. The ledger then retries only while the service retains the key,
 //	    and at most five times for a step.
+//	A39 A closed version gets a new effect only with the payload that its step's previous attempt had under that
+//	    version, or for a request that was queued before the closing. Closing ends no effect.
+//	A40 A version that adds or changes the business key is registered only if no earlier effect of its operation may
+//	    have happened, or if its `unique.since` names it.
 package aggregate

@@ -220,7 +220,7 @@ func (s *State) retryObstacle(e *Effect, credential events.Digest, at events.Ins
 	case s.hasFinishedRun(e):
 		return "its run has finished"
 	}
-	return s.laterStepObstacle(e, at)
+	return cmp.Or(s.laterStepObstacle(e, at), arithmeticObstacle(s.contract(&e.Prepared.Binding).Contract, e))
 }
 
 // wasSubmitted reports whether e's producer has asked to send it.

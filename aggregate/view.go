@@ -262,6 +262,7 @@ func (s *State) OperationView(o *Operation) wire.Operation {
 		delete(v.Supports, string(events.GuaranteeSentByNode))
 	}
 	v.Exposes = append([]string{}, o.Contract.Exposes...)
+	v.Closed, v.Lacks = !o.Retired && !o.TakesNewSteps(), s.MissingSafeguards(o)
 	if u := s.keyContract(o.Contract).Unique; u != nil {
 		v.Unique = &wire.Unique{Key: u.Key, WithinMS: u.Within.Milliseconds(), Duplicate: "refuse", Approvals: u.Approvals, Approvers: u.Approvers}
 		if u.Approval {

@@ -160,8 +160,11 @@ type Prepared struct {
 	PayloadRef string   `json:"payload_ref,omitzero"`
 	Preview    Raw      `json:"preview,omitzero"` // the service's preview of the effect
 	// Previewed describes how the preview was obtained, or why it failed.
-	Previewed     *Previewed `json:"previewed,omitzero"`
-	RequestSHA256 Digest     `json:"request_sha256"`
+	Previewed *Previewed `json:"previewed,omitzero"`
+	// QueuedAt is set if the request was accepted only because it was queued before its version was closed.
+	// It was added in log format 9.
+	QueuedAt      Instant `json:"queued_at,omitzero"`
+	RequestSHA256 Digest  `json:"request_sha256"`
 	// RequestedExpiry is the expiry that the producer set, if any. It was added in log format 6.
 	RequestedExpiry Instant `json:"requested_expiry,omitzero"`
 	// Require lists the guarantees that this request and its tasks require the contract to provide.

@@ -29,6 +29,9 @@ type head struct {
 	Clock       confirmedClock `json:"clock,omitzero"`
 	HasSentKeys bool           `json:"has_sent_keys,omitzero"` // the log has an already-sent event
 
+	// Actions counts the live and collected effects of each operation for which [Audit.isAction] is true.
+	Actions map[events.OperationName]int64 `json:"actions,omitempty"`
+
 	Pauses pauseState           `json:"pauses"`
 	Holds  map[string]holdState `json:"holds,omitempty"`
 

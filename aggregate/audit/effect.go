@@ -277,6 +277,7 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 	if !a.checkExists(ev, e) {
 		return
 	}
+	defer a.countAction(e, a.isAction(e))
 	a.checkCommonFields(ev, e)
 	a.checkTransition(ev, e)
 	a.countSendResult(ev, e)

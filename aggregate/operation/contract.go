@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -130,6 +131,9 @@ type Contract struct {
 	secretUses    []secretUse
 	doubts        []Doubt
 	expiresKey    Doubt // the place of `expires`; zero if the file does not set it
+
+	alsoAccept []int64          // the earlier versions that stay open
+	exact      func() *Contract // see [compileExact]; only for log format 1
 
 	exchangesToken bool // a request exchanges a web identity token
 
@@ -323,6 +327,9 @@ func (c *compiler) parseContract(root *node) *Contract {
 	if c.format >= 8 {
 		keys = append(keys, "per_resource")
 	}
+	if c.format >= 9 {
+		keys = append(keys, "also_accept")
+	}
 	if c.format >= formatWithReasons {
 		keys = append(keys, "because")
 		c.checkReasons(root.get("because"))
@@ -340,6 +347,10 @@ func (c *compiler) parseContract(root *node) *Contract {
 		Secrets:     c.parseNameList(s.get("secrets"), maxListItems, secretNamePattern.MatchString, "a name such as CHARGE_TOKEN"),
 	}
 	c.parseTimes(out, s)
+	out.alsoAccept = c.parseAlsoAccept(s.get("also_accept"), out.Version)
+	if c.format < 2 {
+		out.exact = sync.OnceValue(func() *Contract { return compileExact(out) })
+	}
 	c.refuseSenderKeys(s)
 	if n := s.get("description"); n != nil {
 		out.Description = c.parseStringValue(n)
@@ -355,10 +366,10 @@ func (c *compiler) parseContract(root *node) *Contract {
 	out.fields = parseSchemaFields(s.get("input"))
 	c.checkExposes(s.get("exposes"), s.get("input"))
 	out.refs = c.parseReferenceFields(s.get("input"), s.get("exposes"))
-	out.decimals, out.contents = c.decimals && c.format >= 2, c.contents
-	l := &exprCompiler{secrets: out.Secrets, refs: out.refs, proposed: c.proposed, format: c.format}
+	out.decimals, out.contents = c.decimals && c.expressionFormat() >= 2, c.contents
+	l := &exprCompiler{secrets: out.Secrets, refs: out.refs, proposed: c.proposed, format: c.expressionFormat()}
 	out.resource = c.compileTargetTemplate(c.resourceOf(s), l, payloadVars, out.Exposes, selectSegmentEscaper)
-	out.Unique = c.parseUniqueSection(s.get("unique"), l, out.Exposes)
+	out.Unique = c.parseUniqueSection(s.get("unique"), l, out)
 	out.conditions = c.parseConditions(s.get("conditions"), l, out.Exposes)
 	c.parseCostSection(out, s.get("cost"), l)
 	c.parseRequirements(out, s)

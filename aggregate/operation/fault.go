@@ -43,6 +43,7 @@ type compiler struct {
 	file     string
 	proposed bool // the contract has not been registered yet
 	format   int  // format version of the log that contains, or will contain, the contract
+	isExact  bool // a contract of log format 1 gets today's arithmetic
 	decimals bool // the schema uses the type "number"
 	contents bool // the schema uses `format`, `contentEncoding` or `contentMediaType`
 	required requirements

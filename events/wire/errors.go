@@ -107,7 +107,7 @@ const (
 	// Revoked means that the permit has been revoked.
 	// Next step: Follow the effect's advice.
 	Revoked Code = "revoked"
-	// OperationRetired means that the operation has been retired.
+	// OperationRetired means that the operation has been retired, or that the requested version is closed.
 	// Next step: Follow the effect's advice. A new step needs an active operation.
 	OperationRetired Code = "operation_retired"
 	// IdempotencyWindowExpired means that the service may have forgotten the key.

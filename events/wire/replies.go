@@ -421,6 +421,10 @@ type Operation struct {
 	Retired     bool                 `json:"retired,omitzero"`
 	Input       events.Raw           `json:"input,omitzero"`
 	Units       []events.Unit        `json:"units"`
+	// Closed is set if a later version has closed this one to new steps and changed payloads.
+	Closed bool `json:"closed,omitzero"`
+	// Lacks names the safeguards of the newest version that a new step avoids by naming this one.
+	Lacks []string `json:"lacks,omitempty"`
 	// Exposes lists the payload fields that policy, approvers and a business key can read.
 	Exposes []string `json:"exposes,omitzero"`
 	// Cost contains the contract's maximum-cost expression for each unit.
