@@ -18,7 +18,7 @@ const (
 
 	// admission.go
 	formatWithAdmissionRefusals = 2 // a refused admission is an event, and is not recomputed by the fold
-	formatWithLastingPermits    = 5 // a new ledger has no default permit TTL
+	formatWithLastingPermits    = 5 // the head records that the ledger never had a default permit TTL
 
 	// sending.go
 	formatWithRateInState = 5 // the state has the time of an operation's next send

@@ -120,7 +120,7 @@ func proposedLimits(h *home.Home, head aggregate.Head, settings home.Config) eve
 	if h.HasOwnConfigDir() && head.CreatedIn >= 6 {
 		settings = settings.WithDefaultProfile(head.Limits.Profile)
 	}
-	return head.WithDefaultPermitTTL(settings.LedgerLimits())
+	return resolvePermitTTL(h, head, settings)
 }
 
 // readContracts compiles the selected operation files.

@@ -179,7 +179,7 @@ func (s *Syncer) LoadAtStart(ctx context.Context) error {
 	if err := s.retireWrapped(ctx); err != nil || !s.cfg.Home.HoldsRules() {
 		return err
 	}
-	if err := errors.Join(s.revokeTokens(ctx), s.removeLostPasskeys(ctx)); err != nil {
+	if err := errors.Join(s.revokeTokens(ctx), s.removeLostPasskeys(ctx), s.liftPermitTTL(ctx)); err != nil {
 		return err
 	}
 	s.changes = changes{}
