@@ -449,6 +449,9 @@ type Operation struct {
 	Wrapped *Wrapped `json:"wrapped,omitzero"`
 }
 
+// TakesNewSteps reports whether the version is neither retired nor closed.
+func (o Operation) TakesNewSteps() bool { return !o.Retired && !o.Closed }
+
 // Wrapped describes a tool that `effectd wrap` has imported, up to version 0.10.0.
 type Wrapped struct {
 	Server string `json:"server"`

@@ -275,10 +275,13 @@ func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operat
 	return contracts, all
 }
 
-// checkBusinessKeys warns about operation versions that do not expose the fields of a later
-// version's business key, or that avoid its conditions.
+// checkBusinessKeys reports the operation versions that do not expose the fields of a later
+// version's business key, or that lack its safeguards.
 func (doc *Doctor) checkBusinessKeys(ctx context.Context, h *home.Home, contracts []*operation.Contract) (found []Diagnosis) {
 	retired, _ := h.Retired() // checkVersions reports any error
+	for _, says := range datadir.WeakerVersions(ctx, h) {
+		found = append(found, newFaultDiagnosis("versions", says, ""))
+	}
 	versions, err := datadir.Versions(ctx, doc.Data, contracts)
 	if err != nil {
 		found = append(found, newWarningDiagnosis("unique", err.Error(), hint.New("archive status", "")))

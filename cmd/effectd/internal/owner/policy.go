@@ -320,6 +320,7 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 		warnings = append(warnings, datadir.AnnotationWarnings(h, h.PolicyFile(), parsed, e.Now())...)
 	}
 	e.NoteEach("warning: %s", warnings)
+	e.NoteEach("warning: %s", datadir.WeakerVersions(e.Ctx, h))
 	printContractWarnings(e, contracts, keyWarnings)
 	printContractWarnings(e, contracts, datadir.DeadlineWarnings(e.Ctx, h, contracts))
 	e.Show(struct {
