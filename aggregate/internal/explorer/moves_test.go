@@ -320,7 +320,7 @@ func returnPayment(w *world, i int) {
 
 func changeKey(w *world, _ int) {
 	w.hasNewKey = true
-	w.must(aggregate.RegisterOperation{Contract: w.version2})
+	w.must(w.RegisterBeside(w.version2))
 }
 
 func (w *world) wait(d time.Duration) {
