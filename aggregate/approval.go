@@ -29,8 +29,9 @@ import (
 // (A11) or exceeds a soft limit (A12).
 //
 // approval_lifts.go has the lifts, approval_toolcall.go the rules for repeated and failed tool
-// calls, and approval_view.go what an approver sees. Package policy verifies the signatures. See
-// "Approvals" and "Several approvers" in specification section 11.
+// calls, approval_calldigest.go the digest by which those are compared, and approval_view.go what an
+// approver sees. Package policy verifies the signatures. See "Approvals" and "Several approvers" in
+// specification section 11.
 //
 // Replay: Apply reaches [Effect.addApproval], [State.ballot] with its
 // quorums and required lifts, [State.lacksQuorum], [State.openSameCalls], the handling of tool

@@ -142,7 +142,7 @@ const argumentsMember = `"arguments_sha256":"`
 // openSameCalls returns up to maxEarlierCalls other open effects that have the tool and arguments of
 // the guarded call e, and entered their state no earlier than a day before `at`. The most advanced
 // come first. It returns nil if e is not a guarded call.
-func (s *State) openSameCalls(e *Effect, at events.Instant) (found []events.EffectID) {
+func (s *State) openSameCalls(e *Effect, at events.Instant) []events.EffectID {
 	if !s.isGuarded(e) {
 		return nil
 	}
@@ -151,12 +151,17 @@ func (s *State) openSameCalls(e *Effect, at events.Instant) (found []events.Effe
 		// The payload is canonical, and a quote inside its arguments is escaped.
 		return []byte(argumentsMember + call.ArgumentsSHA256 + `"`)
 	})
+	return s.openCalls(e, at, func(x *Effect) bool { return bytes.Contains(loggedFields(x), member()) })
+}
+
+// openCalls is like [State.openSameCalls], but isSame compares the arguments.
+func (s *State) openCalls(e *Effect, at events.Instant, isSame func(*Effect) bool) (found []events.EffectID) {
 	for _, state := range slices.Backward(wire.States()) {
 		s.longestInMemory(state, 0, func(x *Effect, since events.Instant) bool {
 			if len(found) == maxEarlierCalls {
 				return false
 			}
-			if callsSameTool(x, e) && at.Sub(since) < earlierCallWindow && bytes.Contains(loggedFields(x), member()) {
+			if callsSameTool(x, e) && at.Sub(since) < earlierCallWindow && isSame(x) {
 				found = append(found, x.ID)
 			}
 			return true
@@ -167,16 +172,22 @@ func (s *State) openSameCalls(e *Effect, at events.Instant) (found []events.Effe
 
 // lostCall returns the same call whose result, according to e's guard, did not reach the client.
 func (s *State) lostCall(e *Effect) *Effect {
-	call := guardedCallOf(e)
-	_, id, isRepeat := strings.Cut(call.Session, " repeats ")
+	if x := s.markedCall(e); x != nil && guardedCallOf(x).ArgumentsSHA256 == guardedCallOf(e).ArgumentsSHA256 {
+		return x
+	}
+	return nil
+}
+
+// markedCall is like [State.lostCall], but does not compare the arguments.
+func (s *State) markedCall(e *Effect) *Effect {
+	_, id, isRepeat := strings.Cut(guardedCallOf(e).Session, " repeats ")
 	if !isRepeat {
 		return nil
 	}
-	x := s.Effect(events.EffectID(id))
-	if x == nil || !callsSameTool(x, e) || guardedCallOf(x).ArgumentsSHA256 != call.ArgumentsSHA256 {
-		return nil
+	if x := s.Effect(events.EffectID(id)); x != nil && callsSameTool(x, e) {
+		return x
 	}
-	return x
+	return nil
 }
 
 func callsSameTool(x, e *Effect) bool {
@@ -216,12 +227,22 @@ func (s *State) isGuarded(e *Effect) bool {
 
 // checkUnreviewedCall refuses to let the policy permit a guarded call while the same call is open under
 // another step. The guard then asks a person. Only the writer can decide this for two guards at once.
-func (tx *draft) checkUnreviewedCall(e *Effect) *wire.Error {
-	earlier := tx.s.openSameCalls(e, tx.in.At)
-	if len(earlier) == 0 {
+//
+// An open call of the same tool counts as the same if a protected payload hides one of the two digests, or
+// if the key of its digest may be missing.
+func (tx *draft) checkUnreviewedCall(e *Effect, sealing Sealing) *wire.Error {
+	if !tx.s.isGuarded(e) {
 		return nil
 	}
-	return wire.NewError(wire.DuplicateEffect, "the same call is waiting, running or unknown as the effect "+string(earlier[0])+", so this one needs approval")
+	if earlier := tx.s.openSameCalls(e, tx.in.At); len(earlier) > 0 {
+		return wire.NewError(wire.DuplicateEffect, "the same call is waiting, running or unknown as the effect "+string(earlier[0])+", so this one needs approval")
+	}
+	hidesDigest := func(x *Effect) bool { return x.Prepared.PayloadRef != "" && CallDigestIn(x.Prepared.Exposed) == "" }
+	isBlind := hidesDigest(e) || sealing.lacksKey(tx.s.head.Keys)
+	if earlier := tx.s.openCalls(e, tx.in.At, func(x *Effect) bool { return isBlind || hidesDigest(x) }); len(earlier) > 0 {
+		return wire.NewError(wire.DuplicateEffect, "the arguments cannot be compared with those of the open effect "+string(earlier[0])+", so this call needs approval")
+	}
+	return nil
 }
 
 const (

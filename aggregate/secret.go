@@ -170,6 +170,8 @@ type Sealing struct {
 	Former []events.Digest
 	// FormerPayloads contains PayloadSHA256 as computed with each previous key.
 	FormerPayloads []events.Digest
+	// Calls has the digest of a guarded call's arguments under each key, with the current key first.
+	Calls []events.Digest
 	// Keys lists the public keys with which the digests were computed.
 	Keys []string
 	// true once the sealed payload is durably stored under [wire.PayloadSubject]

@@ -44,6 +44,9 @@ func verifyPayload(p *events.Prepared, c *operation.Contract, payload operation.
 	if p.PayloadRef == "" {
 		return nil // the whole payload is in the log
 	}
+	if c.Guarded { // the log has a keyed digest of the arguments
+		payload = aggregate.WithCallDigest(payload, aggregate.CallDigestIn(p.Exposed))
+	}
 	resource, err := c.Resource(payload)
 	if err != nil || resource != p.Binding.Resource {
 		return errors.New("the protected payload was altered: its resource differs from the one in the effect's binding")

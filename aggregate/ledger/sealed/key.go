@@ -94,6 +94,17 @@ func (k *Key) digest(c aggregate.Caller, run events.RunID, causal events.CausalI
 	return events.Digest(hex.EncodeToString(mac.Sum(nil)))
 }
 
+// CallDigests keys the plain digest of a guarded call's arguments with the current key, and then with each
+// previous one. It returns nil for an empty digest.
+func (k *Key) CallDigests(plain events.Digest) (keyed []events.Digest) {
+	for ; k != nil && plain != ""; k = k.former {
+		mac := hmac.New(sha256.New, k.salt)
+		mac.Write([]byte("arguments " + plain)) // unlike the input of [Key.digest], this is not JSON
+		keyed = append(keyed, events.Digest(hex.EncodeToString(mac.Sum(nil))))
+	}
+	return keyed
+}
+
 const nonceLen = 24
 
 // seal gives the same format as [nkeys.KeyPair.Seal], with the key itself as the recipient.

@@ -125,7 +125,7 @@ func (s *Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealin
 	if next.PayloadSHA256 == "" {
 		next.PayloadSHA256 = at.key.digest(c.Caller, *r.RunID, *r.CausalID, r.Payload)
 		next.RequestSHA256 = r.DigestWith(next.PayloadSHA256)
-		next.Keys = []string{at.key.public}
+		next.Keys, next.Calls = []string{at.key.public}, at.key.CallDigests(aggregate.CallDigestIn(r.Payload))
 		for k := at.key.former; k != nil; k = k.former {
 			next.Keys = append(next.Keys, k.public)
 			digest := k.digest(c.Caller, *r.RunID, *r.CausalID, r.Payload)
