@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/guard"
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/local"
 	"github.com/effectd/effectd/cmd/effectd/internal/guard/upstream"
+	"github.com/effectd/effectd/cmd/effectd/internal/workstation"
 )
 
 const (
@@ -73,7 +74,7 @@ func (c *GuardCmd) Run(e *cli.Env) error {
 	if rest, ok := strings.CutPrefix(c.Target[0], "~/"); ok && e.Getenv("HOME") != "" {
 		c.Target[0] = filepath.Join(e.Getenv("HOME"), rest)
 	}
-	server, err := upstream.Start(c.Target, e.Err)
+	server, err := upstream.Start(c.Target, workstation.Environ(), e.Err)
 	if err != nil {
 		return clierr.Hint(err, "check the command after --, and the PATH that the MCP client gives it")
 	}

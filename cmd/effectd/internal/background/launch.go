@@ -15,6 +15,8 @@ import (
 	"github.com/effectd/effectd/events/nodefile"
 )
 
+const rootKeyFileVariable = "EFFECTD_ROOT_KEY_FILE"
+
 // launchDetached runs [Launch] in a child process, whose exit orphans the node (invariant B4).
 func (n Node) launchDetached(ctx context.Context) (info nodefile.Info, err error) {
 	program, err := ownProgram()
@@ -60,6 +62,12 @@ func Launch(ctx context.Context, dir string) error {
 	defer log.Close()
 	cmd := exec.Command(program, "serve", "--data", dir, "--listen", "127.0.0.1:0")
 	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = "/", log, log, &syscall.SysProcAttr{Setsid: true}
+	if file := os.Getenv(rootKeyFileVariable); file != "" { // the node has another working directory
+		if file, err = filepath.Abs(file); err != nil {
+			return err
+		}
+		cmd.Env = append(os.Environ(), rootKeyFileVariable+"="+file)
+	}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start the node: %w", err)
 	}

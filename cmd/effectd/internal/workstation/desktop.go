@@ -89,7 +89,7 @@ func (b Browser) Open(link string) bool {
 	// An opener may run for as long as its browser. Ending the shell in between takes both out of
 	// the descendants of an MCP client, which may kill those.
 	shell := exec.Command("/bin/sh", "-c", `"$0" "$1" & wait $!`, b.opener, link)
-	shell.Env, shell.SysProcAttr = append(os.Environ(), b.variables...), &syscall.SysProcAttr{Setsid: true}
+	shell.Env, shell.SysProcAttr = append(Environ(), b.variables...), &syscall.SysProcAttr{Setsid: true}
 	if b.opener == "" || shell.Start() != nil {
 		return false
 	}

@@ -20,7 +20,7 @@ const stopGrace = time.Second
 // A signal from the kernel would reach only the guard's own child, which is often a launcher such as npx.
 const watchdogScript = `trap '' TERM; read _; kill -TERM 0; sleep 1; kill -KILL 0`
 
-// A Process is a server that runs as a child, with this process's environment and directory.
+// A Process is a server that runs as a child, in this process's directory.
 type Process struct {
 	cmd    *exec.Cmd
 	in     io.WriteCloser
@@ -31,8 +31,9 @@ type Process struct {
 }
 
 // Start starts a server in a process group of its own.
-func Start(command []string, stderr io.Writer) (*Process, error) {
+func Start(command, env []string, stderr io.Writer) (*Process, error) {
 	cmd := exec.Command(command[0], command[1:]...)
+	cmd.Env = env
 	out, childOut, err := os.Pipe()
 	if err != nil {
 		return nil, err
