@@ -276,16 +276,13 @@ func (c *GuardCmd) chooseLedger(e *cli.Env, file *clientconfig.File, o *entries.
 	switch {
 	case isFlag:
 		o.Data = word
-		if isShared && filepath.IsAbs(word) {
-			r.Warnings = append(r.Warnings, "the entries contain the path in --data, which other users may not have")
-		}
 	case r.Data == filepath.Join(e.Getenv("HOME"), ".local", "state", "effectd"):
 	case isShared && named == "" && c.Data == "" && workstation.Env(e.Getenv).OtherLedger(r.Data) == "": // every guard finds it
-	case isShared && named == "" && file.Entries[0].Dialect != clientconfig.Codex: // Codex never passes them on
-		r.Warnings = append(r.Warnings, "your environment selects this ledger, and a client that does not pass it on uses the default one; "+
-			"to name the ledger in the entries, pass --data")
-	default:
+	default: // a guard without these variables would use another ledger, which lacks the steps
 		o.NewData = word
+	}
+	if isShared && (isFlag || named == "") && filepath.IsAbs(o.Data+o.NewData) {
+		r.Warnings = append(r.Warnings, "the entries contain the path in --data, which other users may not have")
 	}
 	return nil
 }
