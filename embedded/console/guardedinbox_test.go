@@ -134,7 +134,7 @@ func (d *guardedDesk) repeatFailedCall() {
 	d.wantText(d.b.waitForText(""), "Nothing needs you")
 	d.b.visit("/effects?state=unknown")
 	d.b.click("a.what")
-	d.inspect("error", "The tool returned an error")
+	d.inspect("error", "The tool returned an error", "The arguments are not in the log")
 	d.b.visit("/approvals")
 
 	d.files.call("edit_file", "again", edit)

@@ -4,6 +4,7 @@ import (
 	"encoding/json/v2"
 	"html/template"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/effectd/effectd/aggregate/policy"
@@ -16,6 +17,8 @@ import (
 type toolCall struct {
 	*words.ToolCall
 	Rows []fieldRow // the short arguments
+	// HidesArguments is set if the operation does not expose the arguments.
+	HidesArguments bool
 }
 
 // newToolCall returns nil unless x is a tool call whose payload the user may see.
@@ -24,7 +27,8 @@ func (v *userRequest) newToolCall(x *wire.Effect, payload events.Raw) *toolCall 
 		return nil
 	}
 	c := words.NewToolCall(payload, x.Guarded)
-	return &toolCall{c, v.withAmounts(x, escapeFields(c.Fields))}
+	o := v.state().Operation(x.Operation, x.Version)
+	return &toolCall{c, v.withAmounts(x, escapeFields(c.Fields)), o != nil && !slices.Contains(o.Contract.Exposes, "arguments")}
 }
 
 // An effectName names an effect in a heading or a row.

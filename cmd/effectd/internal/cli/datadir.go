@@ -52,7 +52,7 @@ func (f *DataDirFlag) preferProjectLedger(e *Env) {
 }
 
 // stateLedgerCommands are the commands that an agent's owner needs from any folder.
-var stateLedgerCommands = []string{"pending", "approve", "deny", "list", "console", "get", "history", "doctor"}
+var stateLedgerCommands = []string{"pending", "approve", "deny", "list", "console", "get", "history", "doctor", "payload shred"}
 
 // preferStateLedger selects the ledger of `guard`, if no other is named or present.
 func (f *DataDirFlag) preferStateLedger(e *Env) {

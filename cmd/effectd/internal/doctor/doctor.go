@@ -121,7 +121,7 @@ func (doc *Doctor) runChecks(ctx context.Context) []Diagnosis {
 	all = slices.Concat(all, found, doc.checkBusinessKeys(ctx, h, contracts), doc.checkPolicyFile(h, contracts), approvers.checkKeys(h, contracts))
 	all = append(all, checkAuditors(h, approvers.policy, contracts)...)
 	all = append(all, doc.checkSecrets(h, contracts)...)
-	all = append(all, checkPrograms(contracts)...)
+	all = slices.Concat(all, checkPrograms(contracts), checkGuardFiles(ctx, h, approvers.policy, contracts))
 	all = append(all, checkOutdatedExamples(h, contracts)...)
 	running := doc.checkNode(ctx, h, contracts, wasKilled)
 	if own := checkPublishedVerdict(h); own != nil {

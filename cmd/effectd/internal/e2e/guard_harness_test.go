@@ -57,6 +57,7 @@ func serveGuardedTools() {
 type guardedProject struct {
 	dir, data string
 	env       []string // more variables for its guards
+	program   string   // that runs its guards, if not the test binary
 	launch    func(*exec.Cmd) error
 }
 
@@ -88,7 +89,7 @@ func (p guardedProject) start(t testing.TB, flags ...string) *guardSession {
 }
 
 func (p guardedProject) startProgram(t testing.TB, args ...string) *guardSession {
-	s := &guardSession{t: t, cmd: exec.Command(testProgram(), args...)}
+	s := &guardSession{t: t, cmd: exec.Command(cmp.Or(p.program, testProgram()), args...)}
 	s.cmd.Dir, s.cmd.Stderr, s.cmd.Env = p.dir, &s.errs, []string{"PATH=" + os.Getenv("PATH"), "SHOP_TOKEN=hunter2hunter2"}
 	s.cmd.Env = append(s.cmd.Env, p.env...)
 	s.in, _ = s.cmd.StdinPipe()

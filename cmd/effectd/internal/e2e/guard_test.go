@@ -105,7 +105,7 @@ func TestGuardAsksBeforeItRepeatsALostResult(t *testing.T) {
 	}
 
 	guardedProject{dir: t.TempDir(), data: p.data}.start(t, "--allow", "*").call("put", "7", "page-7", "another directory", p.dir)
-	p.run(t, "list", "--search", "PAGE-17").wantStdout(t, "shop/put", p.dir, "text page-17")
+	p.run(t, "list", "--search", "17").wantStdout(t, "shop/put", p.dir)
 	p.run(t, "list", "--search", p.dir).wantStdout(t, lost)
 	p.run(t, "verify")
 }

@@ -71,7 +71,7 @@ func (g *guard) describeStep(step string, wanted wire.GuardedCall) reply {
 	}
 	var earlier wire.GuardedCall
 	if g.locked(func() { earlier = g.sent[step].call }); earlier.Tool == "" {
-		earlier = g.Ledger.CallOf(g.ctx, x)
+		earlier = g.Ledger.CallOf(g.ctx, x, wanted.ArgumentsSHA256)
 	}
 	if difference := describeDifference(earlier, wanted); difference != "" {
 		return replyUsedStep(step, x, difference)

@@ -2,7 +2,8 @@ package guard
 
 // stepInstructions follow the server's own, which clients give to the model.
 const stepInstructions = `Tools that change something take a "step". Steps are shared by all conversations and projects, so name a step after ` +
-	`the thing that it changes, such as "refund-order-1042", and never "step-1". Use the same step again for a retry, also after a timeout or a restart.`
+	`the thing that it changes, such as "refund-order-1042", and never "step-1". Use the same step again for a retry, also after a timeout or a restart. ` +
+	`A step is logged for good, so put no secret in it.`
 
 func isHandshake(method string) bool { return method == "initialize" || method == "server/discover" }
 

@@ -248,7 +248,7 @@ func (w *world) wantEffect(step string, state wire.State, reported ...Status) {
 	}
 }
 
-func (w *world) CallOf(_ context.Context, x wire.Effect) (call wire.GuardedCall) {
+func (w *world) CallOf(_ context.Context, x wire.Effect, _ events.Digest) (call wire.GuardedCall) {
 	w.set(func() { call = w.effects[string(x.EffectID)].call })
 	return call
 }

@@ -15,8 +15,9 @@ type Ledger interface {
 	Prepare(ctx context.Context, step string, call wire.GuardedCall, isAllowed bool) (wire.Effect, error)
 	// Get returns the step's effect.
 	Get(ctx context.Context, step string) (wire.Effect, error)
-	// CallOf returns the effect's payload, which is zero if it cannot be read.
-	CallOf(ctx context.Context, x wire.Effect) wire.GuardedCall
+	// CallOf returns the effect's logged fields, which are zero if they cannot be read or compared. If its
+	// arguments have the given plain digest, the result has that in place of a keyed one.
+	CallOf(ctx context.Context, x wire.Effect, arguments events.Digest) wire.GuardedCall
 	// Admit admits the effect, and waits until a dispatcher has claimed it.
 	Admit(ctx context.Context, x wire.Effect) (Claim, error)
 	// Withdraw ends an effect that has not been claimed.

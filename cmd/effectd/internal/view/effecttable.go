@@ -28,7 +28,10 @@ func PrintEffectTable(p *cli.Page, items []wire.Effect, now time.Time, fields ..
 	}
 	beforeCall := len(columns)
 	if slices.ContainsFunc(items, func(x wire.Effect) bool { return x.Directory != "" }) {
-		columns = append(columns, "DIRECTORY", "ARGUMENTS")
+		columns = append(columns, "DIRECTORY")
+	}
+	if slices.ContainsFunc(items, func(x wire.Effect) bool { return x.Directory != "" && x.ShortArguments != "" }) {
+		columns = append(columns, "ARGUMENTS")
 	}
 	p.Row(columns...)
 	for i := range items {

@@ -3,18 +3,15 @@ package local
 import (
 	"bytes"
 	"context"
-	_ "embed" // for the operation file and the policies
+	_ "embed" // for the policies
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/filelock"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/atomicfile"
-	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -24,17 +21,8 @@ const (
 	executor events.Principal = "guard-executor"
 )
 
-var (
-	//go:embed operation.yaml
-	operationFile string
-	//go:embed policy.cedar
-	policies []byte
-
-	descriptions = map[events.OperationName]string{
-		wire.GuardOperation:        "A tool call that a person approves",
-		wire.GuardAllowedOperation: "A call of a tool that the owner has allowed",
-	}
-)
+//go:embed policy.cedar
+var policies []byte
 
 // checkUsers returns an error unless the node accepts both users, which are installed last.
 func (n Node) checkUsers() error {
@@ -59,7 +47,7 @@ func (n Node) install(ctx context.Context, h *home.Home) error {
 	if err != nil {
 		return err
 	}
-	added, err := n.writeOperations(ctx, h)
+	added, err := n.writeOperations(ctx, h, policy)
 	if err != nil {
 		return err
 	}
@@ -99,32 +87,4 @@ func (n Node) extendPolicy(h *home.Home) ([]byte, error) {
 		return text, nil
 	}
 	return append(events.SavedAnew(text), policies...), nil
-}
-
-// writeOperations writes the files of the operations that are not registered, and returns their names.
-func (n Node) writeOperations(ctx context.Context, h *home.Home) (added []events.OperationName, err error) {
-	var registered wire.List[wire.Operation]
-	if err := n.asOperator(func(c *client.Client) (err error) { registered, err = c.Operations(ctx); return err }); err != nil {
-		return nil, err
-	}
-	for _, name := range []events.OperationName{wire.GuardOperation, wire.GuardAllowedOperation} {
-		i := slices.IndexFunc(registered.Items, func(o wire.Operation) bool { return o.Name == name })
-		if i >= 0 && slices.Contains(registered.Items[i].Exposes, "arguments_sha256") {
-			continue
-		}
-		text := []byte(strings.NewReplacer("NAME", string(name), "DESCRIPTION", descriptions[name]).Replace(operationFile))
-		file, err := h.OperationFile(name, 0)
-		if err != nil {
-			return nil, err
-		}
-		old, err := home.ReadText(file)
-		if isOwnersFile := err == nil && !bytes.Equal(old, text); isOwnersFile || i >= 0 {
-			return nil, fmt.Errorf("the ledger in %s has another operation with the name %s; give the guard its own directory with --data", n.Dir, name)
-		}
-		if err := atomicfile.Write(file, text, 0o600); err != nil {
-			return nil, err
-		}
-		added = append(added, name)
-	}
-	return added, nil
 }

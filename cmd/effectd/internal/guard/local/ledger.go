@@ -7,11 +7,14 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/client"
@@ -170,7 +173,7 @@ func (l *Ledger) Get(ctx context.Context, step string) (wire.Effect, error) {
 }
 
 // CallOf implements guard.Ledger.
-func (l *Ledger) CallOf(ctx context.Context, x wire.Effect) wire.GuardedCall {
+func (l *Ledger) CallOf(ctx context.Context, x wire.Effect, arguments events.Digest) wire.GuardedCall {
 	var prepared struct {
 		Data struct {
 			Payload wire.GuardedCall  `json:"payload"`
@@ -183,7 +186,27 @@ func (l *Ledger) CallOf(ctx context.Context, x wire.Effect) wire.GuardedCall {
 			_ = json.Unmarshal(history.Items[0].Event, &prepared)
 		}
 	}
-	return *cmp.Or(prepared.Data.Exposed, &prepared.Data.Payload)
+	call := *cmp.Or(prepared.Data.Exposed, &prepared.Data.Payload)
+	switch key, err := l.readPayloadKey(); {
+	case err == nil && slices.Contains(key.CallDigests(arguments), call.ArgumentsSHA256):
+		call.ArgumentsSHA256 = arguments
+	case err != nil && prepared.Data.Exposed != nil, call.ArgumentsSHA256 == "":
+		return wire.GuardedCall{}
+	}
+	return call
+}
+
+func (n Node) readPayloadKey() (*sealed.Key, error) {
+	h, err := home.Open(n.Dir, "")
+	if err != nil {
+		return nil, err
+	}
+	text, err := h.PayloadKey()
+	if err != nil {
+		return nil, err
+	}
+	defer clear(text)
+	return sealed.ParseKey(text)
 }
 
 // Withdraw implements guard.Ledger.

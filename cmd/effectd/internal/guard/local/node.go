@@ -7,7 +7,8 @@
 //	L2  The guard's users exist only after the policies that restrict them are in force.
 //	L3  The set-up applies no edit that the owner has not applied, and undoes none of the owner's
 //	    restrictions, except for the end of the task.
-//	L4  The node does not inherit a server's credentials from the guard's environment.
+//	L4  The node does not inherit a server's credentials from the guard's environment, and only the node
+//	    inherits the root key.
 package local
 
 import (
@@ -62,6 +63,9 @@ func (n Node) SetUp(ctx context.Context) (*home.Home, error) {
 	}
 	refusal := n.checkUsers()
 	if refusal == nil {
+		if err := n.hideArguments(ctx, h); err != nil { // doctor fails until that has worked
+			n.Warn("warning: the arguments of writes still enter the log: %v", err)
+		}
 		return h, nil
 	}
 	var tasks int
@@ -133,7 +137,8 @@ func nodeEnvironment() []string {
 	names := strings.Fields("HOME PATH USER LOGNAME SHELL DISPLAY LANG TZ TMPDIR SSL_CERT_FILE SSL_CERT_DIR AWS_EC2_METADATA_DISABLED")
 	return slices.DeleteFunc(child.Environ(), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
-		return !slices.Contains(names, name) && !strings.HasPrefix(name, "XDG_") && !strings.HasPrefix(name, "EFFECTD_SECRET_")
+		return !slices.Contains(names, name) && !strings.HasPrefix(name, "XDG_") && !strings.HasPrefix(name, "EFFECTD_SECRET_") &&
+			!workstation.ConcernsRootKey(variable)
 	})
 }
 

@@ -1,6 +1,6 @@
 # Written by effectd guard. To change it, raise its version and run effectd policy apply.
 name: NAME
-version: 1
+version: 2
 description: DESCRIPTION
 input:
   type: object
@@ -15,7 +15,9 @@ input:
     url: {type: string}
     roots: {type: array, items: {type: string}}
     session: {type: string}
-exposes: [server, tool, arguments, arguments_sha256, directory, url, roots, session]
+payload: protected
+# A guard needs arguments_sha256 and session to recognize a repeated call.
+exposes: [server, tool, arguments_sha256, directory, url, roots, session]
 resource: ${payload.server}/${payload.tool}
 expires: 1h
 timeout: 10m

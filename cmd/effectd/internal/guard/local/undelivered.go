@@ -17,7 +17,8 @@ import (
 // because a guard has to set them while no node runs, and they have to outlast a collected effect.
 func (l *Ledger) markDir() string { return filepath.Join(l.Dir, "undelivered") }
 
-// markPrefix is equal for the same calls. The effect's ID follows it in a mark's name.
+// markPrefix is equal for the same calls. The effect's ID follows it in a mark's name. The digest has
+// no key, because the directory is as private as the keys beside it, and is in no backup or export.
 func markPrefix(call wire.GuardedCall) string {
 	return string(events.DigestBytes([]byte(call.Server+"\x00"+call.Tool+"\x00"+string(call.ArgumentsSHA256)))) + "."
 }
