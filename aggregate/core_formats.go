@@ -59,6 +59,7 @@ const (
 
 	// approval.go
 	formatWithRevokedApprovals = 2 // an approval ends with its approver
+	formatWithKeyedCalls       = 9 // a protected guarded call has a keyed digest of its arguments
 	formatWithQuorums          = 3 // several approvers, from groups
 	formatWithHeldToolErrors   = 6 // a guarded tool's error counts toward limits only in the window of its claim
 

@@ -156,6 +156,10 @@ func (c Prepare) create(tx *draft, user events.User) *wire.Error {
 	if refusal := pausedError(c.refusingPause(tx.s, c.Request.Operation, c.Request.Version, c.Request.TaskID)); refusal != nil && !c.ignoresPause {
 		return refusal
 	}
+	c = c.withLoggedCallDigest(tx)
+	if tx.d.Seal {
+		return nil
+	}
 	prepared, refusal := c.buildPrepared(tx, user, chain)
 	if refusal != nil || tx.d.Seal {
 		return refusal
@@ -374,7 +378,7 @@ func (c Prepare) evaluateAndEmit(tx *draft, user events.User, chain []*Task, p *
 	tx.verdict = c.evaluatePolicy(tx.s, user, about, tx.s.contract(&p.Binding).Contract)
 	permit, approvalRequest, ends := tx.authorizeNew(about, user, chain, c.Credential)
 	if permit != nil {
-		if refusal := tx.checkUnreviewedCall(about); refusal != nil {
+		if refusal := tx.checkUnreviewedCall(about, c.Sealing); refusal != nil {
 			return refusal
 		}
 	}

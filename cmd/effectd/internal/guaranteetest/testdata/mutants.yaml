@@ -558,8 +558,8 @@ guard ignores a cancellation that crosses the result:
 guard repeats an unknown call unasked:
   guarantee: A guarded write is sent only with its claim
   file: aggregate/request.go
-  old: "tx.checkUnreviewedCall(about); refusal != nil"
-  new: "tx.checkUnreviewedCall(about); false"
+  old: "tx.checkUnreviewedCall(about, c.Sealing); refusal != nil"
+  new: "tx.checkUnreviewedCall(about, c.Sealing); false"
   test: aggregate.TestPolicyPermitsNoRepeatOfAnOpenGuardedCall
 
 # Durability and proven outcomes
