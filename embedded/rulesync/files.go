@@ -86,6 +86,7 @@ func (s *Syncer) readFiles(sel selection) (p proposal, err error) {
 	if sel.withPolicy {
 		p.policy, err = loadPolicy(s.cfg.Home.PolicyFile(), known)
 		add(err)
+		add(s.checkGuardPolicy(p.policy, p.contracts))
 		s.result.PolicySHA256 = events.DigestBytes(p.policy)
 		if sel.only.Policy != "" && sel.only.Policy != s.result.PolicySHA256 {
 			add(fmt.Errorf("%s has changed since the command read it; run the command again", s.cfg.Home.PolicyFile()))
@@ -234,6 +235,9 @@ func policyVocabulary(contracts []*operation.Contract) []policy.Operation {
 
 // ReadPolicy parses a policy file and validates it against contracts.
 func ReadPolicy(contracts []*operation.Contract, file string) (*policy.Policy, error) {
+	if err := checkHiddenArguments(file, contracts); err != nil {
+		return nil, err
+	}
 	text, err := loadPolicy(file, policyVocabulary(contracts))
 	if err != nil {
 		return nil, err
