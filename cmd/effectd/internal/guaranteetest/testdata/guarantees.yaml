@@ -119,6 +119,7 @@
         - cmd/effectd/internal/guard.TestEachInputRequestAllowsOneContinuation
         - cmd/effectd/internal/e2e.TestGuardPerformsEachStepOnce
         - aggregate.TestPolicyPermitsNoRepeatOfAnOpenGuardedCall
+        - aggregate.TestRepeatedCallIsRecognizedUnderAnyDigest
 
     - guarantee: No HTTP error but a 403 for a missing scope proves that a guarded write was not performed
       code: [cmd/effectd/internal/guard/remote/http.go]

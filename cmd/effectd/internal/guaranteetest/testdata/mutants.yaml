@@ -555,6 +555,13 @@ guard ignores a cancellation that crosses the result:
   new: answered != nil && isRoutine
   test: cmd/effectd/internal/guard.TestLostResultIsNotRepeatedUnasked
 
+guard forgets a call with an earlier digest:
+  guarantee: A guarded write is sent only with its claim
+  file: aggregate/approval_calldigest.go
+  old: 'if digest == "" && protectsCalls(op) {'
+  new: 'if protectsCalls(op) {'
+  test: aggregate.TestRepeatedCallIsRecognizedUnderAnyDigest
+
 guard repeats an unknown call unasked:
   guarantee: A guarded write is sent only with its claim
   file: aggregate/request.go
