@@ -16,8 +16,7 @@ import (
 // This file changes three private settings of the server's file stores by reflection: the expiry of
 // the cache, the size of the blocks and the compression. If a new server version moves the fields,
 // the tests fail, and a node logs a warning and runs without the changes. The file also purges
-// decided requests and whole blocks of expired payloads directly from their stores, because each
-// deletion through the API costs an fsync.
+// decided requests directly from their store, because each deletion through the API costs an fsync.
 
 // blockCacheExpiry is how long a stream keeps an idle block in its cache. The server's default is
 // ten seconds, which makes every stream that has a reader cache ten seconds' worth of writes. On a
@@ -32,10 +31,6 @@ const maxBlockBytes = 1 << 20
 // server rewrites a message's whole block to erase it. Smaller blocks would slow down a start. A
 // message that exceeds the limit gets a block of its own.
 const erasedBlockBytes = 128 << 10
-
-// maxStoredPerDropped bounds the cost of [Server.DropOldestBlocks]. The server then rewrites the
-// stream's index, which has about 100 bytes for each stored message.
-const maxStoredPerDropped = 1000
 
 var errNoFileStoreSettings = errors.New("cannot access the file store settings in this version of the NATS server")
 
@@ -92,72 +87,6 @@ func (s *Server) PurgeThrough(stream, subject string, seq uint64) error {
 	}
 	_, err = store.PurgeEx(subject, seq+1, 0)
 	return err
-}
-
-// DropOldestBlocks deletes the files of a stream's oldest blocks, as long as all of their messages
-// are in the range from `first` through `last`. That erases the messages without rewriting a block
-// for each. It returns the sequence number before which all messages are gone, or zero if it has
-// deleted nothing. The stream must not have consumers.
-func (s *Server) DropOldestBlocks(stream string, first, last uint64) (before uint64, _ error) {
-	store, err := findStore(s, stream)
-	if err != nil {
-		return 0, err
-	}
-	blocks, err := listBlocks(store)
-	if err != nil || len(blocks) == 0 || blocks[0].first < first {
-		return 0, err
-	}
-	var stored, dropped uint64
-	for _, b := range blocks {
-		if b.first <= last+1 {
-			before, dropped = b.first, stored
-		}
-		stored += b.messages
-	}
-	if dropped*maxStoredPerDropped < stored {
-		return 0, nil
-	}
-	// A block begins at `before`, so the server leaves no deleted message in a file.
-	if _, err := store.Compact(before); err != nil {
-		return 0, fmt.Errorf("delete the oldest blocks of %s: %w", stream, err)
-	}
-	return before, nil
-}
-
-// A block is one of a stream's files.
-type block struct {
-	first    uint64 // sequence number of the oldest message
-	messages uint64
-}
-
-// listBlocks returns the blocks that have messages, oldest first.
-func listBlocks(store server.StreamStore) (blocks []block, _ error) {
-	isReadable := true
-	found := withLockedField(store, "blks", reflect.Slice, func(all reflect.Value) {
-		for _, b := range all.Seq2() {
-			first, messages := findField(b, "first", "seq"), findField(b, "msgs")
-			isReadable = isReadable && first.CanUint() && messages.CanUint()
-			if isReadable && messages.Uint() > 0 {
-				blocks = append(blocks, block{first.Uint(), messages.Uint()})
-			}
-		}
-	})
-	if !found || !isReadable {
-		return nil, errNoFileStoreSettings
-	}
-	return blocks, nil
-}
-
-// findField follows a path of field names, and returns the zero value if one is missing.
-func findField(v reflect.Value, path ...string) reflect.Value {
-	for _, name := range path {
-		v = reflect.Indirect(v)
-		if v.Kind() != reflect.Struct {
-			return reflect.Value{}
-		}
-		v = v.FieldByName(name)
-	}
-	return v
 }
 
 // findStore returns the store of a file-backed stream.

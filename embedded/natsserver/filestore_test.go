@@ -174,3 +174,35 @@ func TestDropOldestBlocksErasesOnlyWholeBlocksInRange(t *testing.T) {
 		t.Errorf("state after a restart = %+v, want messages 10 and 11", state)
 	}
 }
+
+// A kill between a deletion and its compaction, or within an erasure, leaves a deleted message in its file.
+func TestCompactBlocksRemovesWhatAnEarlierProcessHasDeleted(t *testing.T) {
+	s := startServer(t)
+	stream := fillStream(t, s, wire.PayloadStream, slices.Repeat([]int{40 << 10}, 14)...) // three in a block
+	deleted := []uint64{1, 5, 9, 10}
+	for _, seq := range deleted {
+		if err := stream.DeleteMsg(t.Context(), seq); err != nil {
+			t.Fatal(err)
+		}
+	}
+	index := filepath.Join(s.opts.StoreDir, "jetstream", LedgerAccount, "streams", wire.PayloadStream, "msgs", "index.db")
+	for range 2 { // the second start reads the compacted blocks
+		s.stop()
+		if err := errors.Join(os.Remove(index), s.Reopen(t.Context()), s.CompactBlocks(wire.PayloadStream)); err != nil {
+			t.Fatal(err)
+		}
+		store, err := findStore(s, wire.PayloadStream)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, size := range findOnDisk(t, s, wire.PayloadStream, 14) {
+			_, err := store.LoadMsg(uint64(i+1), nil)
+			if want := !slices.Contains(deleted, uint64(i+1)); want != (size > 0) || want != (err == nil) {
+				t.Errorf("message %d is on disk = %v, and loads with %v; want it to exist = %v", i+1, size > 0, err, want)
+			}
+		}
+		if first, err := s.OpenBlock(wire.PayloadStream); first != 13 || err != nil {
+			t.Errorf("OpenBlock = %d, %v, want 13", first, err)
+		}
+	}
+}

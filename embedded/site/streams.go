@@ -35,10 +35,14 @@ func IntakeConfig(c home.Config, replicas int) intake.Config {
 		QueuedPerPrincipal: c.QueuedPerPrincipal}
 }
 
+// SealedStoreConfig returns the configuration of the payload and response streams. A payload stream of
+// the default size begins small, and its leader grows it.
 func SealedStoreConfig(c home.Config, replicas int) sealed.Config {
+	if !c.NamesPayloadBytes() {
+		c.PayloadBytes = beside.AsItIs
+	}
 	return sealed.Config{Bytes: int64(c.PayloadBytes), Replicas: replicas,
-		ResponseBytes: int64(c.ResponseBytes), ResponseKeep: time.Duration(c.ResponseKeep),
-		NoOverwrite: c.PayloadOverwrite != nil && !*c.PayloadOverwrite}
+		ResponseBytes: int64(c.ResponseBytes), ResponseKeep: time.Duration(c.ResponseKeep), Overwrite: c.PayloadOverwrite}
 }
 
 // LoadPayloadKey reads the key that is used to encrypt protected payloads.

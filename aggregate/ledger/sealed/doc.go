@@ -26,6 +26,9 @@
 //	S9  The exception of an unknown call does not expire while the call is unknown.
 //	S10 Before an expired payload is removed, the time at which its effect ended is recorded. The
 //	    effects that had ended by then have expired, even if the time to keep payloads is raised.
+//	S11 Expiry writes about as much as it removes. The embedded server's files lose an expired payload
+//	    in the same scan. An external server's lose it with its block, which spans at most a day, or
+//	    when more than half of that block has been deleted.
 //
 // To erase a message, the server writes its block to a new file without it, and renames that file.
 // The old file's sectors are only freed. A server with JetStream's encryption, and a replica that

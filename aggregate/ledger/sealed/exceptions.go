@@ -104,7 +104,7 @@ func (r *Responses) expireException(ctx context.Context, id events.EffectID, wal
 		r.expiries[m.Subject] = expiry
 		return nil
 	}
-	if _, err := r.remove(ctx, &aggregate.Effect{ID: id, Tenant: marker.Tenant}, r.store.config.expiryDeleter()); err != nil {
+	if _, err := r.remove(ctx, &aggregate.Effect{ID: id, Tenant: marker.Tenant}, jetstream.Stream.SecureDeleteMsg); err != nil {
 		return err
 	}
 	stream, err := r.ensureStream(ctx)

@@ -73,7 +73,7 @@ func TestShredOnEncryptedServerLeavesTheBytes(t *testing.T) {
 
 func TestShredErasesEveryKeptResponseFromTheFiles(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, Config{NoOverwrite: true, ResponseKeep: time.Hour})
+	f := newFixture(t, Config{ResponseKeep: time.Hour})
 	shredded, other := newUnprotectedEffect("shredded"), newUnprotectedEffect("other")
 	effects := []*aggregate.Effect{shredded, other, shredded}
 	var ciphertexts [][]byte

@@ -14,8 +14,10 @@ import (
 // Config configures the payload and response streams. Fields that are zero use their default
 // values.
 type Config struct {
-	Bytes    int64 // maximum total size of the stored payloads (default 1 GiB)
-	Replicas int   // number of replicas of each stream (default 1)
+	// Bytes limits the total size of the stored payloads (default 1 GiB). The value [beside.AsItIs]
+	// leaves an existing stream's limit unchanged.
+	Bytes    int64
+	Replicas int // number of replicas of each stream (default 1)
 
 	// ResponseBytes limits the total size of stored responses (default 256 MiB). The value
 	// [beside.AsItIs] leaves an existing stream's limit unchanged.
@@ -24,9 +26,8 @@ type Config struct {
 	// The default is 7 days.
 	ResponseKeep time.Duration
 
-	// NoOverwrite makes the store delete expired ciphertext without erasing it. [Store.Shred]
-	// erases regardless.
-	NoOverwrite bool
+	// Overwrite makes an external server erase each expired payload, for which it rewrites a block.
+	Overwrite bool
 	// Embedded, if not nil, is the embedded server that has the streams.
 	Embedded blockStore
 }
@@ -38,6 +39,10 @@ type blockStore interface {
 	// DropOldestBlocks deletes the oldest blocks if they have only messages from `first` through
 	// `last`. It returns the sequence number before which all messages are gone, or zero.
 	DropOldestBlocks(stream string, first, last uint64) (before uint64, err error)
+	// OpenBlock returns the first sequence number of the block that is still being written.
+	OpenBlock(stream string) (first uint64, err error)
+	// CompactBlocks removes the deleted messages from the files of all other blocks.
+	CompactBlocks(stream string) error
 }
 
 // payloadKeyMetadata is the name of the stream metadata entry that holds the public half of the
@@ -60,6 +65,7 @@ func (c Config) Stream(public string) jetstream.StreamConfig {
 
 // Create creates the payload stream. It must be called only by `effectd init`.
 func Create(ctx context.Context, js jetstream.JetStream, c Config, k *Key) error {
+	c.Bytes = max(c.Bytes, 0) // a new stream has no limit to leave unchanged
 	config := c.Stream(k.public)
 	// Payloads have no message IDs, and a starting server reads all messages within this window. Older
 	// streams have the default of two minutes, so [Config.Stream] must not require the value.
@@ -68,6 +74,26 @@ func Create(ctx context.Context, js jetstream.JetStream, c Config, k *Key) error
 		return fmt.Errorf("create %s: %w", wire.PayloadStream, err)
 	}
 	return nil
+}
+
+// Grow raises the size limit of the payload stream. A server reserves each stream's limit, so Grow
+// first creates the response stream, which might not fit afterwards.
+func (s *Store) Grow(ctx context.Context, bytes int64) error {
+	if s.config.Embedded == nil {
+		if _, err := s.responses.ensureStream(ctx); err != nil {
+			return err
+		}
+	}
+	s.mu.Lock() // attach updates the stream too
+	defer s.mu.Unlock()
+	stream, err := s.js.Stream(ctx, wire.PayloadStream)
+	if err != nil || stream.CachedInfo().Config.MaxBytes >= bytes {
+		return err
+	}
+	config := stream.CachedInfo().Config
+	config.MaxBytes = bytes
+	_, err = s.js.UpdateStream(ctx, config)
+	return err
 }
 
 // PublicKey returns the newest public key that a node has recorded in the payload stream.

@@ -2,6 +2,7 @@ package sealed
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -49,6 +50,11 @@ func (s *Store) Tidy(ctx context.Context, keep time.Duration, now stateReader) (
 	}
 	pass := tidyPass{store: s, at: at, progress: &s.tidied, keep: keep, now: now}
 	err = pass.run(ctx)
+	if s.config.Embedded != nil {
+		err = errors.Join(err, s.config.Embedded.CompactBlocks(wire.PayloadStream))
+	} else if err == nil && !s.config.Overwrite {
+		err = pass.closeBlock(ctx, info.State.LastSeq)
+	}
 	return pass.gone, err
 }
 
@@ -59,6 +65,7 @@ type tidyPass struct {
 	progress *tidyProgress
 	keep     time.Duration
 	now      stateReader
+	began    events.Instant // in ledger time
 	gone     int
 }
 

@@ -48,10 +48,13 @@ func (f *fixture) readState(context.Context) (*aggregate.State, events.Instant, 
 // wantTidy runs one pass, and checks how many payloads it removes and how many requests it makes at most.
 func (f *fixture) wantTidy(when string, keep time.Duration, want int, maxRequests uint64) {
 	f.t.Helper()
-	before, recorded := f.js.Conn().Stats().OutMsgs, f.expiry.recorded
+	before, recorded, closed := f.js.Conn().Stats().OutMsgs, f.expiry.recorded, f.tidied.closedThrough
 	gone, err := f.Tidy(f.t.Context(), keep, f.readState)
 	if f.expiry.recorded != recorded {
 		maxRequests += 4 // for the record of the expiry, and its stream
+	}
+	if f.tidied.closedThrough > closed {
+		maxRequests += 2 * (maxBlockBytes/fillerBytes + 1) // to store and delete the fillers
 	}
 	if requests := f.js.Conn().Stats().OutMsgs - before; err != nil || gone != want || requests > maxRequests {
 		f.t.Fatalf("%s: removed %d payloads with %d requests (%v), want %d with at most %d", when, gone, requests, err, want, maxRequests)
@@ -161,6 +164,10 @@ type recordedDrops struct{ ranges [][2]uint64 }
 
 func (*recordedDrops) BoundCaches() {}
 
+func (*recordedDrops) OpenBlock(string) (uint64, error) { return 1, nil }
+
+func (*recordedDrops) CompactBlocks(string) error { return nil }
+
 func (r *recordedDrops) DropOldestBlocks(_ string, first, last uint64) (uint64, error) {
 	r.ranges = append(r.ranges, [2]uint64{first, last})
 	return 0, nil
@@ -187,12 +194,12 @@ func TestTidyDropsNoBlockWithNeededPayload(t *testing.T) {
 	}
 }
 
-func TestOnlyExpiredCiphertextCanRemainOnDisk(t *testing.T) {
+func TestOnlyExpiredPayloadStaysUntilItsBlockIsClosed(t *testing.T) {
 	t.Parallel()
-	for _, noOverwrite := range []bool{false, true} {
-		f := newPresentFixture(t, Config{NoOverwrite: noOverwrite, ResponseKeep: time.Second})
+	for _, overwrite := range []bool{false, true} {
+		f := newPresentFixture(t, Config{Overwrite: overwrite, ResponseKeep: time.Second})
 		expired, shredded := f.submitLetter("expired"), f.submitLetter("shredded")
-		f.submitLetter("open") // keeps the block's file
+		open := f.submitLetter("open") // keeps the block's file
 		call := newUnprotectedEffect("call")
 		call.Prepared.Binding.Adapter.Kind = operation.KindCaller
 		f.storeResponse(call, false, events.OutcomeUnknown, "boom")
@@ -219,12 +226,17 @@ func TestOnlyExpiredCiphertextCanRemainOnDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		for name, ciphertext := range ciphertexts {
-			if got, want := f.isOnDisk(ciphertext), noOverwrite && name != "shredded payload"; got != want {
-				t.Errorf("NoOverwrite = %v: the %s is on disk = %v, want %v", noOverwrite, name, got, want)
+			if got, want := f.isOnDisk(ciphertext), !overwrite && name == "expired payload"; got != want {
+				t.Errorf("Overwrite = %v: the %s is on disk = %v, want %v", overwrite, name, got, want)
 			}
 		}
 		if found, err := f.Shred(t.Context(), expired, "main/operator", ""); found || err != nil {
 			t.Errorf("Shred of an expired payload = %v, %v, want false", found, err)
+		}
+		f.At = f.At.Add(minBlockSpan)
+		f.wantTidy("as the block is closed", 0, 0, 10)
+		if f.isOnDisk(ciphertexts["expired payload"]) || !f.canOpen(open) || f.Usage(t.Context()).Count != 1 {
+			t.Errorf("Overwrite = %v: want only the open effect's payload in the stream and on the disk", overwrite)
 		}
 	}
 }
@@ -303,55 +315,6 @@ func TestHoldWaitsOnlyForRemovalOfItsPayload(t *testing.T) {
 		return nil
 	})
 	<-held
-}
-
-// fourPerBlock is a [blockStore] whose blocks have four payloads each. It deletes through the API.
-type fourPerBlock struct {
-	recordedDrops
-	f *fixture
-}
-
-func (b *fourPerBlock) DropOldestBlocks(name string, first, last uint64) (uint64, error) {
-	stream, err := b.f.js.Stream(b.f.t.Context(), name)
-	before := last/4*4 + 1
-	if err != nil || stream.CachedInfo().State.FirstSeq < first || before <= first {
-		return 0, err
-	}
-	for seq := first; seq < before && err == nil; seq++ {
-		err = stream.DeleteMsg(b.f.t.Context(), seq)
-	}
-	return before, err
-}
-
-func TestTidyLeavesPartOfABlockForOnePass(t *testing.T) {
-	t.Parallel()
-	type pass struct{ stored, revoked, gone int } // it first stores payloads, and revokes the oldest open effects
-	for name, c := range map[string]struct {
-		batch  int
-		passes []pass
-	}{
-		"steady, then idle":        {100, []pass{{6, 6, 4}, {5, 5, 4}, {0, 0, 3}}},
-		"several batches":          {7, []pass{{14, 14, 12}, {0, 0, 2}}},
-		"less than a block":        {100, []pass{{3, 3, 3}}},
-		"needed, but then expired": {100, []pass{{14, 5, 4}, {0, 5, 6}}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			blocks := &fourPerBlock{}
-			f := newPresentFixture(t, Config{Embedded: blocks})
-			blocks.f, f.tidyBatch = f, c.batch
-			var open []*aggregate.Effect
-			for i, p := range c.passes {
-				for j := range p.stored {
-					open = append(open, f.submitLetter(fmt.Sprint(i, "-", j)))
-				}
-				for _, e := range open[:p.revoked] {
-					f.revoke(e)
-				}
-				open = open[p.revoked:]
-				f.wantTidy(fmt.Sprint("pass ", i), 0, p.gone, 100)
-			}
-		})
-	}
 }
 
 func TestSweepLeavesPayloadThatExpiresDuringThePass(t *testing.T) {

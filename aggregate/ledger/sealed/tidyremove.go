@@ -3,6 +3,7 @@ package sealed
 import (
 	"context"
 	"errors"
+	"math"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -12,20 +13,25 @@ import (
 // A deleter deletes one message of a stream.
 type deleter = func(jetstream.Stream, context.Context, uint64) error
 
-// expiryDeleter returns the deleter for expired ciphertext.
-func (c Config) expiryDeleter() deleter {
-	if c.NoOverwrite {
-		return jetstream.Stream.DeleteMsg
+// firstErased returns the sequence number from which unneeded payloads are erased one at a time, at the
+// cost of a block each. Earlier ones are only deleted, and leave the disk with their block (invariant S11).
+func (c Config) firstErased() uint64 {
+	switch {
+	case c.Embedded != nil:
+		first, _ := c.Embedded.OpenBlock(wire.PayloadStream) // zero if the blocks are out of reach
+		return first
+	case c.Overwrite:
+		return 0
 	}
-	return jetstream.Stream.SecureDeleteMsg
+	return math.MaxUint64
 }
 
-// dropBlocks removes the embedded server's oldest blocks if they have only unneeded payloads. The
-// payloads must be consecutive. It returns how many of the first payloads it has removed.
-func (t *tidyPass) dropBlocks(judged []judgedPayload) (dropped int) {
+// dropBlocks removes the embedded server's oldest blocks if they have only unneeded payloads, which saves
+// an fsync for each. The payloads must be consecutive.
+func (t *tidyPass) dropBlocks(judged []judgedPayload) {
 	server, holds := t.store.config.Embedded, &t.store.holds
 	if server == nil {
-		return 0
+		return
 	}
 	holds.removal.Lock()
 	defer holds.removal.Unlock()
@@ -34,21 +40,21 @@ func (t *tidyPass) dropBlocks(judged []judgedPayload) (dropped int) {
 		n++
 	}
 	if n == 0 {
-		return 0
+		return
 	}
 	before, err := server.DropOldestBlocks(wire.PayloadStream, judged[0].seq, judged[n-1].seq)
 	if err != nil {
 		t.store.log.Warn("cannot delete whole blocks of expired payloads; deleting each payload instead", "error", err)
 	}
-	for ; dropped < n && judged[dropped].seq < before; dropped++ {
-		judged[dropped].isGone = true
+	for i := 0; i < n && judged[i].seq < before; i++ {
+		judged[i].isGone = true
+		t.gone++
 	}
-	t.gone += dropped
-	return dropped
 }
 
 // removeEach removes the unneeded payloads that still exist.
 func (t *tidyPass) removeEach(ctx context.Context, judged []judgedPayload) error {
+	firstErased := t.store.config.firstErased()
 	for i, j := range judged {
 		if j.isNeeded || j.isGone {
 			continue
@@ -62,7 +68,11 @@ func (t *tidyPass) removeEach(ctx context.Context, judged []judgedPayload) error
 		if err != nil {
 			return err
 		}
-		removed, err := t.store.holds.remove(j.ref, func() error { return t.store.config.expiryDeleter()(t.at.stream, ctx, j.seq) })
+		deleteMessage := t.at.stream.DeleteMsg
+		if j.seq >= firstErased {
+			deleteMessage = t.at.stream.SecureDeleteMsg
+		}
+		removed, err := t.store.holds.remove(j.ref, func() error { return deleteMessage(ctx, j.seq) })
 		if err != nil {
 			return err
 		}

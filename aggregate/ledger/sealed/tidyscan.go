@@ -42,12 +42,14 @@ const (
 type tidyProgress struct {
 	created       time.Time // of the stream
 	expiry, sweep uint64    // the sequence numbers at which the cursors continue
-	postponed     uint64    // the payloads from `expiry` through this one wait for the next pass
 	watched       map[uint64]watchedPayload
 
 	isSweepAtEnd bool
 	isSweepStale bool // a payload behind the sweep may have become unneeded
 	records      recordMark
+
+	closeDue      events.Instant // when to close an external server's open block
+	closedThrough uint64         // the stream's last sequence number after that was last done
 }
 
 // A watchedPayload is an orphan, or a payload that the expiry cursor has passed.
@@ -68,7 +70,7 @@ func (m recordMark) hasCollectedSince(earlier recordMark) bool {
 
 // follow starts over if the stream is new to this node, or has been replaced or rolled back.
 func (p *tidyProgress) follow(stream *jetstream.StreamInfo) {
-	if p.watched == nil || !stream.Created.Equal(p.created) || max(p.expiry, p.sweep, p.postponed+1) > stream.State.LastSeq+1 {
+	if p.watched == nil || !stream.Created.Equal(p.created) || max(p.expiry, p.sweep) > stream.State.LastSeq+1 {
 		*p = tidyProgress{created: stream.Created, expiry: 1, watched: map[uint64]watchedPayload{}, isSweepAtEnd: true, isSweepStale: true}
 	}
 }
@@ -78,6 +80,7 @@ func (t *tidyPass) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	t.began = instant
 	t.loadExpiry(ctx, state.Head().Time)
 	if err := t.examineWatched(ctx, instant); err != nil {
 		return err
@@ -112,9 +115,6 @@ func (t *tidyPass) examineWatched(ctx context.Context, instant events.Instant) e
 }
 
 // advanceExpiry examines the payloads that were stored before a time.
-//
-// After it has dropped whole blocks, it leaves the remaining payloads for the next batch or pass, which
-// can usually drop their block instead of rewriting it for each. A payload waits for only one pass.
 func (t *tidyPass) advanceExpiry(ctx context.Context, before events.Instant) error {
 	for p := t.progress; ; {
 		batch, err := t.readBatch(ctx, p.expiry, t.store.tidyBatch, before)
@@ -125,16 +125,13 @@ func (t *tidyPass) advanceExpiry(ctx context.Context, before events.Instant) err
 		if err != nil {
 			return err
 		}
-		if dropped := t.dropBlocks(judged); dropped > 0 && judged[dropped-1].seq >= p.postponed {
-			judged = judged[:dropped]
-		}
+		t.dropBlocks(judged)
 		if err := t.removeEach(ctx, judged); err != nil {
 			return err
 		}
 		p.expiry = judged[len(judged)-1].seq + 1
 		t.watch(judged, at)
 		if len(batch) < t.store.tidyBatch {
-			p.postponed = batch[len(batch)-1].seq
 			return nil
 		}
 	}
@@ -148,7 +145,7 @@ func (t *tidyPass) advanceSweep(ctx context.Context, before events.Instant, reco
 		p.sweep, p.isSweepAtEnd, p.isSweepStale = 0, false, false
 	}
 	limit := int(min(time.Duration(t.store.tidyBatch), max(minSwept, t.keep/keepPerSwept)))
-	batch, err := t.readBatch(ctx, max(p.sweep, p.expiry, p.postponed+1), limit, aggregate.Never)
+	batch, err := t.readBatch(ctx, max(p.sweep, p.expiry), limit, aggregate.Never)
 	if err != nil {
 		return err
 	}

@@ -2,10 +2,14 @@ package capacity
 
 import (
 	"context"
+	"errors"
 	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // payloadGCInterval is the longest time between two scans for unneeded protected payloads.
@@ -39,6 +43,36 @@ func (c *Meter) CollectPayloads(ctx context.Context) {
 			c.Logger.Warn("cannot scan for unneeded protected payloads", "error", err)
 		}
 	}
+}
+
+// formatWithGrowingPayloads is the first log format whose nodes all leave a payload store of the default
+// size as it is. An older node would shrink it to 1 GiB again, and then refuse protected effects.
+const formatWithGrowingPayloads = 9
+
+// growPayloadStore raises the payload stream's limit to payload_bytes, or to the default that follows the
+// log's size. It returns how long to wait before the next attempt.
+func (c *Meter) growPayloadStore(ctx context.Context, js jetstream.JetStream) time.Duration {
+	state := c.Ledger.State()
+	if !c.Ledger.HasWriter() || c.Ledger.Distrusted() != "" || !c.Home.HoldsSettings(c.Config) ||
+		!c.Config.NamesPayloadBytes() && state.Format() < formatWithGrowingPayloads {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, AuxInterval)
+	defer cancel()
+	limit := c.Config.PayloadLimit(state.Head().Limits.LogBytes)
+	if s, err := js.Stream(ctx, wire.PayloadStream); err != nil || s.CachedInfo().Config.MaxBytes >= limit {
+		return 0
+	}
+	// An external server reserves the limit, so take its room only for a use, and after the feed has its own.
+	if _, err := js.Stream(ctx, wire.FeedStream); c.Server == nil && (!state.Protects("") || err != nil && !c.NoFeed) {
+		return 0
+	}
+	err := c.Payloads.Grow(ctx, limit)
+	if _, isRefused := errors.AsType[*jetstream.APIError](err); !isRefused {
+		return 0
+	}
+	c.Logger.Warn("the payload store keeps its size; raise the NATS server's storage limit, or set payload_bytes", "wanted_bytes", limit, "error", err)
+	return time.Hour
 }
 
 // readLatestState returns the state at the end of the log and the current ledger time. It submits a

@@ -35,7 +35,11 @@ const AuxInterval = 5 * time.Second
 func (c *Meter) MeasureAuxStreams(ctx context.Context, js jetstream.JetStream) {
 	var backlog feedLag
 	var replicas monitor.Replicas
+	var growAfter time.Time
 	for ok := true; ok; ok = wait.For(ctx, wait.UntilTick(AuxInterval)) {
+		if time.Now().After(growAfter) {
+			growAfter = time.Now().Add(c.growPayloadStore(ctx, js))
+		}
 		c.aux.Store(c.readAuxStats(ctx, js, &backlog))
 		if c.Server == nil {
 			c.checkReplicas(ctx, js, &replicas)
@@ -68,7 +72,6 @@ func (c *Meter) readAuxStats(ctx context.Context, js jetstream.JetStream, backlo
 	if before := c.aux.Load(); before != nil {
 		b.behind, b.late, b.consumers = before.behind, before.late, before.consumers
 	}
-	c.applyRaisedPayloadLimit(ctx, js)
 	if s, err := js.Stream(ctx, wire.PayloadStream); err == nil {
 		i := s.CachedInfo()
 		b.oldestPayload = i.State.FirstTime
@@ -90,17 +93,6 @@ func (c *Meter) readAuxStats(ctx context.Context, js jetstream.JetStream, backlo
 	}
 	b.consumers = measureAuditConsumers(ctx, js, c.Store.Projection.State().Users(), b.consumers)
 	return b
-}
-
-// applyRaisedPayloadLimit opens the payload store if payload_bytes was raised. The store resizes its
-// stream when it is opened, which otherwise waits for the first protected payload.
-func (c *Meter) applyRaisedPayloadLimit(ctx context.Context, js jetstream.JetStream) {
-	if !c.Ledger.HasWriter() || c.Ledger.Distrusted() != "" || !c.Ledger.State().Protects("") {
-		return
-	}
-	if s, err := js.Stream(ctx, wire.PayloadStream); err == nil && s.CachedInfo().Config.MaxBytes < int64(c.Config.PayloadBytes) {
-		c.Payloads.Off(ctx) // the next measurement tries again after a failure
-	}
 }
 
 // readQueueUsage returns the usage of the request queue's overall limit, and of the limit of each

@@ -53,8 +53,8 @@ func TestExpiredPayloadsLeaveTheDisk(t *testing.T) {
 		isExternal, canStay bool
 	}{
 		{name: "embedded"},
-		{name: "external", isExternal: true},
-		{name: "external without overwriting", settings: "payload_overwrite: false\n", isExternal: true, canStay: true},
+		{name: "external with overwriting", settings: "payload_overwrite: true\n", isExternal: true},
+		{name: "external, before its block is closed", isExternal: true, canStay: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

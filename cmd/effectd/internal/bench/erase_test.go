@@ -64,7 +64,7 @@ func BenchmarkEraseOnEmbeddedServer(b *testing.B) {
 // BenchmarkExpiryOnExternalServer reports the bytes that a server with the default blocks writes for an
 // expired payload of 2 kB.
 //
-// The last result was 8,197 KiB, or 4 KiB with `payload_overwrite: false`.
+// The last result was 4 KiB, or 8,197 KiB with `payload_overwrite: true`.
 func BenchmarkExpiryOnExternalServer(b *testing.B) {
 	const stored = 4200 // more than one block
 	// Without overwriting, a whole block must expire, so that any compaction counts.
@@ -75,7 +75,7 @@ func BenchmarkExpiryOnExternalServer(b *testing.B) {
 		b.Run(fmt.Sprint("payload_overwrite=", c.overwrite), func(b *testing.B) {
 			for b.Loop() {
 				js := testkit.StartNATS(b, &natsd.Options{JetStream: true, StoreDir: b.TempDir(), SyncAlways: true}).ConnectJetStream()
-				config, key := sealed.Config{NoOverwrite: !c.overwrite}, newPayloadKey(b)
+				config, key := sealed.Config{Overwrite: c.overwrite}, newPayloadKey(b)
 				stopOn(b, sealed.Create(b.Context(), js, config, key))
 				publishPayloads(b, js, wire.PayloadPrefix, 0, c.expired, 2000)
 				// No effect refers to the payloads, so they expire after an hour.
@@ -176,7 +176,7 @@ func BenchmarkOnceWhileExpiring(b *testing.B) {
 //
 // With `-erase.keep 40s`, the "expiring" ledger had 0.86 to 0.89 of the rate of the "new" one, and 0.83 of its
 // calls per CPU second. Payloads expire in whole blocks here. While an older one is still needed, the later ones
-// are erased one at a time, which costs more.
+// are deleted one at a time, with an fsync for each.
 func BenchmarkOnceSideBySide(b *testing.B) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // as in the binary
 	const inFlight = 64
@@ -235,7 +235,7 @@ func (t *onceTurns) take(b *testing.B, settings string, warmUp time.Duration, in
 }
 
 // withStore calls f while an embedded server runs on a store.
-func withStore(b *testing.B, dir string, unsynced bool, f func(*natsserver.Server, jetstream.JetStream)) {
+func withStore(b testing.TB, dir string, unsynced bool, f func(*natsserver.Server, jetstream.JetStream)) {
 	s, err := natsserver.Start(b.Context(), natsserver.Options{StoreDir: dir, Unsynced: unsynced, Logger: slog.New(slog.DiscardHandler)})
 	stopOn(b, err)
 	defer func() { stopOn(b, s.Shutdown(context.Background())) }()
@@ -264,7 +264,7 @@ func fillStream(b *testing.B, s *natsserver.Server, js jetstream.JetStream, name
 	publishPayloads(b, js, prefix, 0, count, size)
 }
 
-func publishPayloads(b *testing.B, js jetstream.JetStream, prefix string, from, to, size int) {
+func publishPayloads(b testing.TB, js jetstream.JetStream, prefix string, from, to, size int) {
 	body := make([]byte, size)
 	for batch := from; batch < to; batch += 100 {
 		var acks []jetstream.PubAckFuture
@@ -283,7 +283,7 @@ func publishPayloads(b *testing.B, js jetstream.JetStream, prefix string, from, 
 	}
 }
 
-func newPayloadKey(b *testing.B) *sealed.Key {
+func newPayloadKey(b testing.TB) *sealed.Key {
 	pair, err := nkeys.CreateCurveKeys()
 	stopOn(b, err)
 	seed, err := pair.Seed()
@@ -294,14 +294,20 @@ func newPayloadKey(b *testing.B) *sealed.Key {
 }
 
 // readWrittenBytes returns the bytes that this process has caused to be written to disks, in whole pages.
-func readWrittenBytes(b *testing.B) (n int64) {
-	text, err := os.ReadFile("/proc/self/io")
-	stopOn(b, err)
-	_, rest, _ := strings.Cut(string(text), "\nwrite_bytes:")
-	_, err = fmt.Sscan(rest, &n)
-	stopOn(b, err)
+func readWrittenBytes(b *testing.B) int64 {
+	n := readProcessIO(b, "write_bytes")
 	if n == 0 {
 		b.Skip("the temporary directory is not on a disk")
 	}
+	return n
+}
+
+// readProcessIO returns one of the kernel's counters for this process.
+func readProcessIO(t testing.TB, counter string) (n int64) {
+	text, err := os.ReadFile("/proc/self/io")
+	stopOn(t, err)
+	_, rest, _ := strings.Cut(string(text), "\n"+counter+":")
+	_, err = fmt.Sscan(rest, &n)
+	stopOn(t, err)
 	return n
 }

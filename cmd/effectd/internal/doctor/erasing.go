@@ -24,10 +24,10 @@ func describeErasing(ctx context.Context, h *home.Home) []Diagnosis {
 	}
 	const cost = "an external NATS server rewrites a block of up to 8 MiB to erase "
 	const advice = "; erasing does not overwrite the disk's sectors, so use encrypted disks"
-	if *cfg.PayloadOverwrite {
+	if cfg.PayloadOverwrite {
 		return []Diagnosis{newOKDiagnosis("erasing", cost+"each protected payload that expires, is shredded or leaves the queue; "+
-			"with payload_overwrite: false in effectd.yaml, expired ones are deleted without that, and their ciphertext can remain in its files"+advice)}
+			"without payload_overwrite in effectd.yaml, expired ones leave its files together with their block"+advice)}
 	}
-	return []Diagnosis{newOKDiagnosis("erasing", "payload_overwrite is false, so the ciphertext of expired payloads can remain in the servers' files; "+
+	return []Diagnosis{newOKDiagnosis("erasing", "expired payloads leave the servers' files together with their block, which spans up to a day; "+
 		cost+"each protected payload that is shredded or leaves the queue"+advice)}
 }

@@ -24,8 +24,8 @@ func TestCostOfErasingIsStatedForProtectedPayloads(t *testing.T) {
 		t.Errorf("diagnoses without protected payloads = %+v, want none", got)
 	}
 	for _, step := range []struct{ file, text, want string }{
-		{"operations/own.yaml", protected, "with payload_overwrite: false"},
-		{"effectd.yaml", "payload_overwrite: false\n", "payload_overwrite is false"},
+		{"operations/own.yaml", protected, "which spans up to a day"},
+		{"effectd.yaml", "payload_overwrite: true\n", "without payload_overwrite"},
 	} {
 		if err := os.WriteFile(filepath.Join(dir, step.file), []byte(step.text), 0o600); err != nil {
 			t.Fatal(err)
