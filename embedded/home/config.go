@@ -96,15 +96,16 @@ type Config struct {
 	// PayloadBytes is the space for protected payloads. When it is full, new protected effects are
 	// refused.
 	// Values: size, at least 1 MiB.
+	// Default: a quarter of `limits.log_bytes`, at least `1GiB`.
 	PayloadBytes Size `yaml:"payload_bytes"`
 	// PayloadKeep is how long a protected payload is kept after its effect ends.
 	// Values: duration, at least 1ms.
 	PayloadKeep Duration `yaml:"payload_keep"`
-	// PayloadOverwrite is whether the server rewrites an expired payload's file, for which an external
-	// server writes up to 8 MiB. See docs/operations/users.md#overwriting.
+	// PayloadOverwrite is whether an external server erases each expired payload at once, for which
+	// it writes up to 8 MiB. See docs/operations/users.md#overwriting.
 	// Values: boolean.
-	// Default: `true`.
-	PayloadOverwrite *bool `yaml:"payload_overwrite"`
+	// Default: `false`.
+	PayloadOverwrite bool `yaml:"payload_overwrite"`
 	// ResponseBytes is the space for kept responses.
 	// Values: size, at least 4 MiB.
 	ResponseBytes Size `yaml:"response_bytes"`
@@ -143,6 +144,8 @@ type Config struct {
 	limited  bool // whether the file sets at least one limit
 	sized    bool // whether the file sets the size or retention of an auxiliary stream
 	restored bool // see [Config.IsRestored]
+
+	namedPayloadBytes bool
 
 	namedLimits    LimitsConfig // the limits in the file, without defaults
 	namedPermitTTL Duration
@@ -256,7 +259,7 @@ func parseConfig(file string, text []byte, parse func(file string, text []byte, 
 	if err := c.Validate(); err != nil {
 		return Config{}, fmt.Errorf("%s: %w", file, err)
 	}
-	c.namedLimits, c.namedPermitTTL = c.Limits, c.PermitTTL
+	c.namedLimits, c.namedPermitTTL, c.namedPayloadBytes = c.Limits, c.PermitTTL, c.PayloadBytes != 0
 	c.limited = c.Limits != LimitsConfig{} || c.PermitTTL != 0
 	c.sized = cmp.Or(c.FeedBytes, c.DenialBytes, c.RequestBytes, c.PayloadBytes, c.ResponseBytes) != 0 || c.FeedAge != 0
 	return c.WithDefaults(), nil
@@ -381,7 +384,6 @@ func (c Config) WithDefaults() Config {
 	setDefault(&c.RequestBytes, 256*mib)
 	setDefault(&c.PayloadBytes, 1*gib)
 	setDefault(&c.PayloadKeep, Duration(720*time.Hour))
-	setDefault(&c.PayloadOverwrite, new(true))
 	setDefault(&c.ResponseBytes, 256*mib)
 	setDefault(&c.ResponseKeep, Duration(168*time.Hour))
 	setDefault(&c.CheckpointEvents, 10_000)

@@ -68,13 +68,13 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 # feed_age:                        # default: no age limit
 # denial_bytes: 64MiB
 # request_bytes: 256MiB
-# payload_bytes: 1GiB              # protected payloads; when full, new protected effects are refused
+# payload_bytes:                   # protected payloads; default: a quarter of log_bytes, at least 1GiB
 # The number of requests that one producer can queue. Lowering it does not affect an existing queue.
 # queued_per_principal:
 # How long a protected payload is kept after its effect has ended.
 # payload_keep: 720h
-# Whether the server rewrites an expired payload's file. An external server writes up to 8 MiB for each.
-# payload_overwrite: true
+# Whether an external server erases each expired payload at once, for which it writes up to 8 MiB.
+# payload_overwrite: false
 # How long responses from services are kept, and how much space they can use. You can read them
 # with the "effectd response" command.
 # response_keep: 168h

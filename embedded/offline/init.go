@@ -199,7 +199,11 @@ func establishLedger(ctx context.Context, conns *site.Connections, h *home.Home,
 	if err != nil {
 		return err
 	}
-	if err := sealed.Create(ctx, js, site.SealedStoreConfig(cfg, conns.Replicas(cfg)), key); err != nil {
+	payloads := site.SealedStoreConfig(cfg, conns.Replicas(cfg))
+	if conns.Server != nil { // an external server may lack the room, so a node grows that stream later
+		payloads.Bytes = cfg.PayloadLimit(int64(cfg.Limits.LogBytes))
+	}
+	if err := sealed.Create(ctx, js, payloads, key); err != nil {
 		return err
 	}
 	status, err := log.Status(ctx)

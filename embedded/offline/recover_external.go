@@ -125,7 +125,7 @@ func (rec *recovery) checkCopyFits(ctx context.Context, js jetstream.JetStream) 
 	if err != nil {
 		return err
 	}
-	return rec.checkPayloadsFit(choice.bytes(), int64(rec.node.dir.Config.PayloadBytes))
+	return rec.checkPayloadsFit(choice.bytes(), rec.payloadLimit())
 }
 
 // recoveryEntryBytes is more than the size of the entries that record a recovery.

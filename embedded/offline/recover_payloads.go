@@ -70,7 +70,7 @@ func (rec *recovery) makeRoomForPayloads(ctx context.Context, js jetstream.JetSt
 	if fill.growth <= 0 || needed < config.MaxBytes {
 		return nil
 	}
-	config.MaxBytes = max(config.MaxBytes, int64(rec.node.dir.Config.PayloadBytes))
+	config.MaxBytes = max(config.MaxBytes, rec.payloadLimit())
 	if err := rec.checkPayloadsFit(needed, config.MaxBytes); err != nil {
 		return err
 	}

@@ -22,6 +22,11 @@ import (
 // ErrNoRoom is matched by the error of a recovery that exceeds a size limit or the disk.
 var ErrNoRoom = errors.New("the ledger does not fit")
 
+// payloadLimit returns payload_bytes, whose default follows the size of the restored log.
+func (rec *recovery) payloadLimit() int64 {
+	return rec.node.dir.Config.PayloadLimit(max(rec.logRoom().limit(), rec.audit.State().Head().Limits.LogBytes))
+}
+
 // checkPayloadsFit returns an error unless a payload stream with the given limit can hold `bytes`.
 func (rec *recovery) checkPayloadsFit(bytes, limit int64) error {
 	if bytes < limit { // the server refuses a message that would fill the stream exactly
@@ -140,7 +145,7 @@ func measureBackupMessages(ctx context.Context, c home.Config, location string) 
 	var payloads, requests int64
 	_ = store.Payloads(ctx, func(m archive.Message) error { payloads += storedSize(m.Subject, m.Data); return nil })
 	_ = store.Requests(ctx, func(m archive.Message) error { requests += 2 * storedSize(m.Subject, m.Data); return nil }) // as JSON
-	return min(payloads, int64(c.PayloadBytes)) + requests
+	return min(payloads, c.PayloadLimit(int64(c.Limits.LogBytes))) + requests
 }
 
 // explainServerStorage names the settings for which an external server has refused to provide storage.
