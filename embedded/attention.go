@@ -128,6 +128,10 @@ func (f *attentionFinder) serve(ctx context.Context, c aggregate.Caller, r wire.
 	if usage := f.capacity.DescribeFullQueue(c.Tenant); usage != "" {
 		reply.Items = append(reply.Items, attention.FullQueue(s.Head().Time, usage))
 	}
+	// The tenant main is told too, because the auditor's own may have no operator.
+	for _, item := range attention.LostLogAccess(s, func(t events.Tenant) bool { return c.Tenant == t || c.Tenant == events.MainTenant }) {
+		reply.Items = append(reply.Items, item.AttentionItem)
+	}
 	outage = cmp.Or(outage, f.queue.Outage())
 	if outage != nil {
 		reply.Items = append(reply.Items, outage.Item())

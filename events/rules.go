@@ -179,7 +179,8 @@ type User struct {
 	// Groups lists the groups that the user belongs to. A policy can use the `@approvers`
 	// annotation to require approval from members of a group. The field was added in log format 3.
 	Groups []string `json:"groups,omitempty"`
-	// Log specifies whether an auditor may read the log and the feed. The default is true.
+	// Log specifies whether an auditor may read the log and the feed. In a stored list, its absence
+	// means true. See [User.ReadsLog] for what a node allows.
 	Log *bool `json:"log,omitzero"`
 	// Operations lists the operations that an executor serves.
 	Operations []string  `json:"operations,omitempty"`
@@ -211,9 +212,18 @@ func (u User) Identity() string {
 	return u.PublicKey
 }
 
-// ReadsLog reports whether the user is allowed to read the whole log. The result is meaningful only
-// for auditors.
-func (u User) ReadsLog() bool { return u.Log == nil || *u.Log }
+// MainTenant is the tenant of a ledger's first users.
+const MainTenant Tenant = "main"
+
+// ReadsLog reports whether a node lets the user read the whole log, which has the payloads of every
+// tenant. The result is meaningful only for auditors. It is not for a replay, because earlier releases
+// also allowed that for a user who [User.LacksLogGrant].
+func (u User) ReadsLog() bool { return !u.LacksLogGrant() && (u.Log == nil || *u.Log) }
+
+// LacksLogGrant reports whether the user is an auditor outside [MainTenant], and Log is not set.
+func (u User) LacksLogGrant() bool {
+	return u.Role == RoleAuditor && u.Tenant != MainTenant && u.Log == nil
+}
 
 // AccessChanged records a change to the ledger's users. It contains the full user list after the
 // change, sorted by tenant and principal.

@@ -79,7 +79,9 @@ func describeUser(u events.User) string {
 	if u.FormerKey != "" {
 		parts = append(parts, "previous key "+u.FormerKey+" valid until "+formatInstant(u.FormerUntil))
 	}
-	if !u.ReadsLog() {
+	if u.Log != nil && *u.Log {
+		parts = append(parts, "access to the log")
+	} else if u.Log != nil {
 		parts = append(parts, "no access to the log")
 	}
 	return joinNonEmpty(parts...)

@@ -40,7 +40,7 @@ type InitOptions struct {
 }
 
 // DefaultTenant is the tenant of the users that init creates.
-const DefaultTenant events.Tenant = "main"
+const DefaultTenant = events.MainTenant
 
 // initialRoles lists the roles of the users that [Init] creates. Each user is named after its role.
 var initialRoles = []events.Role{events.RoleProducer, events.RoleApprover, events.RoleOperator, events.RoleAuditor, events.RoleExecutor}

@@ -46,6 +46,7 @@ type NewUser struct {
 	Role       events.Role
 	Operations []string       // operations that an executor may run
 	PublicKey  string         // if empty, a key is generated and written to keys/
+	Log        bool           // grant an auditor access to the log, as is the default in "main"
 	NoLog      bool           // deny an auditor access to the log
 	ExpiresAt  events.Instant // if 0, the user never expires
 	Groups     []string       // the user's groups, which a policy can refer to in `@approvers`
@@ -102,9 +103,8 @@ func (h *Home) Users() ([]events.User, error) {
 				return nil, fmt.Errorf("%s: %s/%s: former_until: %w", h.UsersFile(), r.Tenant, r.Principal, err)
 			}
 		}
-		// Ignore an explicit `log: true`. It is the default, so it must not count as a change to
-		// the user.
-		if r.Log != nil && !*r.Log {
+		// Where `log: true` is the default, it must not count as a change to the user.
+		if r.Log != nil && !*r.Log || users[i].LacksLogGrant() {
 			users[i].Log = r.Log
 		}
 	}
@@ -113,6 +113,22 @@ func (h *Home) Users() ([]events.User, error) {
 	}
 	slices.SortFunc(users, compareUsers)
 	return users, nil
+}
+
+// WithLogDefaults returns a file's users as a load records them. An absent `log` means true in a
+// stored list, so an auditor who lacks the grant gets `log: false`. The exception is one whom the logged
+// list allows to read the log: that auditor has lost access, and needs attention until the owner decides.
+func WithLogDefaults(users, logged []events.User) []events.User {
+	users = slices.Clone(users)
+	for i, u := range users {
+		hadAccess := func(was events.User) bool {
+			return compareUsers(was, u) == 0 && was.Role == u.Role && (was.Log == nil || *was.Log)
+		}
+		if u.LacksLogGrant() && !slices.ContainsFunc(logged, hadAccess) {
+			users[i].Log = new(false)
+		}
+	}
+	return users
 }
 
 // FitsLog returns [ErrTableTooLong] if the user list does not fit in a log entry. [Home.Users] can
@@ -137,8 +153,9 @@ func compareUsers(a, b events.User) int {
 // can leave an orphaned seed file behind, which the next call to AddUser overwrites (invariant H6).
 func (h *Home) AddUser(n NewUser) (u events.User, keyFile string, err error) {
 	u = events.User{Tenant: cmp.Or(n.Tenant, DefaultTenant), Principal: n.Principal, Role: n.Role, PublicKey: n.PublicKey, Operations: n.Operations, Groups: n.Groups, Email: events.NormalizeEmail(n.Email), ExpiresAt: n.ExpiresAt}
-	if n.NoLog {
-		u.Log = new(bool)
+	// The file states the access, because an earlier release would grant it by default.
+	if n.NoLog || u.LacksLogGrant() || n.Log && u.Role != events.RoleAuditor {
+		u.Log = new(n.Log && !n.NoLog)
 	}
 	users, unlock, err := h.lockUsers()
 	if err != nil {

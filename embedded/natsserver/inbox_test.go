@@ -78,6 +78,7 @@ func TestAuditorHearsNoReplyToAnotherUser(t *testing.T) {
 	}{
 		{"start", func() {}},
 		{"added user", func() { people = append(people, newTestUser(t, "other", "ana", events.RoleAuditor)) }},
+		{"granted log", func() { people[len(people)-1].Log = new(true) }},
 		{"reassigned name", func() { people[ana] = newTestUser(t, "main", "ana", events.RoleAuditor) }},
 		{"swapped names", func() { people[ana].Principal, people[ben].Principal = "ben", "ana" }},
 		{"lost log", func() { people[ana].Log = new(bool) }},
@@ -135,7 +136,7 @@ func TestAuditorHearsNoReplyToAnotherUser(t *testing.T) {
 			if err := l.conn.FlushTimeout(waitTimeout); err != nil && isNew { // a change may have closed an older one
 				t.Fatal(err)
 			}
-			if got, want := len(l.heard) > 0, l.Role == events.RoleAuditor && l.Log == nil; isNew && got != want {
+			if got, want := len(l.heard) > 0, l.Role == events.RoleAuditor && (l.Log == nil && l.Tenant == "main" || l.Log != nil && *l.Log); isNew && got != want {
 				t.Errorf("%s: %s hears replies on _INBOX.> = %t, want %t", step.name, l.Principal, got, want)
 			}
 			for len(l.heard) > 0 {

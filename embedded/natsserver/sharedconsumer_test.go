@@ -76,6 +76,7 @@ func pullFirst(t testing.TB, c jetstream.Consumer) {
 
 func TestAuditorsShareConsumersAcrossRestart(t *testing.T) {
 	ana, ben := newTestUser(t, "main", "ana", events.RoleAuditor), newTestUser(t, "other", "ben", events.RoleAuditor)
+	ben.Log = new(true)
 	s := startServer(t, ana, ben)
 	createLedgerStreams(t, connectService(t, s, Ledger))
 	feed, ctx := openFeed(t, dialAs(t, s.ClientURL(), ana).Conn), t.Context()

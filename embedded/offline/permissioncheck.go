@@ -126,6 +126,10 @@ func checkUser(ctx context.Context, conns *site.Connections, key string, u, othe
 	if u.Role != events.RoleExecutor {
 		attempts = append(attempts, attempt{"can publish to", wire.Inbox(events.SystemTenant, events.Principal(natsserver.Dispatch)) + ".doctor", publish})
 	}
+	if !u.ReadsLog() { // without a reply subject, the request reads nothing
+		attempts = append(attempts, attempt{"can publish to", "$JS.API.STREAM.MSG.GET." + wire.LogStream, publish},
+			attempt{"can subscribe to", wire.FeedPrefix + ">", subscribe})
+	}
 	for _, forbidden := range attempts {
 		if err := errors.Join(forbidden.try(forbidden.subject), nc.FlushTimeout(client.Patience)); err != nil {
 			return excess, err

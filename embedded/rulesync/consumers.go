@@ -29,7 +29,7 @@ func (s *Syncer) syncConsumers(ctx context.Context, users []events.User) error {
 		if u.Role == events.RoleAuditor {
 			own := jetstream.ConsumerConfig{Durable: natsserver.AuditConsumer(u.Tenant, u.Principal), Metadata: owner}
 			audits = append(audits, own)
-			if u.ReadsLog() {
+			if u.ReadsLog() || u.LacksLogGrant() { // a later grant resumes at the same position
 				readers = append(readers, own)
 			}
 		}

@@ -5,21 +5,21 @@ import (
 	"slices"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 )
 
-// identifyUsers returns a copy of `users` with each row's identity filled in. A row is matched to
-// the first of the following that exists:
+// identifyUsers returns a copy of `users` with each row's identity and access to the log filled in. A
+// row is matched to the first of the following that exists:
 //   - the user that the row specifies with `user_id`
 //   - the user of the same name in the log, if the row has that user's key or a key rotated from it
 //   - any user who has ever had the row's key
 //   - a new user
 func identifyUsers(users []events.User, s *aggregate.State, rotated map[string]string) []events.User {
-	out := slices.Clone(users)
 	if s.Format() < 2 {
-		return out
+		return slices.Clone(users)
 	}
-	owner := s.Whose()
+	out, owner := home.WithLogDefaults(users, s.Users()), s.Whose()
 	for i := range out {
 		u := &out[i]
 		if u.ID != "" {

@@ -203,9 +203,9 @@ func (r *Review) withoutRotations(users []events.User, rotated map[string]string
 }
 
 // digestWithoutIDs returns the digest of a user list without the identities, which the file may
-// omit and the log fills in.
+// omit and the log fills in. The same holds for `log: false` where that is the default.
 func digestWithoutIDs(users []events.User) events.Digest {
-	users = slices.Clone(users)
+	users = home.WithLogDefaults(users, nil)
 	for i := range users {
 		users[i].ID = ""
 	}
@@ -222,8 +222,8 @@ func describeUsers(users []events.User) []string {
 		if u.Email != "" {
 			lines[i] += " email: " + u.Email
 		}
-		if u.Log != nil && !*u.Log {
-			lines[i] += " log: false"
+		if u.Log != nil {
+			lines[i] += fmt.Sprintf(" log: %t", *u.Log)
 		}
 		if u.ExpiresAt != 0 {
 			lines[i] += " expires_at: " + u.ExpiresAt.String()

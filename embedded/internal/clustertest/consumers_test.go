@@ -64,7 +64,7 @@ func TestConsumersStayInSyncWithUserList(t *testing.T) {
 	wantConsumers([]string{"audit-main-auditor"}, []string{"denials-main-auditor", "denials-main-operator"})
 	h := r.OpenHome()
 	r.AddUserAndReload("second", events.RoleAuditor)
-	_, _, err = h.AddUser(home.NewUser{Tenant: "other-one", Principal: "auditor", Role: events.RoleAuditor})
+	_, _, err = h.AddUser(home.NewUser{Tenant: "other-one", Principal: "auditor", Role: events.RoleAuditor, Log: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/wire"
@@ -94,6 +95,9 @@ func (v *View) consumerFindings(r Reader) (all []Finding) {
 		if message := c.describeProblem(); message != "" && r.oversees(c.User.Tenant) {
 			all = append(all, Finding{Tenant: c.User.Tenant, Alert: "EffectdWarning", Check: consumerCheck, Warning: true, Message: message})
 		}
+	}
+	for _, item := range attention.LostLogAccess(v.State, r.oversees) {
+		all = append(all, Finding{Tenant: item.Tenant, Alert: "EffectdWarning", Check: consumerCheck, Warning: true, Message: item.Message, Remedy: item.Remedy})
 	}
 	return append(all, v.recreationFindings(r)...)
 }

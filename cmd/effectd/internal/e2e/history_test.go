@@ -223,7 +223,7 @@ func TestPastViewUsesTheTenantOfItsUser(t *testing.T) {
 	dir := newLedgerDir(t)
 	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }
 	do("user", "add", "eve", "--tenant", "eu", "--role", "operator").want(t, 0)
-	do("user", "add", "aud", "--tenant", "eu", "--role", "auditor").want(t, 0)
+	do("user", "add", "aud", "--tenant", "eu", "--role", "auditor", "--log").want(t, 0)
 	do("user", "add", "till", "--tenant", "eu", "--role", "producer").want(t, 0)
 	serve(t, dir)
 	do("task", "open", "sales", "--holder", "till", "--budget", "effects=7", "--as", "eve").want(t, 0)

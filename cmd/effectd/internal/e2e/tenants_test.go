@@ -71,7 +71,7 @@ func TestHintsAfterADenialWorkInAnotherTenant(t *testing.T) {
 	b.do("task", "open", "shop", "-b", "USD=100", "--holder", "till", "--as", "boss").want(t, 0)
 	submit := payArgs("a", "A", "--as", "till")
 	effectd(t, findHint(t, b.do(submit...).want(t, 1), `effectd (policy show[^;]*)`)...).want(t, 0).wantStdout(t, "producers-commit")
-	b.do("user", "add", "aud", "--role", "auditor", "--tenant", "eu").want(t, 0)
+	b.do("user", "add", "aud", "--role", "auditor", "--tenant", "eu", "--log").want(t, 0)
 	b.do(submit...).wantStderr(t, "policy show --as eu/aud ")
 
 	editFile(t, filepath.Join(b.dir, "policy.cedar"), func(text string) string { return text + "\n// second" })

@@ -133,7 +133,7 @@ func (r *fetchedRules) writeFiles(h *home.Home, onlyUsers bool) (changed []strin
 		}
 		users, unreadable = h.Users()
 	}
-	usersDiffer := unreadable != nil || events.DigestOf(users) != events.DigestOf(r.access.Users)
+	usersDiffer := unreadable != nil || events.DigestOf(home.WithLogDefaults(users, r.access.Users)) != events.DigestOf(r.access.Users)
 	if usersDiffer && h.HasUsersInConfig() {
 		return nil, fmt.Errorf("%s differs from the log: %w", h.UsersFile(), home.ErrUsersInConfig)
 	}
@@ -152,10 +152,10 @@ func (r *fetchedRules) writeFiles(h *home.Home, onlyUsers bool) (changed []strin
 		if err := h.SetUsers(r.access.Users); err != nil {
 			return nil, err
 		}
-		changed = append(changed, h.UsersFile())
+		changed, users = append(changed, h.UsersFile()), r.access.Users
 	}
 	return changed, h.Rebase(func(b *home.Basis) {
-		b.Users = home.Revision{Number: r.access.Revision, SHA256: events.DigestOf(r.access.Users)}
+		b.Users = home.Revision{Number: r.access.Revision, SHA256: events.DigestOf(users)}
 	})
 }
 

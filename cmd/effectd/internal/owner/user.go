@@ -40,7 +40,8 @@ type userAddCmd struct {
 	Group      []string `placeholder:"NAME" help:"Add the user to this group. A policy can use @approvers to require approval from a group. Repeat the flag to specify multiple groups."`
 	Email      string   `placeholder:"ADDRESS" help:"Email address that identifies the user in single sign-on."`
 	Expires    string   `placeholder:"TIME|30d" help:"When the user and their key expire, as a time or a duration (default: never)."`
-	NoLog      bool     `help:"Prevent an auditor from reading the log and the feed. The auditor is limited to signed heads, proofs and effect histories, and cannot see payloads."`
+	Log        bool     `xor:"log" help:"Let an auditor outside the tenant main read the log and the feed, which have the unprotected payloads of all tenants."`
+	NoLog      bool     `xor:"log" help:"Prevent an auditor from reading the log and the feed. The auditor is limited to signed heads, proofs and effect histories, and cannot see payloads."`
 	attributionFlags
 
 	isAlone bool // load only this user, because another command is adding it
@@ -64,7 +65,7 @@ func (c *userAddCmd) Run(e *cli.Env) error {
 		return err
 	}
 	defer change.End()
-	u, file, err := h.AddUser(home.NewUser{ExpiresAt: expiresAt, Tenant: events.Tenant(c.Tenant), Principal: events.Principal(c.Name), Role: events.Role(c.Role), Operations: c.Operations, Groups: c.Group, Email: c.Email, NoLog: c.NoLog})
+	u, file, err := h.AddUser(home.NewUser{ExpiresAt: expiresAt, Tenant: events.Tenant(c.Tenant), Principal: events.Principal(c.Name), Role: events.Role(c.Role), Operations: c.Operations, Groups: c.Group, Email: c.Email, Log: c.Log, NoLog: c.NoLog})
 	if err != nil {
 		return err
 	}
@@ -98,6 +99,9 @@ func (c *userAddCmd) Run(e *cli.Env) error {
 	}{u, file, known, node.Loaded}, func(p *cli.Page) {
 		p.Field("user", string(events.ActorOf(u.Tenant, u.Principal)))
 		p.Field("role", string(u.Role))
+		if !u.ReadsLog() {
+			p.Field("log", "no access, because it has the payloads of all tenants; to grant it, set \"log: true\" in "+h.UsersFile())
+		}
 		p.Field("groups", strings.Join(u.Groups, ", "))
 		p.Field("email", u.Email)
 		p.Field("key", file)
@@ -279,7 +283,11 @@ func (c *userListCmd) Run(e *cli.Env) error {
 			if p.Width > 0 { // the full key is too wide for a terminal
 				key = key[:min(len(key), 12)] + "…"
 			}
-			row(u.Email, string(events.ActorOf(u.Tenant, u.Principal)), view.DescribeRole(u), expires, strings.Join(u.Operations, ", "), key)
+			role := view.DescribeRole(u)
+			if !u.ReadsLog() {
+				role += " without the log"
+			}
+			row(u.Email, string(events.ActorOf(u.Tenant, u.Principal)), role, expires, strings.Join(u.Operations, ", "), key)
 		}
 	})
 	return nil
