@@ -46,6 +46,7 @@ func (n *Node) newHandlers(commands *ledger.Endpoints, finder *attentionFinder) 
 	reads[wire.LedgerStatus] = api.WithDeclaredUnits(n.standing().withFindings(reads[wire.LedgerStatus]), n.dir.Config.DisplayUnits())
 	writes[wire.EffectBegin] = api.Chain(n.assistCaller(writes[wire.EffectBegin]), n.api.AddDelayHint)
 	reads[wire.EffectResponse] = serveResponse
+	reads[wire.PermitPending] = reader.OpenPending(reads[wire.PermitPending])
 	reads[wire.LogRead] = n.api.LogReader()
 	return api.Handlers{Reads: reads, Proofs: proofs, Commands: writes, Upgrade: n.incarnation.upgrade}
 }

@@ -111,7 +111,11 @@ func (v *userRequest) loadInbox(q url.Values, limit int) (b inbox) {
 		a.Effect = s.View(e, now)
 		if v.IsApprover() {
 			a.Pending = s.Pending(v.caller(), e, now)
-			a.Call = v.newToolCall(a.Effect, a.Pending.Exposed)
+			if a.Tool != "" && e.Prepared.PayloadRef != "" { // the row summarizes the arguments
+				opened, _ := v.getPending(e.ID) // the signing page reports an error
+				a.Pending = cmp.Or(opened, a.Pending)
+			}
+			a.Call = v.newToolCall(a.Effect, a.Pending.Shown())
 		}
 	}
 	b.Start = buildURL("/approvals", "sort", q.Get("sort"))
@@ -153,7 +157,7 @@ func (v *userRequest) addDetails(all []*approval) {
 	denials := v.recentDenials()
 	for _, a := range all {
 		if a.Call == nil {
-			a.Fields = v.payloadRows(a.Effect, a.Pending.Exposed)
+			a.Fields = v.payloadRows(a.Effect, a.Pending.Shown())
 		}
 		v.addOtherRequests(a)
 		a.Denied = cmp.Or(a.Pending.Denied, denials[v.actionOf(a.EffectID)])

@@ -57,7 +57,7 @@ func (v *userRequest) serveEffect() {
 	id := events.EffectID(v.r.PathValue("id"))
 	var pending *wire.Pending
 	if v.IsApprover() {
-		pending = v.state().Pending(v.caller(), v.state().Effect(id), v.now())
+		pending, _ = v.getPending(id) // reading the effect reports an error
 	}
 	// Notifications link to this page. An approver who follows such a link wants to approve or deny
 	// the effect, so redirect them straight to the signing page.
@@ -93,6 +93,8 @@ func (v *userRequest) serveEffect() {
 // Payload returns the payload, or only its exposed fields if the user may not see the rest.
 func (p effectPage) Payload() events.Raw {
 	switch {
+	case p.IsOpened():
+		return p.Pending.Payload
 	case p.Request == nil:
 		return nil
 	case p.Sealed() || len(p.Request.Exposed) > 0 || p.Redacted:
@@ -237,6 +239,9 @@ func (p effectPage) Waits() bool {
 func (p effectPage) RetryAfter() time.Duration {
 	return time.Duration(p.RetryAfterMS) * time.Millisecond
 }
+
+// IsOpened reports whether the page has a protected payload, because it awaits the user's approval.
+func (p effectPage) IsOpened() bool { return p.Pending != nil && p.Pending.Payload != nil }
 
 // Sealed reports whether the payload is stored outside the log.
 func (p effectPage) Sealed() bool { return p.Request != nil && p.Request.PayloadRef != "" }

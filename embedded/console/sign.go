@@ -57,23 +57,26 @@ func (v *userRequest) serveSigningPage() {
 func (v *userRequest) loadSignPage(ids []string, isDenial bool) (*signPage, *wire.Error) {
 	body := &signPage{Deny: isDenial}
 	for _, id := range ids {
-		list, refusal := call[*wire.PendingList](v, wire.PermitPending, wire.PendingRequest{EffectID: events.EffectID(id)})
+		x, refusal := v.getPending(events.EffectID(id))
 		if refusal != nil {
 			return nil, refusal
 		}
 		s := v.state()
 		e := s.Effect(events.EffectID(id))
-		if len(list.Pending) == 0 || e == nil || list.Pending[0].Signed && !body.Deny {
+		if x == nil || e == nil || x.Signed && !body.Deny {
 			body.Skipped++
 			continue
 		}
-		x := list.Pending[0]
+		if x.PayloadError != "" && !body.Deny {
+			return nil, wire.NewError(wire.IllegalTransition, "effect "+id+" cannot be approved, because its payload cannot be shown: "+x.PayloadError+
+				"; reload the page if the cause can be fixed; to deny the effect, open /approvals/sign?do=deny&effect="+id)
+		}
 		text := x.Statement
 		if body.Deny {
 			text = x.DenyStatement
 		}
 		view := s.View(e, v.now())
-		body.Items = append(body.Items, &approval{Effect: view, Pending: &x, Call: v.newToolCall(view, x.Exposed), Holders: v.keyHolders(&x)})
+		body.Items = append(body.Items, &approval{Effect: view, Pending: x, Call: v.newToolCall(view, x.Shown()), Holders: v.keyHolders(x)})
 		body.Stated = append(body.Stated, wire.Stated{EffectID: x.EffectID, Statement: text})
 	}
 	if len(body.Items) > 0 {
@@ -90,6 +93,15 @@ func (v *userRequest) loadSignPage(ids []string, isDenial bool) (*signPage, *wir
 		body.Batch = v.newBatch(body.Items)
 	}
 	return body, nil
+}
+
+// getPending returns the user's view of an effect with its protected payload, or nil if it is not pending.
+func (v *userRequest) getPending(id events.EffectID) (*wire.Pending, *wire.Error) {
+	list, refusal := call[*wire.PendingList](v, wire.PermitPending, wire.PendingRequest{EffectID: id})
+	if refusal != nil || len(list.Pending) == 0 {
+		return nil, refusal
+	}
+	return &list.Pending[0], nil
 }
 
 // buildStatement returns the statement to sign, with a fresh nonce. For several effects, it returns

@@ -479,7 +479,12 @@ type Pending struct {
 	Principal events.Principal     `json:"principal"` // the requester
 	// Subject is the person on whose behalf the requester claims to act.
 	Subject string     `json:"subject,omitzero"`
-	Exposed events.Raw `json:"exposed"` // the payload fields that approvers see
+	Exposed events.Raw `json:"exposed"` // the payload fields that the policy sees
+	// Payload is the whole payload, if it is protected and the caller has not signed. The node has checked
+	// it against the binding that Statement names. If it cannot be read, PayloadError has the reason, and
+	// Statement is empty.
+	Payload      events.Raw `json:"payload,omitzero"`
+	PayloadError string     `json:"payload_error,omitzero"`
 	// BusinessKey is the normalized result of evaluating the contract's `unique.key` for this
 	// effect.
 	BusinessKey string `json:"business_key,omitzero"`
@@ -531,6 +536,14 @@ type Pending struct {
 	// PermitMS is the time for which the permit would be valid if the caller gave the last approval
 	// now. The effect expires unless it is sent within that time.
 	PermitMS int64 `json:"permit_ms,omitzero"`
+}
+
+// Shown returns as much of the payload as the approver can see.
+func (p *Pending) Shown() events.Raw {
+	if p.Payload != nil {
+		return p.Payload
+	}
+	return p.Exposed
 }
 
 // An EarlierDenial is an approver's denial of an effect that has the same business key as a pending

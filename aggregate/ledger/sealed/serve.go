@@ -14,7 +14,8 @@ import (
 )
 
 // A Reader serves an effect's sealed results and stored responses to operators and to the effect's
-// producer. Approvers and auditors cannot read this data.
+// producer. Approvers and auditors cannot read this data. An approver reads only the payloads of
+// [Reader.OpenPending].
 type Reader struct {
 	Store *Store
 	// must return a state at least as recent as the one used to build replies

@@ -79,7 +79,7 @@ func Finding(f *audit.Finding) string {
 // amount 1500". `notes` is passed to [AnnotatedFields].
 func Request(x *wire.Pending, notes map[string]string) string {
 	text := string(x.Operation) + " " + x.Resource
-	if fields := AnnotatedFields(x.Exposed, notes); fields != "" {
+	if fields := AnnotatedFields(x.Shown(), notes); fields != "" {
 		text += ": " + fields
 	}
 	if x.Subject != "" {

@@ -141,6 +141,10 @@ func fetchOffer(e *cli.Env, ref *cli.EffectRef, l *client.Client, results *decis
 	if len(list.Pending) == 0 || list.Pending[0].EffectID != id {
 		return nil, reportAlreadyDecided(e, l, results, id, decision)
 	}
+	if cause := list.Pending[0].PayloadError; cause != "" && decision == policy.DecisionApprove {
+		return nil, clierr.Hint(fmt.Errorf("effect %s was not approved, because its payload cannot be shown: %s", id, cause),
+			"repeat the command if the cause can be fixed; otherwise, run: %s", hint.New("deny", "%s", id))
+	}
 	s, err := policy.ParseStatement(text(list.Pending[0]))
 	if err != nil || s.EffectID != id || s.Decision != decision || s.Approver != approver || !matchesShownDuplicate(s.Lifts.OrZero(), &list.Pending[0]) {
 		return nil, clierr.Hint(fmt.Errorf("nothing was signed, because the approval statement returned by the ledger does "+
@@ -269,6 +273,9 @@ func approvalWarnings(p *cli.Page, decision string, x *wire.Pending) (warnings [
 		return []string{describeDenial(x)}
 	}
 	warnings = append(guardedCallWarnings(x), rivalWarnings(p, x)...)
+	if x.PayloadError != "" {
+		warnings = append(warnings, "it cannot be approved, because its payload cannot be shown: "+x.PayloadError)
+	}
 	if d := x.Denied; d != nil {
 		warnings = append(warnings, "effect "+string(d.EffectID)+" has the same business key, and was denied by "+string(d.By))
 	}
@@ -290,7 +297,7 @@ func approvalWarnings(p *cli.Page, decision string, x *wire.Pending) (warnings [
 	}
 	request := display.Request(x, nil)
 	if x.Guarded { // the arguments are JSON text, which can escape any letter
-		request = x.Tool + " " + words.NewToolCall(x.Exposed, true).Text()
+		request = x.Tool + " " + words.NewToolCall(x.Shown(), true).Text()
 	}
 	for _, word := range words.Lookalikes(strings.Join([]string{request, x.BusinessKey, display.Fields(x.Preview)}, " ")) {
 		word += ", so it can be mistaken for another name"

@@ -5,6 +5,7 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"io"
+	"maps"
 	"strings"
 	"time"
 
@@ -21,25 +22,37 @@ func summarizeRequest(p *cli.Page, x *wire.Pending) string {
 	if x.Tool == "" {
 		return summarizeFields(p, x)
 	}
-	return x.Tool + " " + cli.TruncateTo(words.NewToolCall(x.Exposed, x.Guarded).Summary(), 120) // room for an absolute path
+	return x.Tool + " " + cli.TruncateTo(words.NewToolCall(x.Shown(), x.Guarded).Summary(), 120) // room for an absolute path
 }
 
-// summarizeFields shortens each long value, so that one field cannot push the others out of the row.
+// summarizeFields shortens each long value, so that one field cannot push the others out of the row. For
+// the same reason, the protected fields come last.
 func summarizeFields(p *cli.Page, x *wire.Pending) string {
 	const maxRunes = 400
 	shown := *x
-	var fields map[string]jsontext.Value
-	if json.Unmarshal(x.Exposed, &fields) == nil {
-		for name, value := range fields {
-			fields[name] = shortenValue(value)
-		}
-		shown.Exposed = events.CanonicalOf(fields)
-	}
+	shown.Payload = nil
+	whole := display.Request(&shown, costFields(p, x))
+	exposed, protected := shortenValues(x.Exposed), shortenValues(x.Payload)
+	shown.Exposed = events.CanonicalOf(exposed)
 	text := cli.TruncateTo(display.Request(&shown, costFields(p, x)), maxRunes)
-	if x.BusinessKey != "" && text != display.Request(x, costFields(p, x)) {
+	if x.BusinessKey != "" && text != whole {
 		text += ", business key " + x.BusinessKey
 	}
+	maps.DeleteFunc(protected, func(name string, _ jsontext.Value) bool { return exposed[name] != nil })
+	if len(protected) > 0 {
+		text += "; protected: " + cli.TruncateTo(display.Fields(events.CanonicalOf(protected)), maxRunes)
+	}
 	return text
+}
+
+// shortenValues returns the fields of an object, and none for any other value.
+func shortenValues(object events.Raw) map[string]jsontext.Value {
+	fields := map[string]jsontext.Value{}
+	_ = json.Unmarshal(object, &fields)
+	for name, value := range fields {
+		fields[name] = shortenValue(value)
+	}
+	return fields
 }
 
 // shortenValue returns a short value as it is, and both ends of any other as a string.
@@ -55,13 +68,13 @@ func shortenValue(value jsontext.Value) jsontext.Value {
 	return value
 }
 
-// printRequest shows the exposed fields of a pending effect in full.
+// printRequest shows the fields of a pending effect in full.
 func printRequest(p *cli.Page, x *wire.Pending) {
 	if x.Tool == "" {
-		p.Field("request", display.AnnotatedFields(x.Exposed, costFields(p, x)))
+		p.Field("request", display.AnnotatedFields(x.Shown(), costFields(p, x)))
 		return
 	}
-	c := words.NewToolCall(x.Exposed, x.Guarded)
+	c := words.NewToolCall(x.Shown(), x.Guarded)
 	p.Field("tool", x.Tool)
 	p.Field("directory", x.Directory)
 	for _, f := range c.Place {
@@ -104,7 +117,7 @@ func guardedCallWarnings(x *wire.Pending) (warnings []string) {
 		warnings = append(warnings, "an earlier call with the same tool and arguments (effect "+string(call.EffectID)+") "+call.Describe()+
 			", so an approval could perform the action twice")
 	}
-	if words.NewToolCall(x.Exposed, true).LacksArguments {
+	if x.PayloadError == "" && words.NewToolCall(x.Shown(), true).LacksArguments {
 		warnings = append(warnings, "the arguments cannot be shown, because they were too large for the log")
 	}
 	return warnings
