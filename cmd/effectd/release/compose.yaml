@@ -15,7 +15,7 @@ services:
     image: effectd:${EFFECTD_VERSION:?set it to the tag of the loaded image}
     pull_policy: never
     hostname: effectd
-    command: [serve, --config, /etc/effectd, --listen, "127.0.0.1:4222", --console, "127.0.0.1:8222"]
+    command: [serve, --config, /etc/effectd]
     restart: unless-stopped
     stop_grace_period: 630s
     volumes:

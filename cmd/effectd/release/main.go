@@ -77,15 +77,15 @@ func (p releaseBinary) writeImage(out string) error {
 	return tarball.WriteToFile(out, tag, image)
 }
 
-// configure sets the image's runtime configuration. The node listens on all interfaces, and the
-// user chooses which ports to publish when starting the container.
+// configure sets the image's runtime configuration. The node listens only on loopback, because
+// the image has no certificate. EFFECTD_LISTEN and EFFECTD_CONSOLE name other addresses.
 func (p releaseBinary) configure(c *v1.ConfigFile) *v1.ConfigFile {
 	c.Architecture, c.OS, c.Created = p.arch, "linux", v1.Time{Time: p.created}
 	c.Config = v1.Config{
 		User:         fmt.Sprintf("%d:%[1]d", uid),
-		Env:          []string{"PATH=/usr/bin", "EFFECTD_DATA=" + dataDir, "EFFECTD_LISTEN=0.0.0.0:4222"},
+		Env:          []string{"PATH=/usr/bin", "EFFECTD_DATA=" + dataDir},
 		Entrypoint:   []string{"/usr/bin/effectd"},
-		Cmd:          []string{"serve", "--console", "0.0.0.0:8222"},
+		Cmd:          []string{"serve"},
 		WorkingDir:   dataDir,
 		Volumes:      map[string]struct{}{dataDir: {}},
 		ExposedPorts: map[string]struct{}{"4222/tcp": {}, "8222/tcp": {}},

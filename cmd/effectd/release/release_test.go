@@ -218,6 +218,9 @@ func checkImage(t *testing.T, file string) {
 	if config.Config.User != "65532:65532" || len(config.Config.Entrypoint) != 1 || config.OS != "linux" || config.Created.IsZero() {
 		t.Errorf("%+v", config)
 	}
+	if got := strings.Join(append(config.Config.Cmd, config.Config.Env...), " "); got != "serve PATH=/usr/bin EFFECTD_DATA=/var/lib/effectd" {
+		t.Errorf("the image's command and variables = %s, want serve with its default addresses", got)
+	}
 	if os.Getuid() != 0 {
 		t.Skip("chroot requires root")
 	}

@@ -71,7 +71,7 @@ func (l *chartLedger) sourceFile(name string) string { return filepath.Join(l.so
 
 func (l *chartLedger) install(flags ...string) {
 	l.t.Helper()
-	l.upgrade(append([]string{"--set", "createLedger=true,settings.backup_every=1s,settings.backup=" + l.backup,
+	l.upgrade(append([]string{"--set", "allowPlaintext=true,createLedger=true,settings.backup_every=1s,settings.backup=" + l.backup,
 		"--set-file", "rules.policy=" + l.sourceFile("policy.cedar"), "--set-file", "rules.users=" + l.sourceFile("users.yaml"),
 		"--set-file", "rules.operations.card-payment=" + writeFile(l.t, l.source.dir, "card-payment.yaml", l.contract)}, flags...)...)
 }

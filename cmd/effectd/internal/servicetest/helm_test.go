@@ -91,7 +91,7 @@ func (r *helmRelease) createPod(ordinal int, volume string) *runningPod {
 }
 
 // newLedgerValues are enough to create a ledger, apart from the content of the files.
-const newLedgerValues = "createLedger=true,settings.backup=s3://b/p,rules.policy=p,rules.users=u"
+const newLedgerValues = "allowPlaintext=true,createLedger=true,settings.backup=s3://b/p,rules.policy=p,rules.users=u"
 
 // allFeatureValues turn on everything that needs no custom resource.
 const allFeatureValues = newLedgerValues + ",nats.url=nats://a,nats.credentials=ledger.creds,secrets.tls=tls,rules.retired=r,rules.operations.a=a," +
@@ -99,7 +99,7 @@ const allFeatureValues = newLedgerValues + ",nats.url=nats://a,nats.credentials=
 
 func TestChartValues(t *testing.T) {
 	tiertest.Soak(t)
-	for _, values := range []string{"createLedger=false", "maintenance=true", allFeatureValues + ",monitoring.enabled=true"} {
+	for _, values := range []string{"secrets.tls=tls", "allowPlaintext=true,maintenance=true", allFeatureValues + ",monitoring.enabled=true"} {
 		must(runHelm(t, "lint", "--strict", chartDir, "--set", values))(t)
 	}
 	for values, want := range map[string]string{
@@ -108,7 +108,10 @@ func TestChartValues(t *testing.T) {
 		newLedgerValues + ",rules.users=":                "rules.policy and rules.users are required",
 		"createLedger=no":                                "/createLedger",
 		"createledger=false":                             "'createledger' not allowed",
-		"env.EFFECTD_BOOTSTRAP=create":                   "use createLedger",
+		"secrets.tls=t,env.EFFECTD_BOOTSTRAP=create":     "use createLedger",
+		"createLedger=false":                             "set secrets.tls",
+		"nats.url=tls://a":                               "set secrets.tls",
+		"settings.api.url=https://a":                     "allowPlaintext=true",
 		"settings.shutdown_budget=5m":                    "set shutdownBudgetSeconds",
 	} {
 		if _, err := runHelm(t, "template", chartDir, "--set", values); err == nil || !strings.Contains(err.Error(), want) {
@@ -118,7 +121,7 @@ func TestChartValues(t *testing.T) {
 	out := must(runHelm(t, "template", chartDir, "--set", "monitoring.enabled=true,shutdownBudgetSeconds=300,secrets.tls=tls", "--values",
 		writeFile(t, t.TempDir(), "values.yaml", "settings: {console: {url: 'https://ledger.test'}, notify: {on: [unknown]}}")))(t)
 	alerts := strings.ReplaceAll(strings.TrimSpace(string(must(os.ReadFile("../../monitoring/alerts.yaml"))(t))), "\n", "\n  ")
-	for _, want := range []string{alerts, "shutdown_budget: 300s", "terminationGracePeriodSeconds: 330", "--console=0.0.0.0:8222", "targetPort: console",
+	for _, want := range []string{alerts, "shutdown_budget: 300s", "terminationGracePeriodSeconds: 330", "--console=0.0.0.0:8222", "--listen=0.0.0.0:4222", "targetPort: console",
 		`notify:\n  \"on\":\n  - unknown\nrevision`} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the rendered objects lack %q:\n%s", want, out)

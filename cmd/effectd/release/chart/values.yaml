@@ -7,6 +7,10 @@ createLedger: false
 # Starts the pods without a node, for commands that need a stopped one, such as "effectd archive enable".
 maintenance: false
 
+# Lets the pods listen without secrets.tls. The cluster's network can then read and modify requests,
+# replies and the metrics token, so set it only if that network is private or a mesh encrypts it.
+allowPlaintext: false
+
 image:
   # The registry to which you have pushed the image from cmd/effectd/release/build.
   repository: effectd
@@ -51,7 +55,7 @@ secrets:
   keys: effectd-keys
   # The operations' secrets, by name. This Secret need not exist.
   operations: effectd-operations
-  # A Secret of type kubernetes.io/tls, for the HTTP API, the console and the embedded server.
+  # A Secret of type kubernetes.io/tls, for all listeners. It is required without allowPlaintext.
   tls: ""
 
 # More environment variables, such as AWS_REGION or EFFECTD_JS_DOMAIN.
@@ -73,4 +77,4 @@ tolerations: []
 monitoring:
   enabled: false
   labels: {} # the labels by which your Prometheus selects them
-  tlsConfig: {} # the PodMonitor's tlsConfig, if the embedded server has a certificate
+  tlsConfig: {} # the PodMonitor's tlsConfig, if secrets.tls is set

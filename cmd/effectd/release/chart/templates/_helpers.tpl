@@ -12,6 +12,10 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- $_ := set $settings "shutdown_budget" (printf "%ds" (int .Values.shutdownBudgetSeconds)) }}
 {{- if .Values.secrets.tls }}
   {{- $_ := merge $settings (dict "tls" (dict "cert" "/run/effectd/tls/tls.crt" "key" "/run/effectd/tls/tls.key")) }}
+{{- else if .Values.allowPlaintext }}
+  {{- $_ := merge $settings (dict "tls" (dict "allow_plaintext" true)) }}
+{{- else }}
+  {{- fail "without TLS, the cluster's network can read and modify requests, replies and the metrics token; set secrets.tls to a Secret of type kubernetes.io/tls, or allowPlaintext=true if that network is private or a mesh encrypts it" }}
 {{- end }}
 {{- /* Helm reads YAML 1.1, in which the key "on" means true. */}}
 {{- if and (kindIs "map" $settings.notify) (hasKey $settings.notify "true") }}
@@ -42,7 +46,6 @@ would apply a new revision without its new operation.
 {{- if and .Values.secrets.tls (hasPrefix "https://" (dig "console" "url" "" .Values.settings)) }}true{{ end }}
 {{- end }}
 
-{{- /* Only a node with the embedded server uses its certificate for health checks and metrics. */}}
 {{- define "effectd.healthScheme" -}}
-{{- if and .Values.secrets.tls (not .Values.nats.url) }}HTTPS{{ else }}HTTP{{ end }}
+{{- if .Values.secrets.tls }}HTTPS{{ else }}HTTP{{ end }}
 {{- end }}

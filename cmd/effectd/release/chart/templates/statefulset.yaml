@@ -59,6 +59,8 @@ spec:
             {{- if .url }}
             - {{ printf "--nats=%s" .url | quote }}
             - --{{ ternary "creds" "nkey" (hasSuffix ".creds" .credentials) }}=/var/lib/effectd/keys/{{ .credentials }}
+            {{- else }}
+            - --listen=0.0.0.0:4222
             {{- end }}
             {{- end }}
           envFrom:
