@@ -109,6 +109,7 @@ const ConfigTemplate = `# effectd configuration. Every key is optional; the comm
 #   cert:                          # the embedded server's certificate chain
 #   key:
 #   ca:                            # roots for NATS contexts and external servers; default: the system roots
+#   allow_plaintext: false         # whether listening beyond loopback without TLS is intended
 # Set this to s2 to compress new log blocks to about a fifth of their size once they are full.
 # Startup after a crash then takes about five times as long.
 # compression: none

@@ -22,6 +22,8 @@ type TLSConfig struct {
 	// Values: PEM file.
 	// Default: the system's CAs.
 	CA string `yaml:"ca"`
+	// AllowPlaintext says that listening beyond loopback without TLS is intended.
+	AllowPlaintext bool `yaml:"allow_plaintext"`
 }
 
 // A Certificate is a server certificate with its key and server name.

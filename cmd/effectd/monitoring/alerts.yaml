@@ -3,7 +3,7 @@ groups:
   - name: effectd
     rules:
       # The node does not respond.
-      # Action: Check its service and log. A standby, if there is one, takes over within seconds.
+      # Action: Check its service and log, and the scraper's token. A standby, if there is one, takes over within seconds.
       - alert: EffectdDown
         expr: up{job="effectd"} == 0
         for: 1m

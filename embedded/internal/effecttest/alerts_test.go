@@ -17,6 +17,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/alerttest"
 	"github.com/effectd/effectd/events/testkit/certtest"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -27,16 +28,16 @@ import (
 // Thresholds of a minute or more are shortened to one second.
 func startPrometheus(t testing.TB, r *testnode.Fixture) *alerttest.Prometheus {
 	t.Helper()
-	return startPrometheusWithTargets(t, r.Node.Ready().MetricsURL)
+	return startPrometheusWithTargets(t, r.Dir, r.Node.Ready().MetricsURL)
 }
 
-func startPrometheusWithTargets(t testing.TB, metricsURLs ...string) *alerttest.Prometheus {
+func startPrometheusWithTargets(t testing.TB, dir string, metricsURLs ...string) *alerttest.Prometheus {
 	t.Helper()
 	rules, err := os.ReadFile("../../../cmd/effectd/monitoring/alerts.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return alerttest.Watch(t, strings.NewReplacer("> 3600", "> 1", "> 300", "> 1", "> 60\n", "> 1\n").Replace(string(rules)), metricsURLs...)
+	return alerttest.Watch(t, strings.NewReplacer("> 3600", "> 1", "> 300", "> 1", "> 60\n", "> 1\n").Replace(string(rules)), testkit.MetricsTokenFile(dir), metricsURLs...)
 }
 
 // checkDashboard checks that every dashboard panel queries metrics that exist.
@@ -260,9 +261,12 @@ func TestNoLeaderAlert(t *testing.T) {
 	}
 	leader := writer.Serve("--nats", x.Server.ClientURL(), "--nkey", x.KeyFile, "--console", "127.0.0.1:0")
 	testnode.AwaitLeader(t, x.Connect().Conn(), writer.OpenHome().LedgerID())
+	token, err := os.ReadFile(testkit.MetricsTokenFile(writer.Dir))
+	testnode.Must(t, err)
+	standby.WriteFile("keys/metrics.token", string(token))
 	standby.Opts.Console = "127.0.0.1:0"
 	standby.Start()
-	p := startPrometheusWithTargets(t, leader.Ready.MetricsURL, standby.Node.Ready().MetricsURL)
+	p := startPrometheusWithTargets(t, writer.Dir, leader.Ready.MetricsURL, standby.Node.Ready().MetricsURL)
 	p.Fires("one node leads")
 	if standby.Node.Writes() {
 		t.Fatal("the standby leads")

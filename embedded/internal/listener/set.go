@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
+	"strings"
 	"sync/atomic"
 
 	"github.com/effectd/effectd/aggregate"
@@ -49,6 +50,10 @@ type Set struct {
 // Start starts the HTTP servers for health checks, metrics, the console and the API.
 func (l *Set) Start() error {
 	d := l.Dir
+	var plain []string // what other machines can reach without TLS
+	if l.Connections.Server != nil && site.Exposed(l.Connections.URL) {
+		plain = append(plain, "requests and replies on "+d.Options.Listen)
+	}
 	for _, address := range []string{d.Options.Console, d.Options.Metrics} {
 		if address == "" {
 			continue
@@ -56,23 +61,15 @@ func (l *Set) Start() error {
 		c := web.Config{Listen: address, AnyPort: d.Options.ConsoleAnyPort && address == d.Options.Console,
 			TokenFile: d.Home.MetricsTokenFile(), Logger: d.Options.Logger}
 		exposed := site.Exposed("http://" + address)
-		listener := l.Connections.Cert
-		if exposed && address == d.Options.Console {
+		if exposed {
 			// The files may be only on the external NATS servers, whose configuration "tls" also describes.
 			if err := l.loadWebCert(); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("serve the console: %w", err)
+				return fmt.Errorf("listen on %s: %w", address, err)
 			}
-			listener = l.Certificate()
+			c.TLS = l.Certificate().Config()
 		}
-		if exposed && listener != nil {
-			c.TLS = listener.Config()
-		} else if exposed {
-			remedy := "configure TLS in effectd.yaml"
-			if l.Connections.Server == nil && address != d.Options.Console {
-				remedy += ", and use --console instead of --metrics"
-			}
-			d.Options.Logger.Warn("the health and metrics endpoints are exposed to other machines without TLS, so the metrics "+
-				"token can be intercepted; "+remedy, "address", address)
+		if exposed && c.TLS == nil {
+			plain = append(plain, "the metrics and their token on "+address)
 		}
 		s, err := web.Start(c)
 		if err != nil {
@@ -81,7 +78,7 @@ func (l *Set) Start() error {
 		d.OnRelease(s.Stop)
 		l.servers = append(l.servers, s)
 		s.Health(l.Unready)
-		s.Handle("GET /metrics", s.Only(l.Monitor.Handler()))
+		s.Handle("GET /metrics", s.OnlyWithToken(l.Monitor.Handler()))
 		s.Handle("GET /findings", s.OnlyWithToken(l.Findings))
 		if address == d.Options.Console && len(l.servers) == 1 {
 			l.mountAPI(s, exposed && c.TLS == nil)
@@ -89,6 +86,12 @@ func (l *Set) Start() error {
 				return err
 			}
 		}
+	}
+	if len(plain) > 0 && !d.Config.TLS.AllowPlaintext {
+		message := "the node listens beyond loopback without TLS, so the network can read and modify " + strings.Join(plain, ", and ") +
+			`; listen on 127.0.0.1, or set "tls: {cert: FILE, key: FILE}" in effectd.yaml; if the network itself is private, set "tls: {allow_plaintext: true}"`
+		d.Options.Logger.Warn(message)
+		l.Monitor.Raise(monitor.Problem{Check: "plaintext", Warning: true, Message: message})
 	}
 	return l.serveAPI()
 }
@@ -136,8 +139,7 @@ func startHealthServer(o site.Options, address string) (*web.Server, error) {
 		return nil, err
 	}
 	c := web.Config{Listen: address, TokenFile: d.Home.MetricsTokenFile(), Logger: o.Logger}
-	isAlwaysPlain := o.NATSURL != "" && address == o.Metrics
-	if site.Exposed("http://"+address) && !isAlwaysPlain {
+	if site.Exposed("http://" + address) {
 		if cert, err := site.LoadServerCert(d.Config.TLS); err == nil {
 			c.TLS = cert.Config()
 		} else if !errors.Is(err, os.ErrNotExist) {

@@ -35,6 +35,7 @@ var findingTitles = map[string]string{
 	"nothing_sent":      "A node has stopped sending effects",
 	"notify":            "A receiver did not accept notifications",
 	"notify_feed":       "Notifications are delayed because the feed cannot be read",
+	"plaintext":         "A node listens beyond loopback without TLS",
 	"policy":            "The waiting effects are being checked against a new policy",
 	"projection":        "A node is rebuilding its state from the log",
 	"queue":             "A queued request expired before it was decided",

@@ -1,23 +1,18 @@
 package testnode
 
 import (
-	"io"
 	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // HTTPGet fetches a path from the node's metrics server.
 func (r *Fixture) HTTPGet(path string) (status int, text string) {
 	r.Helper()
-	answer, err := http.Get(strings.TrimSuffix(r.Node.Ready().MetricsURL, "/metrics") + path)
-	Must(r, err)
-	defer answer.Body.Close()
-	body, err := io.ReadAll(answer.Body)
-	Must(r, err)
-	return answer.StatusCode, string(body)
+	return testkit.Scrape(r, r.Dir, strings.TrimSuffix(r.Node.Ready().MetricsURL, "/metrics")+path)
 }
 
 // Metric returns the value of one series, or "" if the series is not exported.

@@ -15,7 +15,7 @@ func (s *Server) Health(problems func() []string) {
 		switch {
 		case len(current) == 0:
 			writeLines(w, http.StatusOK, "ok")
-		case s.Trusted(r):
+		case s.hasToken(r):
 			writeLines(w, http.StatusServiceUnavailable, current...)
 		default:
 			writeLines(w, http.StatusServiceUnavailable, "not ready")

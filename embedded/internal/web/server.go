@@ -23,7 +23,7 @@ type Config struct {
 	Purpose   string // describes the listener in errors; defaults to "health and metrics"
 	Listen    string // HOST:PORT
 	AnyPort   bool   // fall back to a free port if the port is in use
-	TokenFile string // file that holds the bearer token for remote clients; created if missing
+	TokenFile string // file that holds the bearer token; created if missing
 	TLS       *tls.Config
 	Logger    *slog.Logger
 }
@@ -60,8 +60,8 @@ func Start(c Config) (*Server, error) {
 	if err != nil && s.token == "" {
 		return nil, errors.Join(fmt.Errorf("load metrics token: %w", err), l.Close())
 	}
-	if err != nil { // the directory is read-only, so no remote client can have the token
-		c.Logger.Warn("cannot write the metrics token file; metrics can be read only from this machine", "error", err)
+	if err != nil { // the directory is read-only, so no client can have the token
+		c.Logger.Warn("cannot write the metrics token file; nobody can read the metrics until the node restarts", "error", err)
 	}
 	scheme := "http"
 	if c.TLS != nil {
@@ -90,12 +90,6 @@ func (s *Server) URL() string { return s.url }
 // Handle registers h for an [http.ServeMux] pattern.
 func (s *Server) Handle(pattern string, h http.Handler) { s.mux.Handle(pattern, h) }
 
-// Trusted reports whether a request may see detailed information. Only local requests and requests
-// with the bearer token are trusted.
-func (s *Server) Trusted(r *http.Request) bool {
-	return s.hasToken(r) || !strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ") && isLocal(r)
-}
-
 func (s *Server) hasToken(r *http.Request) bool {
 	given, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	// Strip any byte-order mark, because a copy of the token file may start with one.
@@ -103,54 +97,7 @@ func (s *Server) hasToken(r *http.Request) bool {
 	return ok && subtle.ConstantTimeCompare(shown, []byte(s.token)) == 1
 }
 
-// isLocal reports whether r comes directly from this machine and has a loopback host in its Host
-// header. A browser never sends such a header for a page that belongs to another website.
-func isLocal(r *http.Request) bool {
-	from, _, err := net.SplitHostPort(r.RemoteAddr)
-	if err != nil || isProxied(r) {
-		return false
-	}
-	host := r.Host
-	if h, _, err := net.SplitHostPort(host); err == nil {
-		host = h
-	}
-	return isLoopback(from) && (host == "localhost" || isLoopback(host))
-}
-
-// isProxied reports whether r came through a proxy. It looks for forwarding headers. It also treats
-// HTTP/1.0 as a sign of a proxy, because nginx uses that version by default and local clients do
-// not.
-func isProxied(r *http.Request) bool {
-	if !r.ProtoAtLeast(1, 1) {
-		return true
-	}
-	for name := range r.Header {
-		if name == "Via" || name == "Forwarded" || name == "X-Real-Ip" || strings.HasPrefix(name, "X-Forwarded-") {
-			return true
-		}
-	}
-	return false
-}
-
-func isLoopback(host string) bool {
-	ip := net.ParseIP(strings.Trim(host, "[]"))
-	return ip != nil && ip.IsLoopback()
-}
-
-// Only wraps h so that it serves only trusted requests. All other requests get a 401 response.
-func (s *Server) Only(h http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !s.Trusted(r) {
-			w.Header().Set("WWW-Authenticate", "Bearer")
-			http.Error(w, "remote requests must include the bearer token from keys/metrics.token in the node's data directory", http.StatusUnauthorized)
-			return
-		}
-		h.ServeHTTP(w, r)
-	})
-}
-
-// OnlyWithToken is like [Server.Only], but requires the token from local requests too, because
-// users of different tenants may share the machine.
+// OnlyWithToken wraps h so that a request without the bearer token gets a 401 response.
 func (s *Server) OnlyWithToken(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !s.hasToken(r) {

@@ -48,14 +48,14 @@ func httpGet(t *testing.T, url string, headers ...string) (status int, body stri
 	return answer.StatusCode, strings.TrimSpace(string(text))
 }
 
-// Anyone can see whether the node is healthy, but only local clients and clients with the token can
+// Anyone can see whether the node is healthy, but only clients with the token can
 // see the metrics and the reasons why it is not ready (invariant W2).
 func TestOnlyTrustedClientsSeeDetails(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "metrics.token")
 	s := startWebServer(t, Config{Listen: "127.0.0.1:0", TokenFile: file})
 	var lacking []string
 	s.Health(func() []string { return lacking })
-	s.Handle("GET /metrics", s.Only(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "numbers") })))
+	s.Handle("GET /metrics", s.OnlyWithToken(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "numbers") })))
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -70,14 +70,16 @@ func TestOnlyTrustedClientsSeeDetails(t *testing.T) {
 		headers []string
 		trusted bool
 	}{
-		{"this machine", nil, true},
-		{"this machine by name", []string{"Host", "localhost" + port}, true},
+		{"this machine", nil, false},
+		{"this machine by name", []string{"Host", "localhost" + port}, false},
 		{"a page of another site", []string{"Host", "evil.example" + port}, false},
 		{"proxied, with X-Forwarded-For", []string{"X-Forwarded-For", "203.0.113.7"}, false},
 		{"proxied, with Via", []string{"Via", "1.1 cache"}, false},
 		{"proxied, with X-Real-IP", []string{"X-Real-IP", "203.0.113.7"}, false},
 		{"proxied, with X-Forwarded-Host", []string{"X-Forwarded-Host", "effectd.example"}, false},
 		{"wrong token", []string{"Authorization", "Bearer guess"}, false},
+		{"empty token", []string{"Authorization", "Bearer "}, false},
+		{"this machine with the token", []string{"Authorization", bearer}, true},
 		{"a scraper with the token", []string{"Authorization", bearer, "X-Forwarded-For", "203.0.113.7"}, true},
 	} {
 		lacking = nil
@@ -95,25 +97,6 @@ func TestOnlyTrustedClientsSeeDetails(t *testing.T) {
 		if status, body := httpGet(t, s.URL()+"/metrics", c.headers...); (status == 200 && body == "numbers") != c.trusted || !c.trusted && status != 401 {
 			t.Errorf("%s: %d %s", c.who, status, body)
 		}
-	}
-}
-
-// The metrics cannot be read through a proxy that does not add forwarding headers, such as nginx in
-// its default configuration.
-func TestHTTP10ProxyIsUntrusted(t *testing.T) {
-	s := startWebServer(t, Config{Listen: "127.0.0.1:0", TokenFile: filepath.Join(t.TempDir(), "token")})
-	s.Handle("GET /metrics", s.Only(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "numbers") })))
-	at := strings.TrimPrefix(s.URL(), "http://")
-	conn, err := net.Dial("tcp", at)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	if _, err := io.WriteString(conn, "GET /metrics HTTP/1.0\r\nHost: "+at+"\r\nConnection: close\r\n\r\n"); err != nil {
-		t.Fatal(err)
-	}
-	if text, err := io.ReadAll(conn); err != nil || !strings.Contains(string(text), " 401 ") || strings.Contains(string(text), "numbers") {
-		t.Errorf("%s, %v", text, err)
 	}
 }
 

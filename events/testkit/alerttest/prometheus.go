@@ -30,7 +30,7 @@ type Prometheus struct {
 
 // Watch starts a Prometheus server that evaluates rules until the test ends. It removes the rules'
 // "for" clauses, so alerts fire immediately. It skips the test if Prometheus is not installed.
-func Watch(t testing.TB, rules string, metricsURLs ...string) *Prometheus {
+func Watch(t testing.TB, rules, tokenFile string, metricsURLs ...string) *Prometheus {
 	t.Helper()
 	program, err := exec.LookPath("prometheus")
 	if err != nil {
@@ -51,7 +51,7 @@ func Watch(t testing.TB, rules string, metricsURLs ...string) *Prometheus {
 	}
 	dir, port := t.TempDir(), porttest.Free(t)
 	config := "global: {scrape_interval: 500ms, scrape_timeout: 500ms, evaluation_interval: 500ms}\nrule_files: [alerts.yaml]\n" +
-		"scrape_configs: [{job_name: effectd, static_configs: [{targets: [" + strings.Join(targets, ", ") + "]}]}]\n"
+		"scrape_configs: [{job_name: effectd, authorization: {credentials_file: " + fmt.Sprintf("%q", tokenFile) + "}, static_configs: [{targets: [" + strings.Join(targets, ", ") + "]}]}]\n"
 	for name, text := range map[string]string{"alerts.yaml": strings.Join(quick, ""), "prometheus.yml": config} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

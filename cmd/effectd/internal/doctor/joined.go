@@ -27,7 +27,7 @@ func (doc *Doctor) checkJoinedNode(ctx context.Context, h *home.Home, cfg home.C
 	}
 	running := checkPublishedVerdict(h)
 	if running == nil {
-		running = checkReadiness(ctx, node)
+		running = checkReadiness(ctx, h, node)
 	}
 	if all, err := fetchFindings(ctx, h); err == nil {
 		// The findings include the reasons why the node is not ready, except for an untrusted log
@@ -59,13 +59,12 @@ func checkHeadKey(h *home.Home) Diagnosis {
 	return newOKDiagnosis("heads", "the signing key is present")
 }
 
-// checkReadiness queries the node's `/readyz` endpoint, which does not require authentication for
-// requests from the same machine.
-func checkReadiness(ctx context.Context, r nodefile.Info) []Diagnosis {
+// checkReadiness queries the node's `/readyz` endpoint.
+func checkReadiness(ctx context.Context, h *home.Home, r nodefile.Info) []Diagnosis {
 	if r.LocalURL == "" {
 		return []Diagnosis{newOKDiagnosis("node", "running on "+r.NATSURL+"; readiness was not checked, because the console is disabled")}
 	}
-	status, body, err := getFromNode(ctx, r, "/readyz", http.Header{})
+	status, body, err := getFromNode(ctx, h, r, "/readyz")
 	if err != nil {
 		return []Diagnosis{newUnresponsiveDiagnosis(err)}
 	}

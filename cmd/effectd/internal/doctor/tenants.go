@@ -122,11 +122,7 @@ func fetchFindings(ctx context.Context, h *home.Home) (all findings, err error) 
 	if node.LocalURL == "" {
 		return all, errors.New("the console is disabled")
 	}
-	token, err := home.ReadSecret(h.MetricsTokenFile())
-	if err != nil {
-		return all, err
-	}
-	status, body, err := getFromNode(ctx, node, "/findings", http.Header{"Authorization": {"Bearer " + strings.TrimSpace(token)}})
+	status, body, err := getFromNode(ctx, h, node, "/findings")
 	if err != nil {
 		return all, err
 	}
@@ -136,8 +132,8 @@ func fetchFindings(ctx context.Context, h *home.Home) (all findings, err error) 
 	return all, json.Unmarshal(body, &all)
 }
 
-// getFromNode sends a GET request to the address at which the node serves its console.
-func getFromNode(ctx context.Context, node nodefile.Info, path string, header http.Header) (status int, body []byte, err error) {
+// getFromNode sends a GET request with the metrics token to the address of the node's console.
+func getFromNode(ctx context.Context, h *home.Home, node nodefile.Info, path string) (status int, body []byte, err error) {
 	trust, err := node.TLS()
 	if err != nil {
 		return 0, nil, err
@@ -150,7 +146,8 @@ func getFromNode(ctx context.Context, node nodefile.Info, path string, header ht
 	if err != nil {
 		return 0, nil, err
 	}
-	request.Header = header
+	token, _ := home.ReadSecret(h.MetricsTokenFile()) // without it, the node still says whether it is ready
+	request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(token))
 	resp, err := transport.RoundTrip(request)
 	if err != nil {
 		return 0, nil, err
@@ -172,6 +169,10 @@ func findingOf(line string, all []wire.Finding) wire.Finding {
 	return wire.Finding{}
 }
 
+// unsafeSetups are the node's warnings that are faults here. The ledger still works, but it is set up
+// so that it can leak, lose data or ignore a rule.
+var unsafeSetups = []string{"equipment", "plaintext", "rules", "backup_fails", "backup_stopped", "backup_unset"}
+
 func (f findings) diagnose(tenants []tenant) (found []Diagnosis) {
 	hasSeveralTenants := len(tenants) > 1
 	for _, trouble := range f.Troubles {
@@ -190,8 +191,7 @@ func (f findings) diagnose(tenants []tenant) (found []Diagnosis) {
 		of := findingOf(w, f.Findings)
 		d := newWarningDiagnosis("ledger", nameTenant(w, of.Tenant, hasSeveralTenants), "")
 		d.isCertificateWarning = of.ID == "certificate_ends"
-		// The ledger still works, but a node that cannot take over is not set up correctly.
-		if of.ID == "equipment" {
+		if slices.Contains(unsafeSetups, of.ID) {
 			d.Verdict = Fault
 		}
 		found = append(found, d)

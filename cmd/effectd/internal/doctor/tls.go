@@ -9,7 +9,6 @@ import (
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/base/hint"
 )
 
@@ -17,15 +16,9 @@ import (
 // expire.
 const certExpiryWarningPeriod = 14 * 24 * time.Hour
 
-// checkTLS checks the node's certificate. If TLS is not configured, it warns if other machines can
-// connect to the node.
+// checkTLS checks the node's certificate. The node itself reports a listener without TLS.
 func checkTLS(h *home.Home, t home.TLSConfig, now time.Time) []Diagnosis {
 	if t.Cert == "" {
-		node, err := connect.Node(h)
-		if err == nil && !node.External && site.Exposed(node.NATSURL) {
-			return []Diagnosis{newWarningDiagnosis("tls", "the node listens on "+node.NATSURL+" without TLS, so traffic from other machines can be intercepted and modified",
-				"configure \"tls\" in "+h.ConfigFile()+" and restart the node")}
-		}
 		return nil
 	}
 	if open, err := isAccessibleToOthers(t.Key); err == nil && open {

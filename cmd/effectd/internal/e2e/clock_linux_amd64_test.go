@@ -213,7 +213,7 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	}
 	fires := func(string, ...string) {}
 	if tiertest.Pick(false, false, true) { // Prometheus runs only in the soak tier
-		fires = alerttest.Watch(t, string(rules), ready.MetricsURL).Fires
+		fires = alerttest.Watch(t, string(rules), testkit.MetricsTokenFile(ready.Data), ready.MetricsURL).Fires
 	}
 	do := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	says := func(code, readiness int, words ...string) {

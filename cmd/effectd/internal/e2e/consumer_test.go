@@ -2,8 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -104,10 +103,9 @@ func TestStatusWarnsOfConsumerThatLosesEvents(t *testing.T) {
 	if out := b.do("ledger", "status", "--as", "producer").out; strings.Contains(out, "main/auditor") {
 		t.Errorf("a producer's status names the auditor, want no warning:\n%s", out)
 	}
-	response := mustGet(http.Get(mustGet(nodefile.Read(b.dir))(t).APIURL + "/metrics"))(t)
-	defer response.Body.Close()
+	_, metrics := testkit.Scrape(t, b.dir, mustGet(nodefile.Read(b.dir))(t).APIURL+"/metrics")
 	const gauge = `effectd_audit_consumer_lag{stream="EFFECT_FEED"} `
-	if _, value, _ := strings.Cut(string(mustGet(io.ReadAll(response.Body))(t)), gauge); value == "" || value[0] == '0' {
+	if _, value, _ := strings.Cut(metrics, gauge); value == "" || value[0] == '0' {
 		t.Errorf("%s= %.9q, want the lag", gauge, value)
 	}
 }

@@ -148,7 +148,7 @@ func (l *twoTenantLedger) request(c *http.Client, method, url, body string, head
 
 func (l *twoTenantLedger) get(path string) (int, string) {
 	l.Helper()
-	return l.request(http.DefaultClient, http.MethodGet, strings.TrimSuffix(l.ready.MetricsURL, "/metrics")+path, "", http.Header{})
+	return testkit.Scrape(l.T, l.ready.Data, strings.TrimSuffix(l.ready.MetricsURL, "/metrics")+path)
 }
 
 // consolePage signs a user in to the console, and returns the "Needs you" page.

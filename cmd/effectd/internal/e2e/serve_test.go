@@ -354,23 +354,26 @@ func TestCommandsConnectOverTLS(t *testing.T) {
 	do("verify").want(t, 0) // verify does not open a listener, so it does not need the certificate
 }
 
-// Both `serve` and `doctor` print a warning if the node listens on a non-loopback address without
-// TLS.
-func TestWarnsAboutListenerWithoutTLS(t *testing.T) {
+// `doctor` fails if the node listens on a non-loopback address without TLS, unless a setting says that
+// this is intended.
+func TestDoctorFailsForListenerWithoutTLS(t *testing.T) {
 	t.Parallel()
 	dir := newLedgerDir(t)
-	node := serve(t, dir, "--listen", "0.0.0.0:0")
-	if r := effectd(t, "doctor", "--data", dir).want(t, 0); !strings.Contains(r.out, "warning") || !strings.Contains(r.out, "without TLS") {
-		t.Error(r.out)
+	for flag, danger := range map[string]string{"--listen": "requests and replies", "--metrics": "their token", "--console": "their token"} {
+		node := serve(t, dir, flag, "0.0.0.0:0")
+		effectd(t, "doctor", "--data", dir).want(t, 1).wantStdout(t, "without TLS", danger, "tls: {cert: FILE, key: FILE}")
+		if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 || !strings.Contains(node.errs.String(), "without TLS") {
+			t.Errorf("%s: exit code %d, want 0 and a warning\n%s", flag, code, node.errs)
+		}
 	}
-	if code := node.signalAndWait(t, syscall.SIGTERM); code != 0 || !strings.Contains(node.errs.String(), "without TLS") {
-		t.Errorf("exit code %d\n%s", code, node.errs)
-	}
-	node = serve(t, dir)
+	node := serve(t, dir)
 	if r := effectd(t, "doctor", "--data", dir).want(t, 0); strings.Contains(r.out, "without TLS") {
 		t.Error(r.out)
 	}
 	if node.signalAndWait(t, syscall.SIGTERM); strings.Contains(node.errs.String(), "without TLS") {
 		t.Error(node.errs)
 	}
+	editFile(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return text + "\ntls: {allow_plaintext: true}\n" })
+	serve(t, dir, "--listen", "0.0.0.0:0", "--metrics", "0.0.0.0:0")
+	effectd(t, "doctor", "--data", dir).want(t, 0)
 }

@@ -31,6 +31,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/nodefile"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -249,12 +250,13 @@ func (l *harmedLedger) wantAgreement(cause wire.Cause, verifyCode int) trust.Ver
 	l.wantSame("doctor", l.askDoctor(), v)
 	l.wantSame("verify", l.askVerify(verifyCode), v)
 	browser, console := followSignInLink(l.T, decodeJSON[node.ConsoleLink](l.T, effectd(l.T, "console", "--as", "operator", "--json", "--data", l.dir).want(l.T, 0)).URL)
-	for _, path := range []string{"/", "/readyz"} {
-		reply, err := browser.Get(console + path)
-		l.must(err)
-		body, err := io.ReadAll(reply.Body)
-		l.must(errors.Join(err, reply.Body.Close()))
-		if text := html.UnescapeString(string(body)); !containsInOrder(text, "cause "+string(cause), v.Remedy) {
+	reply, err := browser.Get(console + "/")
+	l.must(err)
+	page, err := io.ReadAll(reply.Body)
+	l.must(errors.Join(err, reply.Body.Close()))
+	_, readiness := testkit.Scrape(l.T, l.dir, console+"/readyz")
+	for path, text := range map[string]string{"/": html.UnescapeString(string(page)), "/readyz": readiness} {
+		if !containsInOrder(text, "cause "+string(cause), v.Remedy) {
 			l.Errorf("GET %s = %s\nwant %+v", path, text, v)
 		}
 	}

@@ -34,6 +34,9 @@ func (c *MonitoringCmd) Run(e *cli.Env) error {
 	}
 	e.Show(struct {
 		Written []string `json:"written"`
-	}{written}, func(p *cli.Page) { p.Field("written", strings.Join(written, ", ")) })
+	}{written}, func(p *cli.Page) {
+		p.Field("written", strings.Join(written, ", "))
+		p.Field("token", "give Prometheus a copy of keys/metrics.token from the node's data directory, as authorization.credentials_file")
+	})
 	return nil
 }

@@ -5,14 +5,13 @@ package servicetest
 import (
 	"bytes"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
 	"testing"
 
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
@@ -58,9 +57,8 @@ func TestQueuedBurstSurvivesKill(t *testing.T) {
 	}
 	busyRounds := countRounds()
 	eventually(t, "some idle rounds", func() bool { return countRounds() >= busyRounds+20 })
-	response := must(http.Get("http://" + metrics + "/metrics"))(t)
-	defer response.Body.Close()
-	found := regexp.MustCompile(`effectd_refused_total\{code="unknown_effect"\} (\d+)`).FindSubmatch(must(io.ReadAll(response.Body))(t))
+	_, scraped := testkit.Scrape(t, s.node.dir, "http://"+metrics+"/metrics")
+	found := regexp.MustCompile(`effectd_refused_total\{code="unknown_effect"\} (\d+)`).FindSubmatch([]byte(scraped))
 	lookups, rounds := must(strconv.Atoi(string(found[1])))(t), countRounds()
 	t.Logf("%d lookups in %d rounds", lookups, rounds)
 	if lookups < orders || lookups > orders+rounds {
