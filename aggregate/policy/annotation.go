@@ -37,9 +37,8 @@ var (
 	doubtfulNamePattern = regexp.MustCompile(`(?i)approv|quorum|sign(at|er|ed|off)|review|requir|need|eyes|group|reason|show|^(min|count)`)
 )
 
-// DoubtfulAnnotations returns a warning for each unknown annotation that is not a misspelling, but
-// whose name suggests that it controls something. These are not faults, because released versions
-// accept them.
+// DoubtfulAnnotations returns a fault for each unknown annotation that is not a misspelling, but
+// whose name suggests that it controls something.
 func (p *Policy) DoubtfulAnnotations() (warnings Faults) {
 	for _, n := range p.policies {
 		for _, name := range slices.Sorted(maps.Keys(n.policy.Annotations())) {
@@ -62,7 +61,7 @@ func explainAnnotation(name, value string) string {
 	case events.ValidToken(value) && groupNamePattern.MatchString(name):
 		return "to choose the group that approves, use @approvers"
 	case doubtfulNamePattern.MatchString(name):
-		return "effectd reads only @approvals, @approvers, @reason, @shows and @id"
+		return "effectd reads only @approvals, @approvers, @reason, @shows and @id, so write a note as a // comment"
 	}
 	return ""
 }

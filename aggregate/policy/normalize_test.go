@@ -123,3 +123,32 @@ adapter: {kind: nats}
 		}
 	}
 }
+
+func TestIneffectiveRules(t *testing.T) {
+	var known []Operation
+	var payloads []Payload
+	for name, id := range map[string]string{"charge": "string", "mail": "integer"} {
+		c, err := operation.Propose(name+".yaml", []byte(`{name: `+name+`, version: 1, resource: x, exposes: [id, amount], adapter: {kind: nats},
+  input: {type: object, additionalProperties: false, properties: {id: {type: `+id+`}, amount: {type: integer}}}}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		known, payloads = append(known, Operation{Name: c.Name, Exposes: c.Exposes}), append(payloads, c)
+	}
+	for text, want := range map[string]string{
+		`forbid (principal, action, resource) when { context.payload.amount == "5" };`:                  "write the constant as a value of type integer",
+		`forbid (principal, action, resource) when { context.payload.amount == 5 };`:                    "",
+		`forbid (principal, action, resource) when { context.payload.id == 5 };`:                        "",
+		`forbid (principal, action, resource == Operation::"charge") when { context.payload.id == 5 };`: "of type string",
+		`@quorum("2") forbid (principal, action, resource);`:                                            "use @approvals",
+		`@owner("ana") forbid (principal, action, resource);`:                                           "",
+	} {
+		p, err := Parse([]byte(text), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := p.IneffectiveRules(known, payloads); want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0].Says, want)) {
+			t.Errorf("faults of %s = %v, want %q", text, got, want)
+		}
+	}
+}

@@ -49,14 +49,40 @@ func (p *Policy) Warnings(operations []Operation, payloads []Payload) Faults {
 					out.add(line, "%s cannot be evaluated for %s %s; when evaluation fails, a \"forbid\" policy denies the request and a "+
 						"\"permit\" policy is ignored", n.id, o.Name, message)
 				}
-				for _, message := range findTypeMismatches(tree, payloads[i]) {
-					out.add(line, "%s compares %s, so the two values are never equal for operation %s", n.id, message, o.Name)
+				for _, m := range findTypeMismatches(tree, payloads[i]) {
+					out.add(line, "%s compares %s, so the two values are never equal for operation %s", n.id, m.text, o.Name)
 				}
 			}
 		}
 	}
 	slices.SortStableFunc(out, func(a, b Fault) int { return a.Line - b.Line })
 	return slices.Compact(out)
+}
+
+// IneffectiveRules returns the parts of a policy that cannot do what they say, so that a request which
+// they should stop or hold can be sent. [Parse] accepts them, because policies in the log may have them.
+// The slices are as for [Policy.Warnings].
+func (p *Policy) IneffectiveRules(operations []Operation, payloads []Payload) Faults {
+	out := append(p.Misspellings(), p.DoubtfulAnnotations()...)
+	for _, n := range p.policies {
+		tree := (*ast.Policy)(n.policy.AST())
+		var inScope []Payload
+		for i, o := range operations {
+			if scopeMatches(tree.Resource, string(o.Name)) {
+				inScope = append(inScope, payloads[i])
+			}
+		}
+		for _, payload := range inScope {
+			for _, m := range findTypeMismatches(tree, payload) {
+				t := payload.TypeOf(m.field)
+				// The comparison may be meant for an operation or a version in which the field has another type.
+				if !slices.ContainsFunc(inScope, func(other Payload) bool { return !other.Lacks(m.field) && other.TypeOf(m.field) != t }) {
+					out.add(n.policy.Position().Line, "%s compares %s, so the two values are never equal; write the constant as a value of type %s", n.id, m.text, t)
+				}
+			}
+		}
+	}
+	return slices.Compact(out.sortByLine())
 }
 
 // scopeMatches reports whether a policy's resource scope can match the operation.
@@ -127,9 +153,10 @@ func findUnsafeReads(tree *ast.Policy, o Operation, payload Payload, had func(fi
 	return out
 }
 
-// findTypeMismatches returns a warning for each payload field that a policy compares with a
-// constant of a different type.
-func findTypeMismatches(tree *ast.Policy, payload Payload) (out []string) {
+type mismatch struct{ field, text string }
+
+// findTypeMismatches returns the payload fields that a policy compares with a constant of a different type.
+func findTypeMismatches(tree *ast.Policy, payload Payload) (out []mismatch) {
 	compare := func(a, b ast.IsNode) {
 		field, ok := payloadFieldName(a)
 		constant, is := b.(ast.NodeValue)
@@ -138,7 +165,7 @@ func findTypeMismatches(tree *ast.Policy, payload Payload) (out []string) {
 		}
 		t := payload.TypeOf(field)
 		if wants := jsonType(constant.Value); wants != "" && t != "" && t != wants && !(t == "integer" && wants == "number") {
-			out = append(out, field+" (of type "+t+") with "+describeValueType(constant.Value))
+			out = append(out, mismatch{field, field + " (of type " + t + ") with " + describeValueType(constant.Value)})
 		}
 	}
 	for _, c := range tree.Conditions {

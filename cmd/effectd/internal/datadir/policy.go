@@ -5,16 +5,18 @@ import (
 	"slices"
 	"time"
 
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/events"
 )
 
-// CheckAnnotations returns an error if the policy p, which was read from the given file, contains a
-// misspelled annotation. Like a node, it skips the check if the policy has not changed since it was
+// CheckPolicyRules returns an error if the policy p, which was read from the given file, has an
+// ineffective rule. Like a node, it skips the check if the policy has not changed since it was
 // last loaded.
-func CheckAnnotations(h *home.Home, file string, p *policy.Policy) error {
-	faults := p.Misspellings()
+func CheckPolicyRules(h *home.Home, file string, p *policy.Policy, contracts []*operation.Contract) error {
+	faults := p.IneffectiveRules(rulesync.DescribeContracts(contracts))
 	if len(faults) == 0 {
 		return nil
 	}

@@ -95,11 +95,11 @@ func (doc *Doctor) checkSync(ctx context.Context, replicas []eventlog.Replica) (
 		case store.SyncAlways:
 			syncing = append(syncing, name)
 		default:
-			found = append(found, newWarningDiagnosis(check, "the NATS server "+name+" does not sync every write to disk, so acknowledged entries can be lost in a power failure",
+			found = append(found, newFaultDiagnosis(check, "the NATS server "+name+" does not sync every write to disk, so acknowledged entries can be lost in a power failure",
 				"set \"jetstream { sync_interval: always }\" in the server's configuration, and restart the server"))
 		}
 		if store.isTemporary() {
-			found = append(found, newWarningDiagnosis("store", "the NATS server "+name+" stores its streams in the temporary directory "+store.Dir+", so a restart can lose the log",
+			found = append(found, newFaultDiagnosis("store", "the NATS server "+name+" stores its streams in the temporary directory "+store.Dir+", so a restart can lose the log",
 				"move that directory to a persistent disk while the server is stopped, and set store_dir; a second \"jetstream\" block replaces the first, "+
 					"so add effectd to an existing configuration with ", hint.New("nats-config", "--accounts-only")))
 		}

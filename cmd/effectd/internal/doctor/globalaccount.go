@@ -2,7 +2,7 @@ package doctor
 
 import "context"
 
-// checkGlobalAccount warns if the ledger's accounts may cut off an application in a server's global
+// checkGlobalAccount reports whether the ledger's accounts may cut off an application in a server's global
 // account. That account keeps JetStream through a reload that adds others, but not through a
 // restart.
 func checkGlobalAccount(ctx context.Context, address, server string) []Diagnosis {
@@ -22,7 +22,7 @@ func checkGlobalAccount(ctx context.Context, address, server string) []Diagnosis
 	case err != nil:
 		return []Diagnosis{newWarningDiagnosis(check, "not checked: "+err.Error(), "")}
 	case accountz.Global.HasJetStream:
-		return []Diagnosis{newWarningDiagnosis(check, account+" loses JetStream at the next restart, because the server now has other accounts", next)}
+		return []Diagnosis{newFaultDiagnosis(check, account+" loses JetStream at the next restart, because the server now has other accounts", next)}
 	case accountz.Global.Clients > 0:
 		return []Diagnosis{newWarningDiagnosis(check, account+" has clients, but no JetStream, because the server has other accounts", next)}
 	}

@@ -81,9 +81,9 @@ func jsonField(t *testing.T, r cmdResult, name string) string {
 	return text
 }
 
-// The `doctor` command warns if an auditor could bypass the policy by reading hidden payloads
+// The `doctor` command fails if an auditor could bypass the policy by reading hidden payloads
 // directly from the log.
-func TestDoctorWarnsAboutAuditorLogAccess(t *testing.T) {
+func TestDoctorReportsAuditorLogAccess(t *testing.T) {
 	t.Parallel()
 	dir := newExampleLedgerDir(t)
 	effectd(t, "user", "add", "--role", "auditor", "--no-log", "blind", "--data", dir).want(t, 0)
@@ -98,9 +98,12 @@ func TestDoctorWarnsAboutAuditorLogAccess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := effectd(t, "doctor", "--data", dir).want(t, 0).wantStdout(t, "main/auditor can read every unprotected payload", "observe these operations: note"); strings.Contains(r.out, "main/blind") {
+	if r := effectd(t, "doctor", "--data", dir).want(t, 1).wantStdout(t, "main/auditor can read every unprotected payload", "observe these operations: note"); strings.Contains(r.out, "main/blind") {
 		t.Errorf("doctor warns about an auditor without log access:\n%s", r.out)
 	}
+	// A rule that stops everything is not meant to hide payloads.
+	editFile(t, file, func(string) string { return string(text) + "\nforbid (principal, action, resource);\n" })
+	effectd(t, "doctor", "--data", dir).want(t, 0).wantStdout(t, "main/auditor can read every")
 }
 
 // newLedgerWithMovedArchive returns a stopped ledger whose archive has two segments and is not at

@@ -419,7 +419,7 @@ func TestLedgerRunsWithAccountsMergedIntoExistingServer(t *testing.T) {
 		t.Fatalf("files = %v, %v; want one", files, err)
 	}
 	readJSON(t, files[0], &ports)
-	x.runCommand("doctor", "--nats-monitor", ports.Monitoring[0]).want(t, 0).wantStdout(t, "5 of 5 users", "hub-1 does not sync every write")
+	x.runCommand("doctor", "--nats-monitor", ports.Monitoring[0]).want(t, 1).wantStdout(t, "5 of 5 users", "hub-1 does not sync every write")
 
 	// When a client reconnects, it reloads its certificate file and presents the certificate that
 	// the file contains at that time (invariant C1).

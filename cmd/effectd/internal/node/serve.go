@@ -21,7 +21,6 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/dev"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
-	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -53,7 +52,7 @@ type ServeCmd struct {
 	Listen  string `default:"127.0.0.1:4222" env:"EFFECTD_LISTEN" placeholder:"HOST:PORT" help:"Address of the embedded NATS server. Port 0 picks a free port (default: ${default})."`
 	Console string `placeholder:"HOST:PORT|off" help:"Address of the web console, the HTTP API, /livez, /readyz and /metrics (default: 127.0.0.1:8222 or the address that effectd guard has recorded, or a free port if that is in use)."`
 	API     string `name:"api" placeholder:"HOST:PORT" help:"Additional address that serves only the HTTP API, webhooks, /livez and /readyz. A non-loopback address requires \"tls\" or \"api.url\" in effectd.yaml."`
-	Metrics string `placeholder:"HOST:PORT" help:"Additional address for /livez, /readyz and /metrics. Remote clients need the token in keys/metrics.token to read /metrics."`
+	Metrics string `placeholder:"HOST:PORT" help:"Additional address for /livez, /readyz and /metrics. Reading /metrics requires the bearer token in keys/metrics.token."`
 	Watch   bool   `help:"Apply the files in the configuration directory whenever \"revision\" in effectd.yaml is higher than the last revision that was applied."`
 	Verbose bool   `short:"v" help:"Enable debug logging."`
 
@@ -106,6 +105,9 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 		return err
 	}
 	if h, err := home.Open(c.Data, c.Config); err == nil { // the node reports any error
+		if err := datadir.CheckRetention(h); err != nil {
+			return err
+		}
 		for _, w := range datadir.SettingsWarnings(h) {
 			log.Warn("possible mistake in the settings", "warning", w)
 		}
@@ -171,9 +173,8 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 			return err
 		}
 		if first {
-			if c.NATS == "" && site.Exposed(node.Ready().NATSURL) {
-				log.Warn("accepting remote connections without TLS, so traffic can be read and modified in transit; " +
-					"configure \"tls\" in effectd.yaml")
+			if h, err := home.Open(c.Data, c.Config); err == nil {
+				_ = datadir.RecordRetention(h) // a full disk must not stop the node, and the next start tries again
 			}
 			onReady(node.Ready())
 		} else if node.Ready().Trusted {
