@@ -144,7 +144,7 @@ func (l *feedLag) observe(last, events uint64, now time.Time) time.Duration {
 // measureAuditConsumers samples the auditors' consumers of the feed and the log. A consumer that cannot
 // be queried keeps its previous sample.
 func measureAuditConsumers(ctx context.Context, js jetstream.JetStream, users []events.User, before []monitor.AuditConsumer) (all []monitor.AuditConsumer) {
-	auditors := slices.DeleteFunc(slices.Clone(users), func(u events.User) bool { return u.Role != events.RoleAuditor || !u.ReadsLog() })
+	auditors := slices.DeleteFunc(slices.Clone(users), func(u events.User) bool { return u.Role != events.RoleAuditor || !u.ReadsLog() && !u.LacksLogGrant() })
 	if len(auditors) == 0 {
 		return nil
 	}
