@@ -178,24 +178,6 @@ func (s *Syncer) checkContracts(contracts []*operation.Contract) error {
 	return errors.Join(errs...)
 }
 
-// checkAnnotations rejects a changed policy that has a misspelled annotation. If the policy is
-// unchanged, it only logs a warning, so that a policy already in the log cannot prevent startup.
-func (s *Syncer) checkAnnotations(text []byte, file source) error {
-	p, err := policy.Parse(text, nil)
-	if err != nil {
-		return err
-	}
-	faults := p.Misspellings()
-	if len(faults) > 0 && file.isChanged() {
-		return faults.In(file.file)
-	}
-	faults = append(faults, p.DoubtfulAnnotations()...)
-	if len(faults) > 0 {
-		s.cfg.Logger.Warn("possible mistake in the policy", "warning", faults.In(file.file).Error())
-	}
-	return nil
-}
-
 // checkOperatorRemains returns an error if loading users would remove the last operator, as can
 // happen if the users file is empty or missing.
 func (s *Syncer) checkOperatorRemains(users []events.User) error {

@@ -87,7 +87,7 @@ func (s *Syncer) loadProposal(ctx context.Context, p proposal, files sources) (e
 		return err
 	}
 	if p.withPolicy {
-		if err := s.checkAnnotations(p.policy, policy); err != nil {
+		if err := s.checkPolicyRules(p, policy); err != nil {
 			return err
 		}
 	}

@@ -61,7 +61,11 @@ func checkConfig(h *home.Home) (home.Config, Diagnosis) {
 		return home.Config{}, newFaultDiagnosis("configuration", err.Error(), "fix "+h.ConfigFile())
 	}
 	if warnings := datadir.SettingsWarnings(h); len(warnings) > 0 {
-		return cfg, newWarningDiagnosis("configuration", strings.Join(warnings, "; "), "")
+		d := newWarningDiagnosis("configuration", strings.Join(warnings, "; "), "")
+		if slices.ContainsFunc(datadir.DoubtfulRetentions(h), func(r datadir.Retention) bool { return r.Deletes }) {
+			d.Verdict = Fault
+		}
+		return cfg, d
 	}
 	return cfg, newOKDiagnosis("configuration", h.ConfigFile())
 }
@@ -116,7 +120,7 @@ func (doc *Doctor) checkStore(h *home.Home) Diagnosis {
 	return newOKDiagnosis("store", fmt.Sprintf("the anchor is at entry %d; to check the log against the anchor, run: %s", mark.Seq, hint.New("verify", "--data %s", h.Dir())))
 }
 
-// checkPlaceSetting warns if `place` turns off the detection of copies, and no mark outside of the
+// checkPlaceSetting fails if `place` turns off the detection of copies, and no mark outside of the
 // data directory could show that a copy is outdated.
 func (doc *Doctor) checkPlaceSetting(h *home.Home, cfg home.Config) []Diagnosis {
 	dir, err := filepath.Abs(h.Dir())
@@ -129,7 +133,7 @@ func (doc *Doctor) checkPlaceSetting(h *home.Home, cfg home.Config) []Diagnosis 
 			return nil
 		}
 	}
-	return []Diagnosis{newWarningDiagnosis("place", "\"place\" is set, and no mark exists outside of the data directory, so an older copy of the "+
+	return []Diagnosis{newFaultDiagnosis("place", "\"place\" is set, and no mark exists outside of the data directory, so an older copy of the "+
 		"directory would be trusted and could send effects again", "set \"backup\" in "+h.ConfigFile()+" to a location on another disk")}
 }
 
@@ -327,10 +331,7 @@ func (doc *Doctor) checkPolicyFile(h *home.Home, contracts []*operation.Contract
 	if err != nil {
 		return []Diagnosis{newFaultDiagnosis("policy", strings.ReplaceAll(err.Error(), "\n", "; "), "fix "+h.PolicyFile()+", then run ", hint.New("policy check", ""))}
 	}
-	found := []Diagnosis{newOKDiagnosis("policy", h.PolicyFile())}
-	for _, w := range datadir.AnnotationWarnings(h, h.PolicyFile(), p, doc.Now()) {
-		found = append(found, newWarningDiagnosis("policy", w, ""))
-	}
+	found := doc.checkPolicyRules(h, p, contracts)
 	// The default policies of released versions predate the action. A policy that names it has decided.
 	users, _ := h.Users() // checkUsers reports an error
 	if !strings.Contains(string(text), `"`+policy.ActionCorrect+`"`) && isPossible(p, policy.ActionSettle, users, contracts) && !isPossible(p, policy.ActionCorrect, users, contracts) {

@@ -163,7 +163,7 @@ func (pf *policyFileFlags) read(e *cli.Env, h *home.Home, file string) (*policy.
 	}
 	p, err := rulesync.ReadPolicy(contracts, file)
 	if err == nil {
-		err = datadir.CheckAnnotations(h, file, p)
+		err = datadir.CheckPolicyRules(h, file, p, contracts)
 	}
 	return p, contracts, err
 }
@@ -189,7 +189,7 @@ func (c *policyCheckCmd) Run(e *cli.Env) error {
 	for _, says := range datadir.LegacyErrors(contracts) {
 		warnings = append(warnings, says+": "+datadir.FixLegacy)
 	}
-	for _, w := range policyWarnings(p, contracts) {
+	for _, w := range p.Warnings(rulesync.DescribeContracts(contracts)) {
 		warnings = append(warnings, fmt.Sprintf("%s:%d: %s", file, w.Line, w.Says))
 	}
 	warnings = append(warnings, datadir.AnnotationWarnings(h, file, p, e.Now())...)
@@ -222,15 +222,6 @@ func reportUnapplied(e *cli.Env, summary string, unapplied []string) error {
 	return cli.ExitRefused
 }
 
-// policyWarnings returns warnings about parts of a policy that are valid but are probably mistakes.
-func policyWarnings(p *policy.Policy, contracts []*operation.Contract) policy.Faults {
-	known, payloads := make([]policy.Operation, len(contracts)), make([]policy.Payload, len(contracts))
-	for i, c := range contracts {
-		known[i], payloads[i] = policy.Operation{Name: c.Name, Exposes: c.Exposes, Units: c.Units}, c
-	}
-	return p.Warnings(known, payloads)
-}
-
 // policyApplyCmd makes the running node reload its configuration files.
 type policyApplyCmd struct {
 	policyFileFlags
@@ -248,6 +239,9 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 	text, err := home.ReadPolicy(h.PolicyFile())
 	if err != nil {
 		return fmt.Errorf("read policy: %w", err)
+	}
+	if err := datadir.CheckRetention(h); err != nil {
+		return err
 	}
 	digest := events.DigestBytes(text)
 	before, nodeErr := connect.Node(h)
