@@ -1,18 +1,21 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
 // shred erases an effect's stored responses and, if the effect is terminal, its protected
 // payload. The log can still be verified.
-func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (_ any, refusal *wire.Error) {
+func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {
 	state := e.currentState(ctx).Reading()
 	if u, ok := state.User(c.Actor()); !ok || u.Role != events.RoleOperator {
 		return nil, wire.NewError(wire.Forbidden, "only an operator can shred payloads")
@@ -34,19 +37,8 @@ func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.Effect
 	case slices.ContainsFunc(attempts, func(a *aggregate.Effect) bool { return !a.State.Terminal() }):
 		return nil, wire.NewError(wire.IllegalTransition, "another attempt of this step has not finished, and may still need the payload")
 	}
-	found, record := false, aggregate.RecordShred{Caller: c}
-	for _, attempt := range attempts {
-		shredded, err := e.payloads.Shred(context.WithoutCancel(ctx), attempt, c.Actor(), r.Reason)
-		if err != nil {
-			refusal = wire.NewError(wire.LedgerUnavailable, "the payload cannot be shredded right now; retry later")
-			break
-		}
-		found, record.Effects = found || shredded, append(record.Effects, attempt.ID)
-	}
-	// A backup may still have a payload that is gone here, and a restore trusts only the log.
-	if found || refusal == nil && x.Prepared.PayloadRef != "" {
-		e.recordShred(ctx, state, record, !found)
-	}
+	ctx = context.WithoutCancel(ctx)
+	found, refusal := e.erase(ctx, c, attempts, r.Reason, state.Head().Last)
 	if refusal != nil {
 		return nil, refusal
 	}
@@ -61,27 +53,52 @@ func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.Effect
 	return v, nil
 }
 
-// shredRecordWait is how long a reply is held back, so that the history usually shows the erasure.
-const shredRecordWait = 500 * time.Millisecond
-
-// recordShred records an erasure that has already happened. A log that is slow or unavailable does not
-// fail the request, because a repeat adds the records that are missing.
-func (e *Endpoints) recordShred(ctx context.Context, state *aggregate.State, c aggregate.RecordShred, isRepeat bool) {
-	ctx, last := context.WithoutCancel(ctx), state.Head().Last
-	recorded := make(chan struct{})
-	go func() {
-		defer close(recorded)
-		if isRepeat {
-			c.Effects = e.withoutRecordedShreds(ctx, c.Effects, last)
+// erase erases the data of attempts, and then records that. It fails unless it has done both, and a
+// repeat does what is missing. `last` is an entry that the log has.
+func (e *Endpoints) erase(ctx context.Context, c aggregate.Caller, attempts []*aggregate.Effect, reason string, last events.Position) (found bool, _ *wire.Error) {
+	var ids []events.EffectID
+	var failure, doubt error
+	for _, attempt := range attempts {
+		shredded, err := e.payloads.Shred(ctx, attempt, c.Actor(), reason)
+		if errors.Is(err, sealed.ErrUnproven) {
+			doubt = err
+		} else {
+			failure = cmp.Or(failure, err)
 		}
-		if len(c.Effects) > 0 {
-			_, _ = e.ledger.Do(ctx, c.Actor(), c)
-		}
-	}()
-	select {
-	case <-recorded:
-	case <-time.After(shredRecordWait):
+		found, ids = found || shredded, append(ids, attempt.ID)
 	}
+	unrecorded := ids
+	if failure == nil && (!found || doubt != nil) {
+		unrecorded = e.withoutRecordedShreds(ctx, slices.Clone(ids), last)
+	}
+	switch {
+	case errors.Is(failure, sealed.ErrInterrupted), failure == nil && doubt != nil && len(unrecorded) > 0:
+		return found, wire.NewError(wire.IllegalTransition, cmp.Or(failure, doubt).Error()+". Its ciphertext may remain in that server's files until "+
+			"their other messages have expired, and effectd cannot reach it there. No erasure was recorded, so a backup may keep the payload until it expires")
+	case failure != nil:
+		return found, wire.NewError(wire.LedgerUnavailable, "the erasure is not finished, so repeat it later: "+failure.Error())
+	case found:
+		return true, e.recordShred(ctx, aggregate.RecordShred{Caller: c, Effects: ids})
+	case len(unrecorded) > 0 && attempts[0].Prepared.PayloadRef != "":
+		// A backup may still have a payload that is gone here, and a restore trusts only the log.
+		return false, e.recordShred(ctx, aggregate.RecordShred{Caller: c, Effects: unrecorded})
+	}
+	return false, nil
+}
+
+// recordShred records an erasure that has already happened, and waits until the history shows it.
+func (e *Endpoints) recordShred(ctx context.Context, c aggregate.RecordShred) *wire.Error {
+	o, refusal := e.do(ctx, c.Caller, c)
+	if refusal != nil {
+		return wire.NewError(refusal.Code, "the data is erased, but the log has not recorded the erasure, so a backup can bring the payload back; "+
+			"repeat this command once the ledger writes: "+refusal.Message)
+	}
+	if index, hasIndex := e.watcher.(eventIndex); hasIndex {
+		ctx, cancel := context.WithTimeout(ctx, eventIndexWait)
+		defer cancel()
+		_ = index.AwaitPosition(ctx, o.State.Head().Last) // the record is durable anyway
+	}
+	return nil
 }
 
 // An eventIndex is a [watcher] that also has the positions of each effect's events, as the projection does.

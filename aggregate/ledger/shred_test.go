@@ -2,14 +2,14 @@ package ledger
 
 import (
 	"context"
+	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
-	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -28,36 +28,49 @@ func (fullStore) Shred(context.Context, *aggregate.Effect, events.Actor, string)
 	return true, nil
 }
 
-// stalled is a writer whose log accepts no entry until the channel is closed.
-type stalled struct {
-	*Ledger
-	resumed chan struct{}
-}
+// unwritable is a writer whose log accepts no erasure.
+type unwritable struct{ *Ledger }
 
-func (s stalled) Do(ctx context.Context, who events.Actor, c aggregate.Command) (Outcome, error) {
+func (u unwritable) Do(ctx context.Context, who events.Actor, c aggregate.Command) (Outcome, error) {
 	if _, isRecord := c.(aggregate.RecordShred); isRecord {
-		<-s.resumed
+		return Outcome{}, newUnavailableError("the log is away")
 	}
-	return s.Ledger.Do(ctx, who, c)
+	return u.Ledger.Do(ctx, who, c)
 }
 
-func TestShredDoesNotWaitForTheLog(t *testing.T) {
-	tiertest.Bubble(t, func(t *testing.T) {
-		w := rehearsal.New()
-		id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "pay")).EffectID
-		w.Do(w.Abandon(id))
-		seq := w.State.Seq()
-		l := stalled{runWriter(t, newWriterWithFrozenClock(rehearsal.Start.Add(time.Minute), newMemoryLog(t, w), w.State)), make(chan struct{})}
-		e := NewEndpoints(l, nil, nil, fullStore{}, events.Dispatcher{})
-		if _, refusal := e.shred(t.Context(), rehearsal.Operator, wire.EffectReasonRequest{EffectID: id}); refusal != nil {
-			t.Errorf("shred: %v, want it to succeed", refusal)
+// failingStore is a payload store whose erasures fail.
+type failingStore struct {
+	payloadStore
+	err error
+}
+
+func (s failingStore) Shred(context.Context, *aggregate.Effect, events.Actor, string) (bool, error) {
+	return true, s.err
+}
+
+func TestShredSucceedsOnlyIfItHasErasedAndRecorded(t *testing.T) {
+	w := rehearsal.New()
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "pay")).EffectID
+	w.Do(w.Abandon(id))
+	seq := w.State.Seq()
+	l := runWriter(t, newWriterWithFrozenClock(rehearsal.Start.Add(time.Minute), newMemoryLog(t, w), w.State))
+	shred := func(l decider, store payloadStore) *wire.Error {
+		_, refusal := NewEndpoints(l, nil, nil, store, events.Dispatcher{}).shred(t.Context(), rehearsal.Operator, wire.EffectReasonRequest{EffectID: id})
+		return refusal
+	}
+	for want, refusal := range map[string]*wire.Error{
+		"has not recorded": shred(unwritable{l}, fullStore{}),
+		"not finished":     shred(l, failingStore{err: sealed.ErrAway}),
+		"was interrupted":  shred(l, failingStore{err: sealed.ErrInterrupted}),
+		"nothing shows":    shred(l, failingStore{err: sealed.ErrUnproven}),
+	} {
+		if refusal == nil || !strings.Contains(refusal.Message, want) || l.State().Seq() != seq {
+			t.Errorf("refusal = %v at entry %d, want %q and no entry after %d", refusal, l.State().Seq(), want, seq)
 		}
-		close(l.resumed)
-		synctest.Wait()
-		if got := l.State().Seq(); got != seq+1 {
-			t.Errorf("the log ends at entry %d, want the erasure in entry %d", got, seq+1)
-		}
-	})
+	}
+	if refusal := shred(l, fullStore{}); refusal != nil || l.State().Seq() != seq+1 {
+		t.Errorf("refusal = %v at entry %d, want the erasure in entry %d", refusal, l.State().Seq(), seq+1)
+	}
 }
 
 // A caller can learn from the projection that an effect has finished before the writer has

@@ -3,9 +3,6 @@ package sealed
 import (
 	"context"
 	"errors"
-	"fmt"
-
-	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events"
@@ -13,16 +10,38 @@ import (
 
 // Shred erases an effect's stored responses and protected payload, if any. It reports whether
 // there was anything to erase. The caller must first check that the payload is no longer needed
-// (invariant S5).
-func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (bool, error) {
+// (invariant S5). Unless it returns an error, no earlier call has left a part behind.
+func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor, reason string) (found bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*apiTimeout)
 	defer cancel()
-	found, err := s.responses.remove(ctx, e, jetstream.Stream.SecureDeleteMsg)
+	x, err := s.beginErasure(ctx, e)
+	if err != nil {
+		return false, err
+	}
+	found, err = s.responses.remove(ctx, e, x.erase)
 	if found {
 		s.log.Info("a stored response was shredded", "effect_id", e.ID, "by", by, "reason", reason)
 	}
-	if err != nil || e.Prepared.PayloadRef == "" {
+	if err != nil {
 		return found, err
+	}
+	hadPayload, err := s.shredPayload(ctx, e, x)
+	if err != nil {
+		return found, err
+	}
+	hadRemains, err := x.finish(ctx, hadPayload)
+	if hadPayload {
+		s.log.Info("a protected payload was shredded", "effect_id", e.ID, "by", by, "reason", reason)
+	}
+	if hadRemains {
+		s.log.Info("the remains of deleted data were shredded", "effect_id", e.ID, "by", by, "reason", reason)
+	}
+	return found || hadPayload || hadRemains, err
+}
+
+func (s *Store) shredPayload(ctx context.Context, e *aggregate.Effect, x *erasure) (found bool, _ error) {
+	if e.Prepared.PayloadRef == "" {
+		return false, nil
 	}
 	s.recent.take(e.Prepared.PayloadRef)
 	at, err := s.attach(ctx)
@@ -31,16 +50,12 @@ func (s *Store) Shred(ctx context.Context, e *aggregate.Effect, by events.Actor,
 	}
 	m, err := at.read(ctx, e.Prepared.PayloadRef)
 	if errors.Is(err, ErrGone) {
-		return found, nil
+		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	if err := at.stream.SecureDeleteMsg(ctx, m.Sequence); err != nil {
-		return false, fmt.Errorf("shred: %w", err)
-	}
-	s.log.Info("a protected payload was shredded", "effect_id", e.ID, "by", by, "reason", reason)
-	return true, nil
+	return true, x.erase(at.stream, ctx, m.Sequence)
 }
 
 // IsGone reports whether an effect has a protected payload that provably no longer exists.

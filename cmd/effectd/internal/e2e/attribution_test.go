@@ -192,15 +192,15 @@ func TestRepeatLogsShredThatTheLogMissed(t *testing.T) {
 	}
 	b.dir = moved
 	node = serve(t, b.dir) // writes nothing until the place is confirmed
-	for _, says := range []string{"Shredded the data", "already been erased"} {
-		b.do("payload", "shred", id).want(t, 0).wantStdout(t, says).wantStderr(t, "has not recorded the erasure", "repeat this command")
+	for range 2 {
+		b.do("payload", "shred", id).want(t, 4).wantNoStdout(t, "Shredded").wantStderr(t, "has not recorded the erasure", "repeat this command")
 	}
 	stopNode(t, node)
 
 	b.do("ledger", "confirm-place").want(t, 0)
 	serve(t, b.dir)
 	b.do("payload", "shred", id).want(t, 0).wantStdout(t, "already been erased")
-	eventually(t, "the erasure is logged", func() bool { return strings.Contains(b.do("history", id).out, "erased by") })
+	b.do("history", id).want(t, 0).wantStdout(t, "erased by")
 	if r := b.do("payload", "shred", id).want(t, 0); strings.Contains(r.err, "warning") {
 		t.Errorf("standard error = %q, want no warning", r.err)
 	}

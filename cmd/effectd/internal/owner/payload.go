@@ -2,6 +2,7 @@ package owner
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
@@ -60,10 +61,13 @@ func (c *payloadShredCmd) shred(ctx context.Context, e *cli.Env, l *client.Clien
 	if err != nil {
 		return cli.MarkOutcomeUnknown(err)
 	}
+	if err := checkShredIsRecorded(ctx, l, x); err != nil {
+		return err
+	}
 	e.Show(x, func(p *cli.Page) {
 		if x.Repeat {
 			p.Line("The payload of " + string(x.EffectID) + " has already been erased or deleted, so nothing was erased now.")
-			p.Line("If it expired with payload_overwrite: false, or a crash interrupted its erasure, its ciphertext may remain in the NATS server's files.")
+			p.Line("If it expired on an external NATS server, its ciphertext may remain in that server's files until they are removed.")
 		} else {
 			p.Line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and its protected payload, if it had one.")
 			p.Line("If the payload was not protected, it remains in the log. The log can still be verified.")
@@ -73,25 +77,23 @@ func (c *payloadShredCmd) shred(ctx context.Context, e *cli.Env, l *client.Clien
 	if e.JSON {
 		e.Note("%s", remainingCopiesNotice)
 	}
-	warnIfShredIsUnrecorded(ctx, e, l, x)
 	return nil
 }
 
-// warnIfShredIsUnrecorded warns unless the log is known to have what a restore needs in order to leave
-// out the payload. x is the reply to the shred.
-func warnIfShredIsUnrecorded(ctx context.Context, e *cli.Env, l *client.Client, x wire.Effect) {
+// checkShredIsRecorded fails unless the log has what a restore needs in order to leave out the payload.
+// x is the reply to the shred, which proves that only from log format 9 on, because an older node may have sent it.
+func checkShredIsRecorded(ctx context.Context, l *client.Client, x wire.Effect) error {
+	if status, err := l.Status(ctx); err == nil && status.Format >= 9 {
+		return nil
+	}
 	pages, err := connect.History(ctx, l, x.EffectID)
-	if err == nil && !lacksShredRecord(pages, x) {
-		return
+	if err != nil {
+		return fmt.Errorf("cannot check that the log has recorded the erasure of %s; repeat this command: %w", x.EffectID, err)
 	}
-	cause, remedy := "the log has not recorded the erasure", "repeat this command once the ledger writes to its log"
-	if status, statusErr := l.Status(ctx); statusErr == nil && status.Format < 7 {
-		cause, remedy = "log formats before 7 cannot record the erasure", `run "effectd ledger upgrade", and repeat this command`
-	} else if err != nil {
-		cause = "the effect's history could not be read to check that the log has recorded the erasure"
-		remedy = `unless "effectd history" shows it, ` + remedy
+	if lacksShredRecord(pages, x) {
+		return fmt.Errorf("the log has not recorded the erasure of %s, so a backup can bring the payload back; repeat this command once the ledger writes", x.EffectID)
 	}
-	e.Note("warning: %s. Without that record, a restore from a backup can bring back the protected payload of %s; %s", cause, x.EffectID, remedy)
+	return nil
 }
 
 // lacksShredRecord reports whether a history has a protected payload, and does not end with its erasure.

@@ -1,0 +1,49 @@
+package sealed
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/effectd/effectd/events"
+)
+
+// A crash inside the server leaves what a plain deletion leaves.
+func TestRepeatOnExternalServerFinishesOrFails(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, Config{})
+	f.submitLetter("open") // keeps the block's file
+	for name, c := range map[string]struct {
+		isNoted bool
+		remove  deleter
+		want    error
+	}{
+		"before the erasure":  {true, func(jetstream.Stream, context.Context, uint64) error { return nil }, nil},
+		"inside the server":   {true, jetstream.Stream.DeleteMsg, ErrInterrupted},
+		"in an older version": {false, jetstream.Stream.DeleteMsg, ErrUnproven},
+	} {
+		e := f.submitLetter(string(events.DigestOf(name)))
+		at, err := f.attach(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		m, err := at.read(t.Context(), e.Prepared.PayloadRef)
+		x, unread := f.beginErasure(t.Context(), e)
+		if err != nil || unread != nil {
+			t.Fatal(err, unread)
+		}
+		if c.isNoted {
+			x.note(t.Context(), erasureNote{at.stream.CachedInfo().Config.Name, m.Sequence})
+		}
+		if err := c.remove(at.stream, t.Context(), m.Sequence); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if _, err := f.Shred(t.Context(), e, "main/operator", ""); !errors.Is(err, c.want) || f.isOnDisk(m.Data) != (err != nil) {
+				t.Errorf("after a crash %s: error = %v, on disk = %v; want %v, and an error only while it is on disk", name, err, f.isOnDisk(m.Data), c.want)
+			}
+		}
+	}
+}
