@@ -18,6 +18,7 @@ import (
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/aggregate/replay"
 	"github.com/effectd/effectd/dispatcher/spool"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/api"
 	"github.com/effectd/effectd/embedded/internal/archiver"
 	"github.com/effectd/effectd/embedded/internal/capacity"
@@ -143,12 +144,20 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	return n, nil
 }
 
+// checkSettings refuses settings with which the node must not start.
+func (n *Node) checkSettings(c home.Config) error {
+	return n.dir.Options.RootKeys.CheckBackup(c.Backup)
+}
+
 // connect starts the embedded NATS server or connects to an external one. It fails if the ledger
 // has been moved out of this directory, or if another process with the same node name is currently
 // the leader.
 func (n *Node) connect(ctx context.Context) (err error) {
 	d := n.dir
-	if err = errors.Join(trust.CheckLocation(d), listener.CheckAPIAddress(d), offline.CheckNotMigrating(d)); err != nil {
+	if d.Options, err = site.WithRootKeys(d.Options); err != nil {
+		return err
+	}
+	if err = errors.Join(trust.CheckLocation(d), listener.CheckAPIAddress(d), offline.CheckNotMigrating(d), n.checkSettings(d.Config)); err != nil {
 		return err
 	}
 	if n.connections, err = site.Connect(ctx, d.Options, d.Home, d.Config); err != nil {
@@ -169,6 +178,9 @@ func (n *Node) connect(ctx context.Context) (err error) {
 		return nil
 	}
 	if err := trust.FollowRestoration(ctx, d, n.connections.JS); err != nil {
+		return err
+	}
+	if err := n.checkSettings(d.Config); err != nil { // the ledger may have taken its original's backup
 		return err
 	}
 	found, err := leadership.HasLeader(ctx, leadership.NATS(n.connections.Ledger), n.identity(), n.timers())

@@ -41,7 +41,7 @@ type backups struct {
 func (b *backups) start(ctx context.Context) {
 	c := b.dir.Config
 	b.current = safeguard.NewBackup(b.marks, safeguard.BackupConfig{Location: c.Backup, Interval: time.Duration(c.BackupEvery), Started: time.Now(),
-		FinalTimeout: cmp.Or(b.dir.Options.Private.FinalBackupTimeout, finalWriteTimeout), UpdateKeyring: b.keyring.Update})
+		FinalTimeout: cmp.Or(b.dir.Options.Private.FinalBackupTimeout, finalWriteTimeout), Keys: b.keyring})
 	_ = os.Remove(site.NeedsBackupFile(b.dir.Home)) // it causes no warning while there is a backup
 	b.keyring.SaveNewKeys(ctx, b.current)
 	b.life.spawn(ctx, b.life.untilLastEntry(b.current.Run))

@@ -19,6 +19,8 @@
 // Open a task as the user "operator" before you submit effects. The examples are complete programs:
 // in the first, the node calls a service, and in the second, it protects a function.
 //
+// If effectd.yaml names a backup, Start needs the root key in EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE.
+//
 // At startup, the node checks its log. If the log is damaged, or is not the one that the node last
 // wrote, Start still succeeds, but the node serves only reads. `effectd ledger status` gives the reason.
 //

@@ -1,8 +1,10 @@
 package home
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 )
@@ -15,16 +17,34 @@ const (
 	previousRootKeyEnv = rootKeyEnv + "_PREVIOUS"
 )
 
+// backupKeysEnv is false if the owner saves the ledger's keys instead of the backup.
+const backupKeysEnv = "EFFECTD_BACKUP_KEYS"
+
 const minRootKeyLength = 32
 
-// RootKeys holds the secrets that encrypt the keyring in a backup. The zero value means that the
-// backup has no keyring.
+// RootKeys holds the secrets that encrypt the keyring in a backup. A node does not write a backup
+// with the zero value.
 type RootKeys struct {
 	Current string
 	// Previous only decrypts. It is set while the root key is being rotated.
 	Previous string
 	// File is the file from which Current was read, if any.
 	File string
+	// OwnerSavesKeys allows a backup without a keyring. It is ignored if there is a root key.
+	OwnerSavesKeys bool
+}
+
+// BackupKeysRemedy names the two ways in which a backup can be restored.
+const BackupKeysRemedy = "create a root key with: openssl rand -base64 32 > root.key, keep a copy elsewhere, and start the node with " +
+	rootKeyFileEnv + "=root.key; if you save keys/ and effectd.yaml yourself, start it with " + backupKeysEnv + "=false instead"
+
+// CheckBackup refuses a backup, unless its location is empty, if nothing would save the ledger's keys.
+func (k RootKeys) CheckBackup(location string) error {
+	if location == "" || k.Current != "" || k.OwnerSavesKeys {
+		return nil
+	}
+	return fmt.Errorf("there is no root key, so the backup in %s would lack the ledger's keys, and could not be restored; "+
+		"set %s to the ledger's root key, or %s", location, rootKeyEnv, BackupKeysRemedy)
 }
 
 // Source names the variable that specifies the current root key.
@@ -38,6 +58,11 @@ func (k RootKeys) Source() string {
 // ReadRootKeys reads the root keys from the environment.
 func ReadRootKeys(getenv func(name string) string) (k RootKeys, err error) {
 	k = RootKeys{Current: strings.TrimSpace(getenv(rootKeyEnv)), Previous: strings.TrimSpace(getenv(previousRootKeyEnv))}
+	backsUpKeys, err := strconv.ParseBool(cmp.Or(getenv(backupKeysEnv), "true"))
+	if err != nil {
+		return RootKeys{}, fmt.Errorf("%s must be true or false, not %q", backupKeysEnv, getenv(backupKeysEnv))
+	}
+	k.OwnerSavesKeys = !backsUpKeys
 	source := rootKeyEnv
 	if file := getenv(rootKeyFileEnv); file != "" {
 		if k.Current != "" {

@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/keyring"
@@ -56,15 +59,16 @@ type BackupReport struct {
 	// Seq and Time are those of the backup's last entry.
 	Seq  uint64         `json:"seq"`
 	Time events.Instant `json:"time"`
-	// Keyring is "verified", "absent", or "encrypted" if there is no root key to decrypt it.
+	// Keyring is "verified", "encrypted" if there is no root key to decrypt it, or "absent" if the owner
+	// saves the keys.
 	Keyring string `json:"keyring"`
 	// Archived is the last entry of the ledger's archive, if that is ahead of the backup.
 	Archived uint64 `json:"archived,omitzero"`
 }
 
 // CheckBackup compares the other parts of a backup with the state at the end of its log. It returns
-// an error if the keyring is damaged or lacks a key, if the root key does not decrypt it, or if the
-// payload of an unfinished effect is missing.
+// an error if nothing saves the keys, if the keyring is damaged or lacks a key, if the root key does not
+// decrypt it or the queue, or if the payload of an unfinished effect is missing.
 func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *aggregate.State) (r BackupReport, err error) {
 	store, err := backupstore.Open(location)
 	if err != nil {
@@ -72,7 +76,14 @@ func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *
 	}
 	head := end.Head()
 	r.Seq, r.Time = head.Seq, head.Clock.WallTime(head.Time)
-	if r.Keyring, err = checkKeyring(ctx, store, root, end); err != nil {
+	if err := CheckKeysAreSaved(ctx, location); err != nil {
+		return r, err
+	}
+	queue, err := backupstore.ReadQueue(ctx, store) // before the keyring, which gets each key first
+	if err != nil {
+		return r, fmt.Errorf("check the queued requests in %s: %w", location, err)
+	}
+	if r.Keyring, err = checkKeyring(ctx, store, root, end, queue); err != nil {
 		return r, fmt.Errorf("check the keyring in %s: %w", location, err)
 	}
 	if err := checkUnfinishedPayloads(ctx, store, end); err != nil {
@@ -92,7 +103,23 @@ func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *
 	return r, nil
 }
 
-func checkKeyring(ctx context.Context, store backupstore.Store, root home.RootKeys, end *aggregate.State) (result string, err error) {
+// CheckKeysAreSaved returns an error unless a backup has a keyring, or records that the owner saves the keys.
+func CheckKeysAreSaved(ctx context.Context, location string) error {
+	store, err := backupstore.Open(location)
+	if err != nil {
+		return err
+	}
+	if _, err := store.Keyring(ctx); !errors.Is(err, backupstore.ErrAbsent) {
+		return err
+	}
+	if isSaved, err := store.OwnerSavesKeys(ctx); isSaved || err != nil {
+		return err
+	}
+	return fmt.Errorf("the backup in %s has no keyring, so it cannot be restored without a copy of the ledger's keys%s", location,
+		cmp.Or(describeKeyringCopies(ctx, store), "; "+home.BackupKeysRemedy))
+}
+
+func checkKeyring(ctx context.Context, store backupstore.Store, root home.RootKeys, end *aggregate.State, queue backupstore.Queue) (result string, err error) {
 	text, err := store.Keyring(ctx)
 	switch {
 	case errors.Is(err, backupstore.ErrAbsent):
@@ -130,6 +157,10 @@ func checkKeyring(ctx context.Context, store backupstore.Store, root home.RootKe
 	}
 	if end.Protects("") && len(ring.NewestFirst(events.KeyOfPayloads)) == 0 {
 		return "", errors.New("it has no payload key; " + remedy)
+	}
+	key, _ := sealed.ParseKey(keyring.FormatPayloadKeys(ring.NewestFirst(events.KeyOfPayloads))) // nil decrypts nothing
+	if n := queue.Decrypt(key); n > 0 {
+		return "", fmt.Errorf("it cannot decrypt %s; unless the backup's copy of the queue is damaged, %s", words.Count(n, "queued request", "queued requests"), remedy)
 	}
 	return "verified", nil
 }

@@ -130,6 +130,12 @@ func (b *bootstrapAttempt) readSettings() (err error) {
 	if b.config, err = b.home.LoadConfig(); err != nil {
 		return err
 	}
+	if b.Options, err = site.WithRootKeys(b.Options); err != nil {
+		return err
+	}
+	if err := b.RootKeys.CheckBackup(b.config.Backup); err != nil {
+		return err
+	}
 	b.backup = cmp.Or(b.config.Backup, b.config.WithheldBackup())
 	r, err := b.home.Restoration()
 	b.isRestoring = r != nil

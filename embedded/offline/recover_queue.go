@@ -11,7 +11,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate/ledger/intake"
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
+	"github.com/effectd/effectd/embedded/internal/keyring"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
@@ -69,7 +72,7 @@ func (rec *recovery) prepareQueue(ctx context.Context, js jetstream.JetStream, i
 		return nil
 	}
 	if hasQueueCopy(rec.backupDir) {
-		rec.backupQueue, err = readBackupQueue(ctx, rec.backupDir)
+		rec.backupQueue, err = rec.readBackupQueue(ctx, rec.backupDir)
 		return err
 	}
 	// If history is missing, the configured backup may belong to another copy of the ledger.
@@ -77,9 +80,9 @@ func (rec *recovery) prepareQueue(ctx context.Context, js jetstream.JetStream, i
 	if !state.IsMissing || rec.acceptLoss || rec.historyMissing || rec.from == trust.MigrationSource || !hasQueueCopy(d.Config.Backup) {
 		return nil
 	}
-	q, err := readBackupQueue(ctx, d.Config.Backup)
+	q, err := rec.readBackupQueue(ctx, d.Config.Backup)
 	switch {
-	case isLogIntact && errors.Is(err, backupstore.ErrUnreachable):
+	case isLogIntact && errors.Is(err, backupstore.ErrUnreachable), errors.Is(err, errQueueUndecrypted):
 		return err
 	case err != nil:
 		d.Options.Logger.Error("cannot restore the queued requests from the configured backup", "error", err)
@@ -97,12 +100,35 @@ func hasQueueCopy(location string) bool {
 	return objectstore.IsURL(location) || site.PathExists(filepath.Join(location, backupstore.RequestsFile))
 }
 
-func readBackupQueue(ctx context.Context, location string) (backupstore.Queue, error) {
+var errQueueUndecrypted = errors.New("cannot decrypt the backup's copy of the queue")
+
+// readBackupQueue gives up the requests that it cannot decrypt only if the owner has accepted a loss.
+func (rec *recovery) readBackupQueue(ctx context.Context, location string) (backupstore.Queue, error) {
 	store, err := backupstore.Open(location)
 	if err != nil {
 		return backupstore.Queue{}, err
 	}
-	return backupstore.ReadQueue(ctx, store)
+	d := rec.node.dir
+	q, err := backupstore.ReadQueue(ctx, store)
+	if err != nil || q.End.LedgerID != d.Home.LedgerID() && q.End.Seq > 0 {
+		return q, err
+	}
+	own, _ := keyring.Collect(d.Home, d.Options.NKeyFile) // a key that cannot be read decrypts nothing
+	// The backup's writer may have had a newer key than this node.
+	_, _ = site.KeySources{Options: d.Options, Ledger: own.LedgerID, Backup: location}.Find(ctx, func(ring *keyring.Keyring) bool { own.Add(ring); return false })
+	key, _ := sealed.ParseKey(keyring.FormatPayloadKeys(own.NewestFirst(events.KeyOfPayloads)))
+	n := q.Decrypt(key)
+	if n == 0 {
+		return q, nil
+	}
+	q.AsOf = 0 // a request that the copy seems to lack may be among those
+	cause := fmt.Sprintf("%s in %s cannot be decrypted with %s", words.Count(n, "request", "requests"), location, d.Home.PayloadKeyFile())
+	if !rec.acceptLoss {
+		return q, fmt.Errorf("%w: %s; set EFFECTD_ROOT_KEY, or put the ledger's current key in that file; if the key is lost, pass --accept-loss", errQueueUndecrypted, cause)
+	}
+	d.Options.Notice("warning: " + cause + ", and will be missing from the queue, so producers must publish again; " +
+		"if you have the ledger's current key, repeat the restore with it in a new directory")
+	return q, nil
 }
 
 // recoverQueue restores the backup's requests that the stream has not had, and denies the requests

@@ -40,6 +40,9 @@ func UpdateSpare(ctx context.Context, opts site.Options, location string) (r Upd
 	if err != nil {
 		return r, err
 	}
+	if err := CheckKeysAreSaved(ctx, location); err != nil {
+		return r, err
+	}
 	s := &spare{spareFiles: spareFiles{dir: home.SpareDir(opts.Data)}, opts: opts}
 	if err := atomicfile.MkdirAll(s.dir, 0o700); err != nil {
 		return r, err

@@ -3,6 +3,7 @@ package site
 import (
 	"cmp"
 	"log/slog"
+	"os"
 	"strings"
 	"time"
 
@@ -41,7 +42,8 @@ type Options struct {
 	NATS natsconn.Settings
 	// Backup overrides the `backup` setting in effectd.yaml.
 	Backup string
-	// RootKeys encrypt the keyring in the backup. Without them, the backup has no keyring.
+	// RootKeys encrypt the keyring in the backup. By default, a node reads them from
+	// EFFECTD_ROOT_KEY and the related variables. It refuses to write a backup without them.
 	RootKeys home.RootKeys
 	// Console and Metrics are HOST:PORT addresses that serve health checks and metrics. Console
 	// also serves the web console. An empty address disables that listener. If ConsoleAnyPort is
@@ -110,6 +112,14 @@ func WithDefaults(o Options) Options {
 		o.Progress = func(string, uint64, uint64) {}
 	}
 	return o
+}
+
+// WithRootKeys reads the root keys from the environment, unless the options have them.
+func WithRootKeys(o Options) (_ Options, err error) {
+	if o.RootKeys == (home.RootKeys{}) {
+		o.RootKeys, err = home.ReadRootKeys(os.Getenv)
+	}
+	return o, err
 }
 
 // AnchorDir returns the directory of the anchor.

@@ -115,7 +115,17 @@ func (d directory) wholeLog(ctx context.Context) (*archive.Reader, error) {
 }
 
 func (d directory) Payloads(_ context.Context, use func(archive.Message) error) error {
-	return d.readMessages(PayloadsFile, use)
+	return d.readMessages(PayloadsFile, func(m archive.Message) error {
+		if IsErased(m) {
+			return nil
+		}
+		return use(m)
+	})
+}
+
+// IsErased reports whether a line's payload has been overwritten with zeros (invariant B19).
+func IsErased(m archive.Message) bool {
+	return len(m.Data) > 0 && len(bytes.TrimLeft(m.Data, "\x00")) == 0
 }
 
 func (d directory) Requests(_ context.Context, use func(archive.Message) error) error {
@@ -137,7 +147,7 @@ func (d directory) readMessages(name string, use func(archive.Message) error) er
 func (d directory) CheckComplete(context.Context) error { return nil }
 
 func (d directory) Keyring(context.Context) ([]byte, error) {
-	keyring, err := os.ReadFile(d.path(keyringName))
+	keyring, err := d.readShared(keyringName)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, noKeyringError{string(d)}
 	}
@@ -152,5 +162,5 @@ func (d directory) WriteKeyring(_ context.Context, keyring []byte, _ []string) e
 	if _, err := os.Stat(string(d)); errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w in %s: the directory does not exist", ErrAbsent, d)
 	}
-	return unreachable(atomicfile.Write(d.path(keyringName), keyring, 0o600))
+	return unreachable(errors.Join(atomicfile.Write(d.path(keyringName), keyring, 0o600), os.RemoveAll(d.path(ownerKeysName))))
 }

@@ -8,6 +8,7 @@
 //	            index/GENERATION/REVISION_DIGEST.jsonl
 //	            expired/GENERATION/TIME.json
 //	            keyring.json, keyrings/DIGEST.json
+//	both        keys-saved.txt, .shredded/ENTRY_SUBJECT
 //
 // Objects below 4 MiB are merged, the newest ones as soon as there are 32. The log and the payloads
 // therefore each need at most two objects for every 4 MiB that they store, and 32 more. The writer
@@ -19,7 +20,7 @@
 // The objects have the following invariants:
 //
 //	B1  Each generation is a whole backup that begins at entry 1. A writer changes only the
-//	    objects of its own generation.
+//	    objects of its own generation, except for B18 and B19.
 //	B2  A name determines its object's contents, so two writers cannot overwrite each other. The
 //	    name of a log object describes its last entry, and the newest log object sorts first.
 //	B3  A generation is ignored until it has caught up with the log once. The log objects that
@@ -53,4 +54,10 @@
 //	    other entries are uploaded. Upkeep verifies each copy, and rewrites a damaged one from the log.
 //	B16 A generation records up to when payloads have expired, as the node has recorded it before it
 //	    deleted them. The time never decreases, and stays true if an older version adds to the backup.
+//	B17 A backup has a keyring, or records that the owner saves the keys, before it has an entry from
+//	    this version. Older versions ignore the record.
+//	B18 Once the queue is encrypted, no generation keeps a plain request. Each line is encrypted by
+//	    itself, so that a reader without the key can apply the journal.
+//	B19 A shredded payload leaves every generation. A note precedes the entry that records the shred,
+//	    and upkeep deletes it last. A directory's line keeps its place, with zeros as its data.
 package backupstore

@@ -18,7 +18,8 @@ func isKeptMark(m archive.Message) bool { return m.Subject == keptSubject }
 
 // A Queue is a backup's copy of the request queue.
 type Queue struct {
-	Requests []archive.Message
+	Requests []archive.Message // see [Queue.Decrypt]
+
 	End      End    // of the backup's log; zero if that is absent
 	AsOf     uint64 // the last entry at which the copy was current
 	isMarked bool
@@ -66,7 +67,8 @@ func KeepQueue(ctx context.Context, dir string) error {
 // nothing more.
 func (w *Writer) keepQueue(ctx context.Context, listed []objectstore.Object) (*queueUpdate, error) {
 	u := &queueUpdate{listed: listed, next: storedQueue{isKept: true}}
-	if w.queue.isKept {
+	u.next.journal.Cursor.IsEncrypted = w.queueKey != nil
+	if w.queue.isKept && (w.queueKey == nil || w.queue.journal.Cursor.IsEncrypted) {
 		return u, nil
 	}
 	var q Queue
@@ -75,6 +77,9 @@ func (w *Writer) keepQueue(ctx context.Context, listed []objectstore.Object) (*q
 		q, err = ReadQueue(ctx, w.store)
 	}
 	if err != nil && !errors.Is(err, ErrAbsent) {
+		return nil, err
+	}
+	if q.Requests, err = encryptRequests(w.queueKey, q.Requests); err != nil {
 		return nil, err
 	}
 	if u.next.tail, err = encodeMessages(q.withMark()); err != nil {

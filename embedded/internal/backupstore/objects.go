@@ -320,8 +320,15 @@ func (s objects) WriteKeyring(ctx context.Context, keyring []byte, replaced []st
 	}
 	// The copies are deleted first, so that they do not pile up while keyring.json cannot be written.
 	var errs []error
+	var outdated []string
 	for _, location := range replaced {
-		if err := s.bucket.Delete(ctx, keyringCopyPrefix+path.Base(location)); !errors.Is(err, objectstore.ErrRefused) { // invariant B10
+		outdated = append(outdated, keyringCopyPrefix+path.Base(location))
+	}
+	if isRecorded, _ := s.OwnerSavesKeys(ctx); isRecorded { // a keyring takes precedence anyway
+		outdated = append(outdated, ownerKeysName)
+	}
+	for _, name := range outdated {
+		if err := s.bucket.Delete(ctx, name); !errors.Is(err, objectstore.ErrRefused) { // invariant B10
 			errs = append(errs, err)
 		}
 	}

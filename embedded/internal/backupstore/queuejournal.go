@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/embedded/internal/queuediff"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -25,6 +26,8 @@ const (
 type QueueChange struct {
 	queuediff.Change
 	MustErase bool // a removed request may have a protected payload
+	// Key encrypts the requests, unless it is nil. It is also set if the queue cannot be read.
+	Key *sealed.Key
 }
 
 // A QueueJournal is the state of a stored copy of the queue. The zero value stands for no copy.
@@ -37,7 +40,10 @@ type QueueJournal struct {
 type lineSource func(context.Context, func(archive.Message) error) error
 
 // apply returns the lines that record a change, and whether they replace the stored ones or follow them.
-func (j *QueueJournal) apply(ctx context.Context, c QueueChange, stored lineSource) (lines []archive.Message, replaces bool, _ error) {
+func (j *QueueJournal) apply(ctx context.Context, c QueueChange, stored lineSource) (lines []archive.Message, replaces bool, err error) {
+	if c.Added, err = encryptRequests(c.Key, c.Added); err != nil {
+		return nil, false, err
+	}
 	j.Cursor, j.removedBytes = c.Next, j.removedBytes+c.RemovedBytes
 	if c.IsWhole {
 		j.removedBytes = 0
@@ -55,7 +61,7 @@ func (j *QueueJournal) apply(ctx context.Context, c QueueChange, stored lineSour
 	if err := stored(ctx, func(m archive.Message) error { old = append(old, m); return nil }); err != nil {
 		return nil, false, err
 	}
-	lines, err := applyRemovals(append(old, lines...))
+	lines, err = applyRemovals(append(old, lines...))
 	return lines, true, err
 }
 

@@ -52,6 +52,9 @@ type Store interface {
 	// WriteKeyring replaces the encrypted keyring atomically and durably. It deletes the given copies,
 	// whose keys the new keyring must contain.
 	WriteKeyring(ctx context.Context, keyring []byte, replaced []string) error
+	// OwnerSavesKeys reports whether RecordOwnerSavesKeys has been called since WriteKeyring.
+	OwnerSavesKeys(ctx context.Context) (bool, error)
+	RecordOwnerSavesKeys(ctx context.Context) error
 }
 
 // An End describes the last entry in a backup, or in one of its objects.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/events"
 )
 
@@ -16,6 +17,7 @@ type progress struct {
 	last      uint64         // the last entry
 	refusal   error          // see [Writer.Undeleted]
 	hasCopies bool           // see [Writer.HasUnverifiedCopies]
+	queueKey  *sealed.Key    // see [QueueChange.Key]
 
 	stream            *StreamState // whose payloads have been copied; nil if there is no stream
 	arePayloadsBehind bool
@@ -86,6 +88,9 @@ type keeper struct {
 	replaced map[string]*payloadObject
 	shredded map[uint32]bool // the subjects that may have been shredded, by [hashSubject]
 
+	// The older generations are known to have no plain queue, and no shredded payload.
+	areOlderEncrypted, areOlderErased bool
+
 	index        revision // as last written
 	unrestorable []string // see [Writer.Unrestorable]
 	hasUnchecked bool     // the scrub has yet to read some log objects
@@ -115,7 +120,7 @@ func (w *Writer) Upkeep(ctx context.Context) error {
 	}
 	k.progress, k.undeleted = *p, p.refusal
 	for _, subject := range shredded {
-		k.shredded[hashSubject(subject)] = true
+		k.shredded[hashSubject(subject)], k.areOlderErased = true, false
 	}
 	k.passes++
 	if k.passes%passesPerListing == 0 {
@@ -135,7 +140,7 @@ func (k *keeper) pass(ctx context.Context, added []string) error {
 	}
 	// An unreadable stream must not keep the log from being merged and repaired.
 	payloadErr := k.maintainPayloads(ctx, added)
-	return cmp.Or(k.maintainLog(ctx, log), payloadErr)
+	return cmp.Or(k.maintainLog(ctx, log), payloadErr, k.encryptOlderQueues(ctx), k.eraseOlderPayloads(ctx))
 }
 
 func (k *keeper) maintainLog(ctx context.Context, log []logObject) error {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/embedded/internal/queuediff"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -33,6 +34,8 @@ type Source interface {
 	PayloadStream
 	// Shredded returns the subjects of the payloads that a stored entry records as shredded.
 	Shredded(entry []byte) []string
+	// IsShredded reports whether a copy of a payload with such a subject is one that was shredded by entry `last`.
+	IsShredded(ctx context.Context, payload archive.Message, last uint64) (bool, error)
 	// Needs returns what the log shows about payloads that the stream lacks, by subject. A payload
 	// is [Required] if its effect has changed after entry `last`.
 	Needs(ctx context.Context, payloads []archive.Message, last uint64) (map[string]Need, error)
@@ -62,7 +65,8 @@ type Writer struct {
 	hasCopies bool // this writer has begun the generation with copies of log objects
 
 	queue    storedQueue
-	queueErr error // see [Writer.QueueError]
+	queueKey *sealed.Key // see [QueueChange.Key]
+	queueErr error       // see [Writer.QueueError]
 
 	keeper *keeper // nil until the first upkeep
 }
@@ -149,7 +153,7 @@ func (w *Writer) Append(ctx context.Context, generation events.Instant) error {
 	if err := w.writeQueue(ctx, queue); err != nil {
 		return err
 	}
-	w.handover.publish(progress{appended: generation, last: last, refusal: w.undeleted, hasCopies: w.hasCopies,
+	w.handover.publish(progress{appended: generation, last: last, refusal: w.undeleted, hasCopies: w.hasCopies, queueKey: w.queueKey,
 		stream: stream, arePayloadsBehind: payloadErr != nil, resumptions: w.resumptions})
 	if payloadErr != nil {
 		return fmt.Errorf("%w: %w", ErrPayloadsBehind, payloadErr)

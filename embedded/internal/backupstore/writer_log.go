@@ -184,7 +184,9 @@ func (w *worker) readEntries(ctx context.Context, first, last uint64, maxBytes i
 				return o, nil, fmt.Errorf("entry %d does not continue the log's hash chain", o.Seq+1)
 			}
 			o.Seq, o.Time, o.SHA256 = h.Seq, h.Time, events.DigestBytes(body)
-			w.handover.noteShredded(w.source.Shredded(body))
+			if err := w.noteShreds(ctx, h.Seq, w.source.Shredded(body)); err != nil {
+				return o, nil, err
+			}
 			if out.add(body); int64(len(out.frames)) >= maxBytes {
 				break
 			}

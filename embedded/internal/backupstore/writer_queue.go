@@ -73,6 +73,7 @@ func (w *Writer) readQueue(ctx context.Context) (*queueUpdate, error) {
 	}
 	var c QueueChange
 	c, w.queueErr = w.source.Queue(ctx, w.queue.journal.Cursor)
+	w.queueKey = c.Key
 	if w.queueErr != nil {
 		return w.keepQueue(ctx, listed)
 	}

@@ -704,3 +704,7 @@ func TestLogIsWrittenWhileQueueIsUnreadable(t *testing.T) {
 	update(stoppedQueue{m}, 2)
 	update(m, 6)
 }
+
+func (m *model) IsShredded(_ context.Context, payload archive.Message, _ uint64) (bool, error) {
+	return !slices.ContainsFunc(m.payloads, func(p archive.Message) bool { return p.Subject == payload.Subject }), nil
+}

@@ -29,8 +29,8 @@ import (
 const keyringProblem = "keyring"
 
 // A Keeper maintains the keyring in the node's backup. It withholds a new key from the node until
-// the keyring contains it, so that a restore can read everything that was encrypted. It does nothing
-// unless the node has a root key and a backup. Set its exported fields, and then call [Keeper.Open].
+// the keyring contains it, so that a restore can read everything that was encrypted. Without a root
+// key, it only records that the owner saves the keys. Set its exported fields, and then call [Keeper.Open].
 type Keeper struct {
 	Dir      *site.Directory
 	Problems *monitor.Problems
@@ -40,7 +40,8 @@ type Keeper struct {
 	// MayWrite is false on a standby whose backup is in object storage.
 	MayWrite func() bool
 
-	warnOnce sync.Once
+	warnOnce     sync.Once
+	lacksKeyring atomic.Bool // the backup is known to have none, and this node writes none
 
 	writing sync.Mutex
 	stored  atomic.Pointer[[]string] // see [keyring.ReadStored]
@@ -74,8 +75,37 @@ func (k *Keeper) remember(public []string) (changed bool) {
 // Update brings the keyring up to date, and creates it if necessary. Only the backup calls it, once
 // it has established that the location holds this ledger's backup.
 func (k *Keeper) Update(ctx context.Context) {
-	if k.IsEnabled() {
+	switch {
+	case k.IsEnabled():
 		k.report(ctx, k.save(ctx, true))
+	case k.MayWrite():
+		k.leaveKeysToOwner(ctx, true)
+	}
+}
+
+// HasKeyring reports whether the backup has a keyring, is about to get one, or cannot be read.
+func (k *Keeper) HasKeyring() bool { return !k.lacksKeyring.Load() }
+
+// leaveKeysToOwner is the work of a node without a root key. It warns of a keyring, which becomes outdated.
+func (k *Keeper) leaveKeysToOwner(ctx context.Context, mayRecord bool) {
+	store, _, err := k.read(ctx)
+	switch {
+	case err == nil:
+		const message = "the backup has a keyring, which this node cannot keep up to date; set EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE, and restart the node"
+		k.lacksKeyring.Store(false)
+		k.Problems.Raise(monitor.Problem{Check: keyringProblem, Warning: true, Message: message})
+		k.warnOnce.Do(func() { k.Dir.Options.Logger.Warn(message) })
+	case errors.Is(err, backupstore.ErrAbsent) && mayRecord: // the backup's own update reports other errors
+		k.lacksKeyring.Store(true)
+		isRecorded, err := store.OwnerSavesKeys(ctx)
+		if err == nil && !isRecorded {
+			err = store.RecordOwnerSavesKeys(ctx)
+		}
+		if err == nil {
+			k.Problems.Clear(keyringProblem)
+		} else if ctx.Err() == nil {
+			k.Problems.Raise(monitor.Problem{Check: keyringProblem, Message: "cannot record in the backup that you save the keys, so verify --from fails: " + err.Error()})
+		}
 	}
 }
 
@@ -88,13 +118,7 @@ func (k *Keeper) SaveNewKeys(ctx context.Context, b *safeguard.Backup) {
 	limited, cancel := context.WithTimeout(ctx, site.KeyringTimeout)
 	defer cancel()
 	if !k.IsEnabled() {
-		message := "this node has no root key, so it does not back up the ledger's keys, which a restore needs"
-		if _, _, err := k.read(limited); err == nil {
-			message = "the backup has a keyring, which this node cannot keep up to date"
-		}
-		message += "; set EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE, and restart the node"
-		k.Problems.Raise(monitor.Problem{Check: keyringProblem, Warning: true, Message: message})
-		k.warnOnce.Do(func() { k.Dir.Options.Logger.Warn(message) })
+		k.leaveKeysToOwner(limited, false)
 		return
 	}
 	if errors.Is(b.CheckIfEmpty(limited), eventlog.ErrUntrusted) {

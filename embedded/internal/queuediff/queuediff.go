@@ -21,6 +21,8 @@ import (
 
 // A Cursor describes the requests in a copy of the queue. The zero value stands for no copy.
 type Cursor struct {
+	IsEncrypted bool // describes the copy, and is left to the caller
+
 	created   time.Time // of the stream
 	last      uint64
 	bySubject map[string][]request // oldest first

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
@@ -31,17 +32,17 @@ import (
 // The directory can be unmounted, replaced or edited at any time. If a file has changed since this
 // node last wrote it, its end is checked before anything is appended, and the rest by upkeep.
 type Backup struct {
-	dir           string
-	interval      time.Duration
-	updateKeyring func(context.Context)
-	logger        *slog.Logger
-	log           *eventlog.Stream
-	js            jetstream.JetStream
-	payloads      backupstore.PayloadStream
-	judge         payloadJudge
-	state         func() *aggregate.State
-	objects       *objectBackup // nil unless dir is an s3:// URL
-	guard         *Guard        // compares the log with its marks
+	dir      string
+	interval time.Duration
+	keys     Keys
+	logger   *slog.Logger
+	log      *eventlog.Stream
+	js       jetstream.JetStream
+	payloads backupstore.PayloadStream
+	judge    payloadJudge
+	state    func() *aggregate.State
+	objects  *objectBackup // nil unless dir is an s3:// URL
+	guard    *Guard        // compares the log with its marks
 
 	finalTimeout time.Duration // limits the last update before a shutdown
 
@@ -56,6 +57,7 @@ type Backup struct {
 	upkeepNow                            chan struct{}
 	upkeepTurn                           chan struct{} // is full during upkeep, and guards the checks
 	logCheck, payloadCheck, requestCheck fileCheck
+	encryptedOlder                       map[string]bool // the older generations that have no plain request
 
 	failure       atomic.Pointer[backupFailure] // nil while the backup is up to date
 	upkeepFailure atomic.Pointer[backupFailure]
@@ -82,16 +84,24 @@ type BackupConfig struct {
 	Interval     time.Duration
 	Started      time.Time     // the first update is due one interval later
 	FinalTimeout time.Duration // limits the last update before a shutdown
-	// UpdateKeyring is called before entries are written, once the location is known to be this ledger's.
-	UpdateKeyring func(context.Context)
+	Keys         Keys
+}
+
+// Keys maintains the keyring of a [Backup].
+type Keys interface {
+	// Update is called before entries are written, once the location is known to be this ledger's.
+	Update(ctx context.Context)
+	HasKeyring() bool
+	// LoadPayloadKey returns a key that the keyring has, if there is one.
+	LoadPayloadKey() (*sealed.Key, error)
 }
 
 // NewBackup returns a backup of the log that g guards. It writes nothing yet.
 func NewBackup(g *Guard, c BackupConfig) *Backup {
-	b := &Backup{dir: c.Location, interval: c.Interval, finalTimeout: c.FinalTimeout, updateKeyring: c.UpdateKeyring,
+	b := &Backup{dir: c.Location, interval: c.Interval, finalTimeout: c.FinalTimeout, keys: c.Keys,
 		logger: g.dir.Options.Logger, log: g.store.Log, js: g.js, state: g.ledger.State, guard: g,
-		payloads: payloadStream{g.js}, upkeepNow: make(chan struct{}, 1), upkeepTurn: make(chan struct{}, 1),
-		judge: payloadJudge{time.Duration(g.dir.Config.PayloadKeep), g.store.Log, g.store.Projection.Positions}}
+		payloads: payloadStream{g.js}, upkeepNow: make(chan struct{}, 1), upkeepTurn: make(chan struct{}, 1), encryptedOlder: map[string]bool{},
+		judge: payloadJudge{time.Duration(g.dir.Config.PayloadKeep), g.store.Log, g.store.Projection}}
 	if objectstore.IsURL(b.dir) {
 		b.objects = &objectBackup{PayloadStream: b.payloads, backup: b, ledger: g.ledger, log: b.log, problems: g.problems}
 	}
@@ -109,10 +119,10 @@ func (b *Backup) Run(ctx context.Context) {
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.finalTimeout)
 	defer cancel()
-	if b.updateAndReport(last) && b.objects != nil { // shredded payloads should not outlast the node
+	if b.updateAndReport(last) && (b.objects != nil || b.hasShredNotes()) { // shredded payloads should not outlast the node
 		last, cancel := context.WithTimeout(last, b.finalTimeout/3)
 		defer cancel()
-		_ = b.upkeepAndReport(last) // the next leader continues
+		_ = b.upkeepAndReport(last) // the next start or the next leader continues
 	}
 }
 
@@ -171,7 +181,7 @@ func (b *Backup) write(ctx context.Context) error {
 			return err
 		}
 	}
-	b.updateKeyring(ctx)
+	b.keys.Update(ctx)
 	if err := b.saveRequests(ctx); err != nil {
 		return err
 	}
@@ -206,6 +216,9 @@ func (b *Backup) appendLog(ctx context.Context, path string, last uint64) error 
 		for _, s := range entries[:min(uint64(len(entries)), last-next+1)] {
 			if before.Seq > 0 && s.Seq == before.Seq+1 && s.Prev != before.SHA256 {
 				return errors.Join(b.foreignBackupError(), file.Close())
+			}
+			if err = b.noteShreds(ctx, s); err != nil {
+				break
 			}
 			if _, err = file.Write(s.Body); err != nil {
 				break

@@ -69,7 +69,7 @@ func (b *Backup) writeGuarded(ctx context.Context) error {
 // setAside moves the files of an older generation into a subdirectory, where they remain a backup
 // that can be restored or searched.
 func (b *Backup) setAside() error {
-	kept := filepath.Join(b.dir, "before-"+b.guard.ledger.State().Head().Generation().Time().UTC().Format("20060102T150405.000Z"))
+	kept := filepath.Join(b.dir, backupstore.OlderPrefix+b.guard.ledger.State().Head().Generation().Time().UTC().Format("20060102T150405.000Z"))
 	for site.PathExists(filepath.Join(kept, backupstore.LogFile)) {
 		kept += "+"
 	}

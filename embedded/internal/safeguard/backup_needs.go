@@ -3,6 +3,7 @@ package safeguard
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -12,13 +13,27 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/projector"
 )
 
 // A payloadJudge decides from the log alone which payloads a restore needs.
 type payloadJudge struct {
-	keep      time.Duration // payload_keep
-	log       *eventlog.Stream
-	positions func(id events.EffectID, after events.Position) ([]events.Position, error)
+	keep       time.Duration // payload_keep
+	log        *eventlog.Stream
+	projection *projector.Projection
+}
+
+// catchUpTimeout limits the wait for a projection that lags behind the log.
+const catchUpTimeout = 5 * time.Second
+
+// awaitState returns a state that has an entry.
+func (j payloadJudge) awaitState(ctx context.Context, seq uint64) (*aggregate.State, error) {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	if err := j.projection.AwaitPosition(ctx, events.Position{Seq: seq}); err != nil {
+		return nil, fmt.Errorf("the node has not applied entry %d yet: %w", seq, err)
+	}
+	return j.projection.State(), nil
 }
 
 // needs returns the need for each subject at a time. It ignores what the state shows about the
@@ -52,7 +67,7 @@ func (j payloadJudge) needs(ctx context.Context, state *aggregate.State, at even
 // isShredded reports whether the log, up to entry `last`, records an erasure after the effect's last
 // change. An event that cannot be read proves nothing.
 func (j payloadJudge) isShredded(ctx context.Context, e *aggregate.Effect, last uint64) bool {
-	later, _ := j.positions(e.ID, e.Position)
+	later, _ := j.projection.Positions(e.ID, e.Position)
 	return slices.ContainsFunc(later, func(at events.Position) bool {
 		if at.Seq > last {
 			return false
@@ -64,7 +79,7 @@ func (j payloadJudge) isShredded(ctx context.Context, e *aggregate.Effect, last 
 
 // shreddedSubjects returns the subjects of the payloads that a stored entry records as shredded.
 func shreddedSubjects(state func() *aggregate.State, body []byte) (subjects []string) {
-	if !bytes.Contains(body, []byte(`"`+events.TypePayloadShredded+`"`)) {
+	if !mayRecordShred(body) {
 		return nil
 	}
 	entry, _ := events.Open(body) // the subjects only speed up a search
@@ -76,4 +91,8 @@ func shreddedSubjects(state func() *aggregate.State, body []byte) (subjects []st
 		}
 	}
 	return subjects
+}
+
+func mayRecordShred(body []byte) bool {
+	return bytes.Contains(body, []byte(`"`+events.TypePayloadShredded+`"`))
 }

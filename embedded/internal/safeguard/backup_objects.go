@@ -48,8 +48,8 @@ func (o *objectBackup) isWriter() bool { return o.ledger.IsLeader() || o.ledAtSt
 
 func (o *objectBackup) write(ctx context.Context) error {
 	if !o.isWriter() {
-		o.backup.updateKeyring(ctx) // only reads which keys the leader has stored
-		o.writer.Store(nil)         // its caches would be outdated when the node leads again
+		o.backup.keys.Update(ctx) // only reads which keys the leader has stored
+		o.writer.Store(nil)       // its caches would be outdated when the node leads again
 		o.backup.queue.report(nil)
 		return nil
 	}
@@ -67,7 +67,7 @@ func (o *objectBackup) write(ctx context.Context) error {
 		}
 		o.writer.Store(w)
 	}
-	o.backup.updateKeyring(ctx) // a restore needs the keys of every entry in the backup
+	o.backup.keys.Update(ctx) // a restore needs the keys of every entry in the backup
 	w := o.writer.Load()
 	err := w.Append(ctx, head.Generation())
 	o.backup.queue.report(w.QueueError())
@@ -171,6 +171,10 @@ func (o *objectBackup) Queue(ctx context.Context, since queuediff.Cursor) (backu
 
 func (o *objectBackup) Shredded(entry []byte) []string {
 	return shreddedSubjects(o.backup.state, entry)
+}
+
+func (o *objectBackup) IsShredded(ctx context.Context, payload archive.Message, last uint64) (bool, error) {
+	return o.backup.isShredded(ctx, payload, last)
 }
 
 // Needs judges at the present time, so that expired payloads also leave the backup of an idle ledger.

@@ -132,10 +132,10 @@ func TestDirectoryDropsOnlyUnneededPayloadsAndOnlyDaily(t *testing.T) {
 	l.prepare("unfinished")
 	l.BackUp()
 	before := slices.Collect(bytes.Lines(readFile(t, file)))
-	l.shred("shredded")
 	l.Stop()
 	l.delete("expired", "lost", "unfinished")
 	l.Start()
+	l.shred("shredded")
 	l.BackUp()
 	l.wantBackedUp("overdue", "lost", "live", "unfinished")
 	if got, want := readFile(t, file), slices.Concat(before[1], before[2], before[4], before[5]); !bytes.Equal(got, want) {
@@ -143,15 +143,17 @@ func TestDirectoryDropsOnlyUnneededPayloadsAndOnlyDaily(t *testing.T) {
 	}
 
 	l.finish("later")
-	l.shred("live")
-	l.Restart()
+	l.skip(payloadKeep + time.Minute)
+	l.Stop()
+	l.delete("live")
+	l.Start()
 	l.BackUp()
 	l.wantBackedUp("overdue", "lost", "live", "unfinished", "later")
 	yesterday := time.Now().Add(-25 * time.Hour)
 	testnode.Must(t, os.Chtimes(filepath.Join(dir, ".pruned"), yesterday, yesterday))
 	l.Restart()
 	l.BackUp()
-	l.wantBackedUp("overdue", "lost", "unfinished", "later")
+	l.wantBackedUp("overdue", "unfinished", "later")
 }
 
 func TestRecreatedStreamLeavesNeededPayloadsInTheBackup(t *testing.T) {

@@ -119,6 +119,10 @@ func (b *Backup) planRewrite(ctx context.Context, file io.Reader, mayPrune bool)
 		if !mayPrune {
 			continue
 		}
+		if backupstore.IsErased(m) {
+			plan.cuts, plan.pruned = append(plan.cuts, place), plan.pruned+1
+			continue
+		}
 		batch, places = append(batch, previous), append(places, place)
 		if len(batch) == pruneBatch {
 			if err := b.planPruning(ctx, &plan, batch, places); err != nil {

@@ -2,6 +2,7 @@ package safeguard
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/effectd/effectd/embedded/internal/monitor"
@@ -44,7 +45,7 @@ func (b *Backup) upkeepAndReport(ctx context.Context) (err error) {
 	if b.objects != nil {
 		err = b.objects.upkeep(ctx)
 	} else {
-		err = b.checkFiles(ctx, b.update)
+		err = errors.Join(b.eraseShredded(ctx), b.encryptOlderQueues(ctx), b.checkFiles(ctx, b.update))
 	}
 	const check = "backup_upkeep"
 	switch before := b.upkeepFailure.Load(); {

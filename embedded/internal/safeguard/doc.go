@@ -19,13 +19,16 @@
 //   - In object storage only: it belongs to finished effects, and left the stream while the leader
 //     was running and connected.
 //
+// In addition, the upkeep after the update that copies a shred erases that payload from every generation.
+//
 // To prune a directory, the node writes payloads.jsonl.new, updates the log, touches .pruned, and
 // renames the new file. A shutdown interrupts upkeep, and then allows that of the last update one
-// second in object storage.
+// second, in object storage or after a shred.
 //
 // The package maintains the following invariants:
 //
 //	S1  Every update of the backup follows a comparison that found no conflict.
 //	S2  A node that has stopped writing never resumes. It restarts, and is judged afresh.
-//	S3  A backup directory of an older generation is set aside, never overwritten.
+//	S3  A backup directory of an older generation is set aside. Only its queue and its shredded
+//	    payloads are ever overwritten.
 package safeguard

@@ -15,7 +15,7 @@ import (
 func NewUnguardedWriter(dir string, log *eventlog.Stream, js jetstream.JetStream, state *aggregate.State,
 	meanwhile func(update func() error) error) func(context.Context) error {
 	b := &Backup{dir: dir, logger: slog.New(slog.DiscardHandler), log: log, js: js, payloads: payloadStream{js},
-		state: func() *aggregate.State { return state }, updateKeyring: func(context.Context) {}}
+		state: func() *aggregate.State { return state }, keys: noKeys{}}
 	update := func(ctx context.Context) error {
 		b.writing.Lock()
 		defer b.writing.Unlock()
@@ -31,3 +31,8 @@ func NewUnguardedWriter(dir string, log *eventlog.Stream, js jetstream.JetStream
 		return b.checkFiles(ctx, func(ctx context.Context) error { return meanwhile(func() error { return update(ctx) }) })
 	}
 }
+
+type noKeys struct{ Keys }
+
+func (noKeys) Update(context.Context) {}
+func (noKeys) HasKeyring() bool       { return false }

@@ -281,7 +281,7 @@ func printBackupReport(p *cli.Page, r *offline.BackupReport) {
 	case "verified":
 		p.Line("The root key decrypts the keyring.")
 	case "absent":
-		p.Line("The backup has no keyring, so a restore also needs the ledger's keys.")
+		p.Line("The backup has no keyring, because the owner saves the ledger's keys. A restore also needs those.")
 	default:
 		p.Line("The keyring was not decrypted. To check it, set EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE.")
 	}

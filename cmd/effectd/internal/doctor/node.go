@@ -200,7 +200,7 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 		found = append(found, newWarningDiagnosis("backup", "this copied or restored ledger has no backup, because it does not write to the original's",
 			"if it replaces the original, run ", hint.New("ledger confirm-place", "--take-backup"), "; "+home.TakeBackupWarning))
 	}
-	found = slices.Concat(found, doc.checkKeyring(h), checkStoppedProjection(h), doc.checkSavedEnds(h))
+	found = slices.Concat(found, doc.checkKeyring(ctx, h), checkStoppedProjection(h), doc.checkSavedEnds(h))
 	o := embedded.Options{Data: doc.Data, Config: cmp.Or(doc.Config, h.LoadedConfigDir()), Anchor: doc.Anchor, Backup: doc.Backup}
 	if !h.Elsewhere() {
 		return append(found, checkStoppedLog(ctx, h, o, contracts)...)
@@ -213,16 +213,18 @@ func (doc *Doctor) checkStopped(ctx context.Context, h *home.Home, contracts []*
 	return append(found, inspect(ctx, o, nil, nil)...)
 }
 
-// checkKeyring warns if a stopped node has a backup, but there is no sign of a root key.
-func (doc *Doctor) checkKeyring(h *home.Home) []Diagnosis {
+// checkKeyring fails if a stopped node has a backup, but there is no sign that anything saves its keys.
+// The node may have another environment than this process.
+func (doc *Doctor) checkKeyring(ctx context.Context, h *home.Home) []Diagnosis {
 	cfg, _ := h.LoadConfig() // checkConfig reports an error
 	root, _ := home.ReadRootKeys(doc.Getenv)
+	location := cmp.Or(doc.Backup, cfg.Backup)
 	hasKeyring := embedded.KeyringLacks(h, "") // every keyring lacks the empty key
-	if cmp.Or(doc.Backup, cfg.Backup) == "" || cfg.WithheldBackup() != "" || root.Current != "" || hasKeyring {
+	if root.CheckBackup(location) == nil || cfg.WithheldBackup() != "" || hasKeyring || offline.CheckKeysAreSaved(ctx, location) == nil {
 		return nil
 	}
-	return []Diagnosis{newWarningDiagnosis("backup", "no root key is set here, and without one the node does not back up the ledger's keys",
-		"start the node with EFFECTD_ROOT_KEY or EFFECTD_ROOT_KEY_FILE; see docs/operations/backups.md")}
+	return []Diagnosis{newFaultDiagnosis("backup", "no root key is set here, and without one the node does not start, because its backup could not be restored",
+		home.BackupKeysRemedy)}
 }
 
 // checkStoppedProjection reports a damaged projection. A running node does that itself.

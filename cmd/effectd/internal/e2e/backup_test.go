@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -125,15 +126,14 @@ func TestRecoveryAfterRollbackRestoresLaterPayloads(t *testing.T) {
 		eventually(t, "the backup contains step "+step, func() bool {
 			log, _ := os.ReadFile(filepath.Join(kept, "log.jsonl"))
 			stored, _ := os.ReadFile(filepath.Join(kept, "payloads.jsonl"))
-			return strings.Count(string(log), `"type":"settled"`) >= payloads && strings.Count(string(stored), "\n") >= payloads
+			return strings.Count(string(log), `"type":"settled"`) >= payloads && strings.Contains(string(stored), fmt.Sprintf(`"seq":%d,`, payloads))
 		})
 		return string(x.EffectID)
 	}
 	node := serve(t, dir)
 	do("task", "open", "shop", "-b", "usd_cents=1000", "--holder", "main/producer").want(t, 0)
 	early := submit("early", 1)
-	// A backup is pruned at most daily. This one keeps the shredded payload, which the restore must skip.
-	writeFileInDir(t, kept, ".pruned", "")
+	unshredded := readFile(t, filepath.Join(kept, "payloads.jsonl"))
 	do("payload", "shred", early, "--reason", "requested").want(t, 0)
 	stopNode(t, node)
 	if err := os.CopyFS(snapshot, os.DirFS(dir)); err != nil {
@@ -142,6 +142,8 @@ func TestRecoveryAfterRollbackRestoresLaterPayloads(t *testing.T) {
 	node = serve(t, dir)
 	late := submit("late", 2)
 	stopNode(t, node)
+	// An older version has kept the shredded payload, which the restore must skip.
+	editFile(t, filepath.Join(kept, "payloads.jsonl"), func(text string) string { return unshredded + text })
 	for _, name := range []string{"nats", "anchor", "projection", "tree"} {
 		if err := errors.Join(os.RemoveAll(filepath.Join(dir, name)), os.Rename(filepath.Join(snapshot, name), filepath.Join(dir, name))); err != nil {
 			t.Fatal(err)

@@ -32,10 +32,11 @@ func TestBackupWithoutRootKeyIsReported(t *testing.T) {
 	b := &books{t: t, dir: newLedgerDir(t)}
 	b.do("doctor").want(t, 0).wantNoStdout(t, warning)
 	editFile(t, filepath.Join(b.dir, "effectd.yaml"), func(text string) string { return text + "\nbackup: " + t.TempDir() + "\n" })
-	node := serve(t, b.dir)
-	b.do("ledger", "status").want(t, 0).wantStdout(t, warning)
+	b.do("doctor").want(t, 1).wantStdout(t, warning, "EFFECTD_BACKUP_KEYS=false")
+	node := serve(t, b.dir) // the owner saves the keys
+	b.do("ledger", "status").want(t, 0).wantNoStdout(t, warning)
 	stopNode(t, node)
-	b.do("doctor").want(t, 0).wantStdout(t, warning)
+	b.do("doctor").want(t, 0).wantNoStdout(t, warning)
 	node = withRootKey(testRootKey).serve(t, b.dir)
 	eventually(t, "the keyring is stored", func() bool { return exists(filepath.Join(b.dir, "keyring-keys")) })
 	b.do("ledger", "status").want(t, 0).wantNoStdout(t, warning)

@@ -141,6 +141,8 @@ func TestFormat3BackupRestores(t *testing.T) {
 		t.Helper()
 		return effectd(t, append(args, "--data", fresh)...).want(t, 0)
 	}
+	effectd(t, "verify", "--from", filepath.Join(dir, "backup")).want(t, 1).wantStderr(t, "has no keyring")
+	writeFileInDir(t, dir, "backup/keys-saved.txt", "")
 	effectd(t, "verify", "--from", filepath.Join(dir, "backup")).want(t, 0).wantStdout(t, "Every rule holds.")
 	do("recover", "--export", filepath.Join(dir, "backup", "log.jsonl"), "--accept-loss")
 	do("ledger", "confirm-place")

@@ -44,6 +44,7 @@ func TestMain(m *testing.M) {
 		os.Exit(root.Main(bundledFiles))
 	}
 	os.Unsetenv("EFFECTD_DATA")
+	os.Setenv("EFFECTD_BACKUP_KEYS", "false") // most tests of a backup need no root key
 	restore := tiertest.Tune()
 	code := m.Run()
 	testkit.RemoveBinaries()

@@ -194,7 +194,7 @@ func (b docShellBlock) run(t *testing.T, dir string) (heard func()) {
 		cmd.Args[3] = "exec 2>&1; " + cmd.Args[3]
 	}
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "PATH="+path, "EFFECTD_LISTEN=127.0.0.1:0", "EFFECTD_SOURCE="+source)
+	cmd.Env = append(os.Environ(), "PATH="+path, "EFFECTD_BACKUP_KEYS=", "EFFECTD_LISTEN=127.0.0.1:0", "EFFECTD_SOURCE="+source)
 	if client {
 		var node nodefile.Info
 		readJSON(t, filepath.Join(dir, "effectd-data", "node.json"), &node)

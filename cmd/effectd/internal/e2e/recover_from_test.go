@@ -284,7 +284,7 @@ func TestRestoreNamesCauseOfFailure(t *testing.T) {
 		{otherRootKey, func(string) {}, "the root key is not the key that encrypted the keyring", 1},
 		{"", func(string) {}, "set EFFECTD_ROOT_KEY", 0},
 		{testRootKey, func(b string) { os.RemoveAll(b) }, "there is no backup", 1},
-		{testRootKey, func(b string) { os.Remove(filepath.Join(b, "keyring.json")) }, "has no keyring", 0},
+		{testRootKey, func(b string) { os.Remove(filepath.Join(b, "keyring.json")) }, "has no keyring", 1},
 		{testRootKey, change("keyring.json", func(s string) string { return strings.Replace(s, `"sealed":"`, `"sealed":"AAAA`, 1) }), "the keyring is damaged", 1},
 		{testRootKey, change("log.jsonl", func(s string) string { return strings.Replace(s, `"operator"`, `"operatox"`, 1) }), "the backup is damaged", 1},
 	} {
@@ -351,6 +351,8 @@ func TestRestoreFromReleasedVersions(t *testing.T) {
 			if exists(filepath.Join(dir, "archive")) {
 				writeFileInDir(t, fresh, "effectd.yaml", "backup: ../backup\narchive: {dir: ../archive}\n")
 			}
+			effectd(t, "verify", "--from", backup).want(t, 1).wantStderr(t, "has no keyring", "EFFECTD_BACKUP_KEYS=false")
+			effectd(t, "recover", "--spare", "--from", backup, "--data", t.TempDir()).want(t, 1).wantStderr(t, "has no keyring")
 			do("recover", "--from", backup, "--accept-loss").want(t, 0)
 			do("ledger", "confirm-place", "--take-backup").want(t, 0)
 			appendToFile(t, filepath.Join(fresh, "effectd.yaml"), "\nbackup_every: 50ms\n")

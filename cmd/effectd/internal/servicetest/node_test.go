@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -114,7 +115,7 @@ func (n *testNode) serve(flags ...string) (kill func()) {
 	defer stdout.Close()
 	cmd := newServerCommand(n.dir, testkit.Effectd(t), "serve", "--data", n.dir, "--listen", "127.0.0.1:0", "--console", "off")
 	cmd.Args = append(cmd.Args, flags...)
-	cmd.Env, cmd.Stdout = append(cmd.Env, n.env...), stdout
+	cmd.Env, cmd.Stdout = slices.Concat(cmd.Env, []string{"EFFECTD_BACKUP_KEYS=false"}, n.env), stdout
 	return startServer(t, cmd, func() bool { return bytes.Contains(must(os.ReadFile(ready))(t), []byte("\n")) })
 }
 
