@@ -216,7 +216,7 @@ func (n *Node) newRuleSyncer(consumers *provision.Registry) *rulesync.Syncer {
 		JetStream: n.connections.JS, Replicas: n.connections.Replicas(d.Config), Secret: newSecretReader(d.Options.Config, d.Config, isNeverRenewed, n.logger), Logger: n.logger,
 		ReloadTLS: func() error { return n.connections.Cert.Load(d.Config.TLS) },
 		GrowLog:   n.capacity.GrowLog, Announce: n.announcer.writeNodeFile,
-		FinishPolicyCheck: n.finishPolicyCheck, ReportProblem: n.reportConfigProblem, Watch: d.Options.Watch, KeepRules: d.Options.KeepRules, Consumers: consumers}
+		FinishPolicyCheck: n.finishPolicyCheck, ReportProblem: n.reportConfigProblem, RootKeys: d.Options.RootKeys, Watch: d.Options.Watch, KeepRules: d.Options.KeepRules, Consumers: consumers}
 	cfg.Index = func(ctx context.Context) (replay.Lookup, uint64) {
 		return n.queries.Lookup(ctx), n.store.Projection.State().Seq()
 	}

@@ -95,6 +95,7 @@ func (s *Syncer) readFiles(sel selection) (p proposal, err error) {
 	if sel.withLimits {
 		settings, err := s.cfg.Home.LoadConfig()
 		add(err)
+		add(s.cfg.RootKeys.CheckBackup(settings.Backup))
 		p.limits, p.hasLimits = proposedLimits(s.cfg.Home, s.cfg.Ledger.State().Head(), settings), settings.NamesLimits()
 		if err == nil {
 			s.result.Later, p.limitsEdit = s.cfg.Settings.FromNextStart(settings), home.LimitsEdit(settings)

@@ -52,6 +52,8 @@ type Config struct {
 	// ReportProblem sets the problem of the configuration files in the status. An empty message
 	// clears it.
 	ReportProblem func(message string)
+	// RootKeys are the node's. A load refuses settings with which the node would not start again.
+	RootKeys home.RootKeys
 	// Watch makes the revision in effectd.yaml decide whether the files are loaded (invariant S8).
 	Watch bool
 	// KeepRules makes a start load no files.
