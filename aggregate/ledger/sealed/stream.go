@@ -39,6 +39,8 @@ type blockStore interface {
 	// DropOldestBlocks deletes the oldest blocks if they have only messages from `first` through
 	// `last`. It returns the sequence number before which all messages are gone, or zero.
 	DropOldestBlocks(stream string, first, last uint64) (before uint64, err error)
+	// EraseDeleted removes a subject's deleted messages from the files, and reports whether there were any.
+	EraseDeleted(stream, subject string) (found bool, err error)
 	// OpenBlock returns the first sequence number of the block that is still being written.
 	OpenBlock(stream string) (first uint64, err error)
 	// CompactBlocks removes the deleted messages from the files of all other blocks.

@@ -164,6 +164,8 @@ type recordedDrops struct{ ranges [][2]uint64 }
 
 func (*recordedDrops) BoundCaches() {}
 
+func (*recordedDrops) EraseDeleted(string, string) (bool, error) { return false, nil }
+
 func (*recordedDrops) OpenBlock(string) (uint64, error) { return 1, nil }
 
 func (*recordedDrops) CompactBlocks(string) error { return nil }

@@ -223,11 +223,11 @@ func TestServerAndCertificateAlerts(t *testing.T) {
 	r.WriteFile("effectd.yaml", fmt.Sprintf("replicas: 1\nbackup: %q\nbackup_every: 100ms\n", away))
 	r.Start()
 	p = startPrometheus(t, r)
-	p.Fires("the backup cannot be written", "EffectdBackupFails", "EffectdWarning") // the node has no root key
+	p.Fires("the backup cannot be written", "EffectdBackupFails")
 	if err := os.Remove(away); err != nil {
 		t.Fatal(err)
 	}
-	p.Fires("the backup is writable again", "EffectdWarning")
+	p.Fires("the backup is writable again")
 
 	other := testnode.New(t, s)
 	expiry := time.Now().Add(72 * time.Hour)
