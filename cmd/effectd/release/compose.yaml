@@ -16,6 +16,7 @@ services:
     pull_policy: never
     hostname: effectd
     command: [serve, --config, /etc/effectd]
+    environment: [EFFECTD_ROOT_KEY, EFFECTD_BACKUP_KEYS] # a backup needs one of them
     restart: unless-stopped
     stop_grace_period: 630s
     volumes:

@@ -1808,6 +1808,27 @@
         - embedded/internal/safeguard.TestDirectoryDropsOnlyUnneededPayloadsAndOnlyDaily
         - embedded/internal/safeguard.TestBackupWithoutNewPayloadsHasTheLogAndFails
 
+    - guarantee: A node writes no backup whose keys nobody saves
+      code: [embedded/home/rootkey.go, embedded/internal/backupstore/ownerkeys.go]
+      tests: [embedded/internal/recoverytest.TestBackupNeedsRootKeyOrOwnersWord]
+
+    - guarantee: No generation of a backup keeps a protected request's text, or a shredded payload
+      code:
+        - embedded/internal/backupstore/encryptedqueue.go
+        - embedded/internal/backupstore/older.go
+        - embedded/internal/safeguard/backup_shred.go
+      tests:
+        - embedded/internal/recoverytest.TestPlainQueueLeavesEveryGeneration
+        - embedded/internal/recoverytest.TestEncryptedQueueIsRestoredAcrossRotations
+        - embedded/internal/recoverytest.TestShreddedPayloadLeavesEveryGenerationAtTheNextUpdate
+
+    - guarantee: A shred succeeds only if it has erased and recorded, and a repeat finishes it or fails
+      code: [aggregate/ledger/shred.go, aggregate/ledger/sealed/erasure.go, embedded/natsserver/erase.go]
+      tests:
+        - aggregate/ledger.TestShredSucceedsOnlyIfItHasErasedAndRecorded
+        - aggregate/ledger/sealed.TestRepeatOnExternalServerFinishesOrFails
+        - embedded/internal/recoverytest.TestRepeatFinishesShredAfterKill (system)
+
     - guarantee: A restored queue does not revive a denied request
       code: [embedded/offline/recover_queue.go, embedded/internal/backupstore/keptqueue.go]
       tests:
