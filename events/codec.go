@@ -219,6 +219,7 @@ func Types() []Data {
 		AlreadySent{}, ClockConfirmed{},
 		Dismissed{}, DenialsDismissed{},
 		StepReopened{}, CallEnded{}, NodeStopped{}, PayloadShredded{},
+		KeyReserved{}, KeyReleased{},
 	}
 }
 
@@ -278,6 +279,8 @@ var dataDecoders = map[Type]dataDecoder{
 	TypeDenialsDismissed:    newDataDecoder[DenialsDismissed](),
 	TypeCallEnded:           newDataDecoder[CallEnded](),
 	TypeStepReopened:        newDataDecoder[StepReopened](),
+	TypeKeyReserved:         newDataDecoder[KeyReserved](),
+	TypeKeyReleased:         newDataDecoder[KeyReleased](),
 	TypeNodeStopped:         newDataDecoder[NodeStopped](),
 	TypePayloadShredded:     newDataDecoder[PayloadShredded](),
 	TypeStepEnded:           newDataDecoder[StepEnded](),

@@ -75,6 +75,9 @@ const (
 	TypeStepReopened    Type = "step-reopened"    // added in log format 7
 	TypeNodeStopped     Type = "node-stopped"     // added in log format 7
 	TypePayloadShredded Type = "payload-shredded" // added in log format 7
+
+	TypeKeyReserved Type = "key-reserved" // added in log format 9
+	TypeKeyReleased Type = "key-released" // added in log format 9
 )
 
 // Data is the type-specific part of an event.

@@ -157,6 +157,8 @@ var sampleDataAfterFormat1 = []Data{
 	CallEnded{Ending: EndingComplete},
 	NodeStopped{Node: "node-1", Writer: "01JZ8M5ZZZ0000000000000000"},
 	PayloadShredded{By: "main/operator", ResponsesOnly: true},
+	KeyReserved{By: "main/operator", Keys: []string{"invoice/9931"}},
+	KeyReleased{By: "main/operator", Detail: "not paid after all", Keys: []string{"invoice/9931"}},
 }
 
 var (

@@ -114,9 +114,15 @@ func (c *Client) Deny(ctx context.Context, r wire.ApprovalRequest) (wire.Effect,
 	return Call[wire.ApprovalRequest, wire.Effect](ctx, c, wire.PermitDeny, r)
 }
 
-// Revoke revokes a permit that has not been consumed.
+// Revoke closes the step of an effect permanently, and reserves its business key.
 func (c *Client) Revoke(ctx context.Context, r wire.EffectReasonRequest) (wire.Effect, error) {
-	return Call[wire.EffectReasonRequest, wire.Effect](ctx, c, wire.PermitRevoke, r)
+	return Call[wire.RevokeRequest, wire.Effect](ctx, c, wire.PermitRevoke, wire.RevokeRequest{EffectID: r.EffectID, Reason: r.Reason})
+}
+
+// RevokeAndReleaseKey is like [Client.Revoke], but leaves the business key free for a new step. If the step has
+// been revoked before, it frees the key.
+func (c *Client) RevokeAndReleaseKey(ctx context.Context, r wire.EffectReasonRequest) (wire.Effect, error) {
+	return Call[wire.RevokeRequest, wire.Effect](ctx, c, wire.PermitRevoke, wire.RevokeRequest{EffectID: r.EffectID, Reason: r.Reason, ReleaseKey: true})
 }
 
 // Reconcile starts one time-limited attempt to determine the outcome of an unknown effect.

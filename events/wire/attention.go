@@ -23,6 +23,7 @@ const (
 	AttentionRejected     AttentionCause = "rejected"    // it had no effect, and cannot be retried
 	AttentionNotRetried   AttentionCause = "not_retried" // it ended as retryable, and has no later attempt
 	AttentionRetrying     AttentionCause = "retrying"    // the node's own attempts keep failing
+	AttentionKeyReserved  AttentionCause = "key_reserved"
 	AttentionNotAdmitted  AttentionCause = "not_admitted"
 	AttentionExpiring     AttentionCause = "expiring"
 	AttentionStalled      AttentionCause = "stalled" // it does not move, for no known reason

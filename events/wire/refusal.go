@@ -1,6 +1,10 @@
 package wire
 
-import "github.com/effectd/effectd/events"
+import (
+	"cmp"
+
+	"github.com/effectd/effectd/events"
+)
 
 // RefusalError returns the error for an effect that was refused for reason r.
 func RefusalError(r events.Reason) *Error {
@@ -40,6 +44,12 @@ func RefusalError(r events.Reason) *Error {
 	return NewError(IllegalTransition, "the effect ended before it was admitted")
 }
 
+// DescribeReservedKey explains that a revocation holds a business key, and how to free it. The revoked effect may be empty.
+func DescribeReservedKey(revoked events.EffectID) string {
+	return "a revoked step holds the business key, because its work may have been done by hand; if it was not, an operator " +
+		"can free the key (effectd revoke " + string(cmp.Or(revoked, "REVOKED_EFFECT")) + " --release-key)"
+}
+
 // RefusalError returns the error for e, which must be a refused effect. Where available, the
 // message includes the reason given by the policy, or the ID of the earlier effect that e
 // duplicates. For a repeated request, the message states that the refusal is the stored one.
@@ -51,6 +61,8 @@ func (e *Effect) RefusalError() *Error {
 		err.Message = "the effect was withdrawn by its producer, and replaced by effect " + string(e.ReplacedBy)
 	case e.AlreadySent:
 		err.Message = "the ledger's owner has recorded that a request with the same key was already sent, in a part of the history that is missing from the log"
+	case e.Reason == events.ReasonDuplicate && e.KeyReserved:
+		err.Message = DescribeReservedKey(e.ReservedBy) + ", and the work then needs a new step"
 	case e.Reason == events.ReasonDuplicate && e.DuplicateOf != "":
 		err.Message = "effect " + string(e.DuplicateOf) + " already held the same business key, or was waiting for approval with it"
 	case e.Reason == events.ReasonPolicyDenied && e.Refusal != nil && e.Refusal.Reason != "":

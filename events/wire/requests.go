@@ -155,10 +155,17 @@ type (
 		MinPosition string          `json:"min_position,omitzero"`
 	}
 	// An EffectReasonRequest identifies an effect and gives a reason for acting on it. It is the
-	// body of the effect.withdraw, permit.revoke, effect.acknowledge and payload.shred requests.
+	// body of the effect.withdraw, effect.acknowledge and payload.shred requests.
 	EffectReasonRequest struct {
 		EffectID events.EffectID `json:"effect_id"`
 		Reason   string          `json:"reason,omitzero"`
+	}
+	// A RevokeRequest closes the step of an effect, and reserves its business key.
+	RevokeRequest struct {
+		EffectID events.EffectID `json:"effect_id"`
+		Reason   string          `json:"reason,omitzero"`
+		// ReleaseKey leaves the key free for a new step, or frees it if the step has been revoked before.
+		ReleaseKey bool `json:"release_key,omitzero"`
 	}
 	// A PendingRequest lists the effects that are awaiting approval, newest first. If EffectID is
 	// set, the reply contains only that effect, provided that it is still pending.

@@ -170,6 +170,8 @@ func (r *HistoryRequest) check() *Error {
 
 func (r *EffectReasonRequest) check() *Error { return CheckID("effect_id", r.EffectID) }
 
+func (r *RevokeRequest) check() *Error { return CheckID("effect_id", r.EffectID) }
+
 func (r *PendingRequest) check() *Error {
 	return firstError(CheckOptionalID("effect_id", r.EffectID), CheckAmount("limit", r.Limit), CheckPosition("min_position", r.MinPosition))
 }

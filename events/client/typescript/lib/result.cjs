@@ -67,7 +67,11 @@ function resultOf(effect) {
     case "refused": {
       const reason = effect.reason ?? "illegal_transition"; // the reason is not available once the effect's record has been collected
       const code = codes[/** @type {keyof typeof codes} */ (reason)] ?? reason;
-      const why = [effect.reason, effect.refusal?.reason].map((part) => (part ? `: ${part}` : "")).join("");
+      const reserved =
+        reason === "duplicate_effect" &&
+        effect.key_reserved &&
+        `a revoked step holds the business key; if its work was not done by hand, an operator can free the key (effectd revoke ${effect.reserved_by ?? "REVOKED_EFFECT"} --release-key)`;
+      const why = [effect.reason, effect.refusal?.reason, reserved].map((part) => (part ? `: ${part}` : "")).join("");
       return refusedBy({ code: /** @type {import("../wire.js").Code} */ (code), message: `the effect was refused before it was sent${why}`, effect });
     }
     case "prepared":

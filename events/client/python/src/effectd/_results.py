@@ -280,6 +280,13 @@ def result_of(effect: dict[str, Any]) -> Result:
         case {"state": "refused"}:
             other = ("illegal_transition", "the effect ended before it was admitted")
             code, message = _REFUSALS.get(effect.get("reason"), other)
+            if code == "duplicate_effect" and effect.get("key_reserved"):
+                message = (
+                    "a revoked step holds the business key, because its work may have been done by hand; "
+                    "if it was not, an operator can free the key "
+                    f"(effectd revoke {effect.get('reserved_by', 'REVOKED_EFFECT')} --release-key), "
+                    "and the work then needs a new step"
+                )
             if reason := effect.get("refusal", {}).get("reason"):
                 message += f": {reason}"
             return refused({"code": code, "message": message, "effect": effect})
