@@ -161,6 +161,9 @@ func describeDuplicate(p *wire.Pending) string {
 	if d.Others > 0 {
 		reason += " (" + strconv.Itoa(d.Others+1) + " effects hold that key)"
 	}
+	if d.Revoked {
+		reason = "an earlier step was revoked, and its work may have been done by hand: " + reason
+	}
 	if d.Unsettled {
 		reason = "an earlier effect has not been settled and may still take effect: " + reason
 	}

@@ -453,6 +453,8 @@ func (s *State) endedCause(e *Effect, at events.Instant) wire.AttentionCause {
 		return wire.AttentionCause(wire.NotDoneKeyReleased)
 	case e.finalOutcome() == events.OutcomeFailed:
 		return wire.AttentionCause(wire.NotDoneFailed)
+	case reason == events.ReasonDuplicate && e.Duplicate != nil && e.Duplicate.Revoked:
+		return wire.AttentionKeyReserved
 	case reason == events.ReasonContradicted: // the attempt that stopped it has been taken back
 		return wire.AttentionReturned
 	case !e.MayHaveBeenSent():

@@ -455,6 +455,8 @@ func (s *State) foldEnding(e *Effect, at events.Instant) {
 	case reason == events.ReasonPolicyDenied && e.Permit != nil:
 		// Only the permit is void if the request now needs an approval, or another approver.
 		e.IsUndecided = !s.isForbidden(e.asNewRequest(), at)
+	case reason == events.ReasonDuplicate && e.Duplicate != nil && e.Duplicate.Revoked:
+		e.IsUndecided = true // the operator may not have meant to stop later requests
 	case reason == events.ReasonDuplicate && e.Duplicate != nil:
 		s.markEffect(e.Duplicate.Of, func(original *Effect) { original.LatestDuplicate = e.ID })
 	}

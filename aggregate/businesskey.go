@@ -28,14 +28,15 @@ import (
 // operator has released the key (A19). Neither waiting nor a change of the key hides a rival (A26).
 //
 // businesskey_rivals.go decides which rivals matter, businesskey_versions.go computes the keys of
-// other versions, and businesskey_release.go handles undone actions. approval_lifts.go lets an
-// approver accept a duplicate. See "Business keys" and "Rivals" in specification section 7.
+// other versions, and businesskey_release.go handles undone actions. businesskey_reservation.go lets a
+// revocation hold a key (A41), and approval_lifts.go lets an approver accept a duplicate. See
+// "Business keys" and "Rivals" in specification section 7.
 //
 // Replay: Apply reaches nearly all of this chapter, including [keyTransitions] and [rivalRules], so
 // an edit can change how existing logs are replayed. [State.isUnapprovedDuplicate] and
 // [Effect.failedAtZeroCost] only decide new commands, and [State.pendingDuplicate] and
 // [State.earlierDenial] only build views. aggregate/audit rechecks the keys in its businesskey.go,
-// keyphase.go, rivals.go and twin.go, which need the same change.
+// keyphase.go, reservedkey.go, rivals.go and twin.go, which need the same change.
 
 // A businessKey records which effects hold one business key within a tenant and operation
 // (invariant A11). The record is self-contained, so it remains usable after those effects have been
@@ -48,6 +49,9 @@ type businessKey struct {
 	// Since log format 5, a holder whose time has passed stays in the list until the key is taken
 	// again, and the last one to lapse stays even then. See [State.rivals].
 	Holders []keyHolder `json:"holders,omitempty"`
+	// Reservations lists the revocations that have taken the key, including those whose time has passed. They are
+	// recorded since log format 9; see businesskey_reservation.go.
+	Reservations []keyHolder `json:"reservations,omitempty"`
 	// LastTaker is the effect that took the key last.
 	LastTaker *keyTaker `json:"last_taker,omitzero"`
 	// Dropped is the holder that lapsed last, of those that are no longer listed.
@@ -129,7 +133,7 @@ func (s *State) updateKeyRecord(id string, f func(*businessKey)) {
 	next := &businessKey{}
 	if old := findRecord(s, s.keys, KindBusinessKey, id); old != nil {
 		*next = *old
-		next.Holders = slices.Clone(old.Holders)
+		next.Holders, next.Reservations = slices.Clone(old.Holders), slices.Clone(old.Reservations)
 	}
 	f(next)
 	next.changed = s.head.Last.Seq

@@ -51,6 +51,9 @@ type trackedBill struct {
 	raised      bool // a correction has charged for the effect
 	manual      bool // an operator settled the effect
 	reported    bool // a webhook has contradicted the settlement with a final outcome
+
+	reservedUntil events.Instant // the end of its revocation's hold; zero without one
+	mayNeverLapse bool           // it was reserved while the newest version had no key, and may have been collected
 }
 
 // normalized undoes the variations of a name that the random walks produce.
@@ -96,6 +99,17 @@ func (k *keyChecker) hasTwinOrLapsedHolder(b *trackedBill, at events.Instant) bo
 		}
 	}
 	return false
+}
+
+// reservations returns the revoked effects that held b's key when b was requested (invariant A41).
+func (k *keyChecker) reservations(b *trackedBill, includesDoubtful bool) (ids []events.EffectID) {
+	for id, other := range k.bills {
+		isActive := b.createdAt < other.reservedUntil || includesDoubtful && other.mayNeverLapse
+		if other != b && other.work == b.business && isActive {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // hasDisputedRival reports whether an effect for b's work is in doubt, and at most one of the two has a key
@@ -164,10 +178,18 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 		b.waitsUntil = 0
 		if d.Reason == events.ReasonDuplicate && !isAlreadySent {
 			k.seen["refused"]++
-			if len(k.otherKeyHolders(b, ev.Time)) == 0 && !k.hasTwinOrLapsedHolder(b, ev.Time) && !k.hasDisputedRival(b) {
+			if len(k.otherKeyHolders(b, ev.Time)) == 0 && !k.hasTwinOrLapsedHolder(b, ev.Time) && !k.hasDisputedRival(b) && len(k.reservations(b, true)) == 0 {
 				t.Fatalf("%s is refused although its key is free", ev.EffectID)
 			}
 		}
+	case events.KeyReserved:
+		k.seen["reserved"]++
+		b.reservedUntil, b.mayNeverLapse = aggregate.Never, k.newest%rehearsal.BillKinds == 0
+		if k.kind(b.version) < billHoldsKeyForever {
+			b.reservedUntil = ev.Time.Add(rehearsal.BillWithin)
+		}
+	case events.KeyReleased:
+		b.reservedUntil, b.mayNeverLapse = 0, false
 	case events.Unknown:
 		b.possible, b.sent = true, true
 	case events.EvidenceUnapplied:
@@ -236,6 +258,9 @@ func (k *keyChecker) checkEvent(t rapid.TB, ev *events.Event) {
 
 func (k *keyChecker) checkAdmission(t rapid.TB, ev *events.Event, b *trackedBill) {
 	rivals := k.otherKeyHolders(b, ev.Time)
+	for _, id := range k.reservations(b, false) {
+		rivals[id] = k.bills[id]
+	}
 	b.possible = true
 	if len(rivals) == 0 {
 		for _, other := range k.bills {
@@ -321,7 +346,7 @@ func TestBusinessKeyAllowsOnlyOneEffect(t *testing.T) {
 		}
 		checkAuditAndDigest(t, w.World)
 	})
-	for _, situation := range []string{"refused", "approved", "after within", "ended by a contradiction", "released by an operator"} {
+	for _, situation := range []string{"refused", "approved", "after within", "ended by a contradiction", "released by an operator", "reserved"} {
 		if seen[situation] == 0 {
 			t.Errorf("the runs never reached %q: %v", situation, seen)
 		}

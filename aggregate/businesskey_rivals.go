@@ -19,7 +19,7 @@ type rivalKind int
 const (
 	rivalWaiting rivalKind = iota // it has not been admitted yet
 	rivalOpen                     // it is admitted, in flight or unknown
-	rivalDone                     // it has ended, and its action has happened or may have
+	rivalDone                     // it has ended, and its action has happened or may have, perhaps by hand
 	rivalUndone                   // it took the key after the request, but failed or was undone
 	rivalDenied                   // an approver has denied it
 	rivalKinds
@@ -34,6 +34,8 @@ type rival struct {
 	record *businessKey // the record of that key; can be nil for a waiting rival
 	// isDropped is set for [businessKey.Dropped], which stands for all holders that are no longer listed.
 	isDropped bool
+	// isReservation is set for one of [businessKey.Reservations].
+	isReservation bool
 
 	s  *State
 	of *Effect
@@ -55,6 +57,7 @@ const (
 	forList                         // is another step responsible for the action?
 	forAttention                    // does another step stand for the work?
 	forApprover                     // which other requests does its approver see?
+	forRevocation                   // does its revocation leave the key to another effect?
 	questions
 )
 
@@ -69,9 +72,10 @@ var rivalRules = [questions][rivalKinds]func(rival) bool{
 	forNextAttempt:  {rivalOpen: rival.escapesNewRequest, rivalDone: rival.escapesNewRequest, rivalDenied: rival.isDeniedAfterEnd},
 	forAdvice:       {rivalOpen: rival.overtakes, rivalDone: rival.overtakes, rivalDenied: rival.isDeniedAfterEnd},
 	forUndoneAdvice: {rivalOpen: always, rivalDone: always, rivalUndone: always, rivalDenied: rival.isDeniedAfterEnd},
-	forList:         {rivalOpen: always, rivalDone: always, rivalUndone: always},
-	forAttention:    {rivalOpen: always, rivalDone: always, rivalDenied: rival.isDeniedAfterEnd},
+	forList:         {rivalOpen: always, rivalDone: rival.isInLog, rivalUndone: always},
+	forAttention:    {rivalOpen: always, rivalDone: rival.isInLog, rivalDenied: rival.isDeniedAfterEnd},
 	forApprover:     {rivalWaiting: always, rivalDenied: always},
+	forRevocation:   {rivalWaiting: always, rivalOpen: always, rivalDone: always},
 }
 
 // rivals returns the rivals of e that decide a question. It looks under the key of every version, and
@@ -99,9 +103,9 @@ const maxWaitingRivals = 8
 // rivalsUnder is like [State.rivals] for one key.
 func (s *State) rivalsUnder(key string, e *Effect, q question, at events.Instant) (found []rival) {
 	k := s.keyRecord(e, key)
-	add := func(kind rivalKind, h keyHolder, isDropped bool) {
-		r := rival{keyHolder: h, kind: kind, key: key, record: k, isDropped: isDropped, s: s, of: e, at: at}
-		if decides := rivalRules[q][kind]; h.EffectID != e.ID && decides != nil && decides(r) {
+	add := func(r rival) {
+		r.key, r.record, r.s, r.of, r.at = key, k, s, e, at
+		if decides := rivalRules[q][r.kind]; r.EffectID != e.ID && decides != nil && decides(r) {
 			found = append(found, r)
 		}
 	}
@@ -112,7 +116,7 @@ func (s *State) rivalsUnder(key string, e *Effect, q question, at events.Instant
 				return false
 			}
 			if other := s.Effect(id); s.lapseReason(other, at) == "" {
-				add(rivalWaiting, other.newHolder(), false)
+				add(rival{kind: rivalWaiting, keyHolder: other.newHolder()})
 			}
 			return len(found) < maxWaitingRivals
 		})
@@ -126,17 +130,22 @@ func (s *State) rivalsUnder(key string, e *Effect, q question, at events.Instant
 	}
 	for _, h := range k.Holders {
 		if h.isActive(s.head.Clock, requested) {
-			add(s.holderKind(h), h, false)
+			add(rival{kind: s.holderKind(h), keyHolder: h})
 		}
 	}
 	if h := k.Dropped; h != nil && !k.lists(h.EffectID) && h.isActive(s.head.Clock, requested) {
-		add(rivalDone, *h, true)
+		add(rival{kind: rivalDone, keyHolder: *h, isDropped: true})
+	}
+	for _, h := range k.Reservations {
+		if h.isActive(s.head.Clock, requested) {
+			add(rival{kind: rivalDone, keyHolder: h, isReservation: true})
+		}
 	}
 	if k.hasLaterTaker(e) && !k.lists(k.LastTaker.EffectID) {
-		add(rivalUndone, keyHolder{EffectID: k.LastTaker.EffectID}, false)
+		add(rival{kind: rivalUndone, keyHolder: keyHolder{EffectID: k.LastTaker.EffectID}})
 	}
 	if k.LastDenial != nil {
-		add(rivalDenied, keyHolder{EffectID: k.LastDenial.EffectID}, false)
+		add(rival{kind: rivalDenied, keyHolder: keyHolder{EffectID: k.LastDenial.EffectID}})
 	}
 	return found
 }
@@ -207,6 +216,9 @@ func (r rival) hasRetakenKey() bool { return r.of.PreparedIn.Less(r.Contradicted
 
 func always(rival) bool { return true }
 
+// isInLog excludes a reservation, because a revocation does not prove that anybody has done the work.
+func (r rival) isInLog() bool { return !r.isReservation }
+
 func (r rival) isDuplicated() bool { return r.of.BusinessKey() != "" && r.isInLogFormat() }
 
 // isInLogFormat reports whether the rules of the log's format let r end an effect. Before format 6,
@@ -259,6 +271,8 @@ type Duplicate struct {
 	// SameProducer reports whether both effects were requested by the same producer, who is
 	// therefore allowed to read the earlier effect.
 	SameProducer bool `json:"same_producer,omitzero"`
+	// Revoked reports whether the earlier effect held the key by its revocation.
+	Revoked bool `json:"revoked,omitzero"`
 }
 
 // foldDuplicate notes which effect e duplicates, if an event refuses or approves e as a duplicate.
@@ -308,7 +322,11 @@ func (e *Effect) noteDuplicate(rivals []rival) {
 }
 
 func (r rival) asOriginal() *Duplicate {
-	return &Duplicate{Of: r.EffectID, SameProducer: r.Principal == r.of.Principal && r.UserID == r.of.Prepared.Context.Auth.UserID}
+	return &Duplicate{Of: r.EffectID, SameProducer: r.hasSameProducer(), Revoked: r.isReserved()}
+}
+
+func (r rival) hasSameProducer() bool {
+	return r.Principal == r.of.Principal && r.UserID == r.of.Prepared.Context.Auth.UserID
 }
 
 // shownDuplicate returns e.Duplicate or, while e waits for approval, the value that it would get now.
@@ -350,6 +368,7 @@ func (s *State) pendingDuplicate(c Caller, e *Effect, at events.Instant) *wire.D
 	d := &wire.Duplicate{EffectID: others[0].EffectID, Principal: others[0].Principal, Others: len(others) - 1, Approvable: s.allowsDuplicates(e)}
 	for _, h := range others {
 		d.Unsettled = d.Unsettled || h.kind == rivalOpen || s.Effect(h.EffectID).Accepted()
+		d.Revoked = d.Revoked || h.isReserved()
 	}
 	first := s.Effect(d.EffectID)
 	d.Collected = first == nil

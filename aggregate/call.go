@@ -192,7 +192,7 @@ func (s *State) SharedView(c Caller, v *wire.Effect) *wire.Effect {
 	shared := &wire.Effect{EffectID: v.EffectID, State: v.State, Advice: v.Advice, Fate: v.Fate, Operation: v.Operation, Tenant: v.Tenant, RunID: v.RunID,
 		CausalID: v.CausalID, ByCaller: true, Outcome: v.Outcome, Means: v.Means, Reason: v.Reason, StepInDoubt: v.StepInDoubt, Undone: v.Undone,
 		Replaceable: v.Replaceable && v.State.Terminal(), NotReplaceable: v.NotReplaceable, RetryNumber: v.RetryNumber, LatestAttempt: v.LatestAttempt,
-		SentAt: v.SentAt, Deadline: v.Deadline, MayBeRunning: v.MayBeRunning, AlreadySent: v.AlreadySent, Position: v.Position, Repeat: v.Repeat}
+		SentAt: v.SentAt, Deadline: v.Deadline, MayBeRunning: v.MayBeRunning, AlreadySent: v.AlreadySent, KeyReserved: v.KeyReserved, Position: v.Position, Repeat: v.Repeat}
 	if v.State == wire.StateUnknown { // with which the action can be looked up
 		shared.IdempotencyKey = v.IdempotencyKey
 	}
@@ -221,6 +221,8 @@ func (s *State) callObstacle(e *Effect, st *standing) string {
 		return "the ledger's owner has recorded its key as already sent"
 	case s.precedesGap(e):
 		return olderThanGap
+	case st.reason == events.ReasonDuplicate && e.Duplicate != nil && e.Duplicate.Revoked:
+		return "a revoked step held its business key, which another key can use only after effectd revoke --release-key"
 	case st.reason == events.ReasonDuplicate, st.overtaken:
 		return "another effect has requested the same business key"
 	}

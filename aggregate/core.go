@@ -552,6 +552,8 @@ type (
 		Caller
 		EffectID events.EffectID
 		Reason   string
+		// ReleaseKey is as in [wire.RevokeRequest].
+		ReleaseKey bool
 		// RunID and CausalID name the effect if it has been collected. They may be empty otherwise.
 		RunID    events.RunID
 		CausalID events.CausalID

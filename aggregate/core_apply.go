@@ -153,6 +153,12 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 	case events.StepEnded:
 		s.endCollectedStep(ev.EffectID)
 		s.applyEffectEvent(ev, pos, entryTime, size)
+	case events.KeyReserved:
+		s.reserveKeys(ev, d.Keys)
+		s.applyEffectEvent(ev, pos, entryTime, size)
+	case events.KeyReleased:
+		s.releaseKeys(ev, d.Keys)
+		s.applyEffectEvent(ev, pos, entryTime, size)
 	default:
 		s.applyEffectEvent(ev, pos, entryTime, size)
 	}
@@ -328,6 +334,10 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		if s.Format() >= formatWithTimelessStepEnds {
 			e.UpdatedAt = old.UpdatedAt // as for a dismissal
 		}
+	case events.KeyReserved:
+		e.ReservedKeys, e.UpdatedAt = d.Keys, old.UpdatedAt
+	case events.KeyReleased:
+		e.ReservedKeys, e.UpdatedAt = nil, old.UpdatedAt
 	case events.CallEnded:
 		e.foldCallEnded(d, ev.Time)
 	case events.StepReopened:
@@ -529,6 +539,9 @@ func (s *State) collect(ids []events.EffectID) {
 			if e.MayHaveBeenSent() && e.releasesKey() {
 				c.ReleasedKey = e.BusinessKey()
 			}
+		}
+		if s.Format() >= formatWithReservedKeys && (e.isRevoked() || !s.isDone(e)) {
+			c.Keys = s.revocationKeysOf(e)
 		}
 		if e.ReplacedBy != "" {
 			c.SupersededPayload = e.Prepared.Binding.PayloadSHA256

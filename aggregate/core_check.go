@@ -193,6 +193,9 @@ func (s *State) appendTraceRecord(b traceBuffer, k Key) traceBuffer {
 			if key.Sent != nil {
 				b = b.appendInts(int64(key.Sent.Until))
 			}
+			for _, h := range key.Reservations {
+				b = b.appendString("reserved").appendString(string(h.EffectID)).appendInts(int64(h.Until))
+			}
 			for _, h := range key.Holders {
 				b = b.appendString(string(h.EffectID)).appendInts(int64(h.Until)).appendPosition(h.Contradicted)
 			}

@@ -95,6 +95,9 @@ type Effect struct {
 	ReopenedIn    events.Position `json:"reopened_in,omitzero"`   // the gaps before this position do not count
 	TokenRemoved  bool            `json:"token_removed,omitzero"` // for that reason, the ledger did not retry it
 
+	// ReservedKeys are the business keys that the step's revocation has taken, since log format 9.
+	ReservedKeys []string `json:"reserved_keys,omitempty"`
+
 	CreatedAt events.Instant  `json:"created_at"`
 	UpdatedAt events.Instant  `json:"updated_at"`
 	Position  events.Position `json:"position"` // position of the last event
@@ -324,6 +327,8 @@ type Causal struct {
 	Cleared bool `json:"cleared,omitzero"`
 	// SupersededPayload is the digest of the payload of a collected effect that had been replaced.
 	SupersededPayload events.Digest `json:"superseded_payload,omitzero"`
+	// Keys are the [State.RevocationKeys] of a collected effect that was not done, or was revoked, since log format 9.
+	Keys []string `json:"keys,omitempty"`
 	// Call is set for a collected effect that its producer was to perform.
 	Call    *collectedCall `json:"call,omitzero"`
 	changed uint64

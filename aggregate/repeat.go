@@ -287,7 +287,7 @@ func (c Prepare) describeLoss(s *State, e *Effect) string {
 // howToRequestWithdrawn tells how the withdrawn correction of the replaceable attempt e can still be applied.
 func howToRequestWithdrawn(e *Effect) string {
 	if e.Stop.IsWithdrawn {
-		return "have an operator revoke the step, and then request it under a new one"
+		return "have an operator revoke the step (effectd revoke --release-key), and then request it under a new one"
 	}
 	return "send it through the queue (effectd submit --queue), where its order is known"
 }

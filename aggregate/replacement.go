@@ -43,7 +43,7 @@ const olderThanGap = "it is older than a gap in the ledger's history, in which i
 // e can be. `attempts` is as in [State.standingOf], which has returned st.
 func (s *State) replaceObstacle(e *Effect, attempts step, st *standing, at events.Instant) string {
 	if why := st.replaceObstacle(); why != "" && !s.isDeniedOnlyByPolicy(e, st, at) {
-		return cmp.Or(s.callObstacle(e, st), s.denialObstacle(e, st), why)
+		return cmp.Or(s.reservationObstacle(e, at), s.callObstacle(e, st), s.denialObstacle(e, st), why)
 	}
 	switch {
 	case s.precedesGap(e):

@@ -58,7 +58,7 @@ func (tx *draft) keepTrying(e *Effect) {
 	if e.Acknowledged != nil && e.settlingQueryResult().Retry {
 		return // the operator who accepted the unknown outcome may have done the work in another way
 	}
-	expires := e.Prepared.Binding.ExpiresAt
+	expires := min(e.Prepared.Binding.ExpiresAt, tx.s.tokenEnd(e))
 	if tx.s.isSettledByStrictAbsence(e) {
 		if tx.s.countAttemptsAfterAbsence(attempts) >= maxAttemptsAfterAbsence {
 			return

@@ -234,8 +234,8 @@ func TestLedgerMakesNoAttemptUnderARemovedToken(t *testing.T) {
 	}
 }
 
-func TestExpiredTokenDoesNotStopTheLedgersAttempts(t *testing.T) {
-	w := newKeepTryingFixture(t)
+func TestExpiredTokenDoesNotStopTheLedgersAttemptsInFormat8(t *testing.T) {
+	w := newTokenFixture(t, 8)
 	token := newAddTokenCommand(w.World, rehearsal.Producer, "secret", w.At.Add(time.Second))
 	w.mustDo(token)
 	request := invoiceRequest(9, "")

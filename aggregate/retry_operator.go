@@ -22,6 +22,7 @@ type RetryByOperator struct {
 	EffectID      events.EffectID
 	Credential    Credential // the current secrets, to which the new permit is bound
 	IsPayloadGone bool       // the protected payload no longer exists
+	TokenID       string     // see [Prepare.TokenID]
 
 	// Replace and TaskID are as in [wire.RetryRequest].
 	Replace bool
@@ -138,7 +139,8 @@ func (c RetryByOperator) checkSendable() *wire.Error {
 func (c RetryByOperator) makeNextAttempt(tx *draft, user events.User, previous *Effect, to destination) *wire.Error {
 	link := previous.nextRetry()
 	link.By, link.ByUserID, link.Reissues = c.Actor(), user.Identity(), c.Replace
-	plan, refusal := tx.planRetry(previous, link, to, tx.s.operatorExpiry(previous, to.contract, tx.in.At), c.Credential)
+	expires := min(tx.s.operatorExpiry(previous, to.contract, tx.in.At), tx.s.tokenExpiry(c.TokenID))
+	plan, refusal := tx.planRetry(previous, link, to, expires, c.Credential)
 	if refusal != nil {
 		return refusal
 	}
@@ -204,7 +206,7 @@ func (s *State) retryObstacle(e *Effect, credential events.Digest, at events.Ins
 	case e.isStopped():
 		return stoppedByCorrection
 	case advice == wire.AdviceStop:
-		return "it was denied or revoked, or another effect may have performed its action"
+		return cmp.Or(s.reservationObstacle(e, at), "it was denied or revoked, or another effect may have performed its action")
 	case e.IsCall():
 		return onlyByCallingAgain
 	case advice == wire.AdviceNewStep:

@@ -189,6 +189,13 @@ func (c Revoke) decide(tx *draft) *wire.Error {
 		return refusal
 	}
 	attempts := tx.s.step(named)
+	refusal := c.close(tx, attempts)
+	c.decideKey(tx, attempts, !tx.d.Repeat)
+	return refusal
+}
+
+// close closes a step, even if that is too late for its latest attempt.
+func (c Revoke) close(tx *draft, attempts step) *wire.Error {
 	tx.d.EffectID = attempts.latest().EffectID
 	e := tx.s.Effect(tx.d.EffectID)
 	if e == nil {
@@ -342,6 +349,8 @@ func (s *State) explainEnd(e *Effect, reason events.Reason, at events.Instant) s
 		return s.explainDenial(e, at)
 	case reason == events.ReasonLimitExceeded:
 		return "it was admitted before the clock was confirmed, and one of its limits is now exceeded"
+	case reason == events.ReasonExpired && s.tokenEnd(e) <= min(at, e.ExpiresAt()):
+		return "the token with which it was requested has expired"
 	case reason == events.ReasonExpired && e.Permit != nil:
 		// A permit expires with its approver.
 		if u, _ := s.User(e.Permit.Authorization.Approver); u.Expired(at) && u.ExpiresAt == e.Permit.ExpiresAt {

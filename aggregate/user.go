@@ -549,6 +549,34 @@ func (s *State) isTokenRemoved(e *Effect) bool {
 	return s.HasRemovedToken(id) || e.PreparedIn.Less(s.head.Format7From)
 }
 
+// tokenExpiry returns the ledger time at which the work that a token has requested must end (invariant A42). A token
+// that has disappeared without a removal has expired. A removed one only stops the ledger's retries.
+func (s *State) tokenExpiry(id string) events.Instant {
+	token, exists := s.Token(id)
+	switch {
+	case id == "", s.Format() < formatWithTokenExpiry, s.HasRemovedToken(id):
+		return Never
+	case !exists:
+		return 0
+	}
+	return cmp.Or(s.head.Clock.ledgerExpiry(token.ExpiresAt), Never)
+}
+
+// tokenEnd is [State.tokenExpiry] for an attempt, whose binding may be from an earlier log format. The producer's
+// token does not limit an operator's attempt, or the ledger's retries of one.
+func (s *State) tokenEnd(e *Effect) events.Instant {
+	end := s.tokenExpiry(e.Prepared.Context.Auth.TokenID)
+	for ; end != Never && e != nil; e = s.Effect(e.Prepared.Binding.Retry.Previous) {
+		if e.retriedBy() == "" {
+			return end
+		}
+		if e.retriedBy() != events.SystemActor {
+			break
+		}
+	}
+	return Never
+}
+
 // HasRemovedToken reports whether the token with the given ID was revoked in log format 7 or later.
 func (s *State) HasRemovedToken(id string) bool {
 	_, isRemoved := slices.BinarySearch(s.rules.removedTokens, id)

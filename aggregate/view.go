@@ -107,6 +107,9 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	s.addAdvice(e, v, at)
 	v.NotDone = s.ifStillWanted(s.notDoneOf(e, at)).view(at)
 	v.AlreadySent = e.AlreadySent || s.isListedCall(e, v)
+	if e.StepEnded != nil || v.State.Terminal() && v.Advice != wire.AdviceDone {
+		s.addReservation(e.causalRecord(), v, at)
+	}
 	v.AdmitError = e.admitErrorView(v.State)
 	if v.State == wire.StatePrepared {
 		v.BlockedBy = s.forecastRefusal(e, at)
@@ -171,6 +174,7 @@ func (s *State) CollectedView(c *Causal) *wire.Effect {
 	v.NotDone = s.ifStillWanted(s.collectedNotDone(c.EffectID)).collectedView(s.head.Time)
 	v.Verdict = s.review(attempts, Conditions{}, s.head.Time).verdict(c.EffectID)
 	v.Fate = v.Verdict.Fate
+	s.addReservation(c, v, s.head.Time)
 	return v
 }
 

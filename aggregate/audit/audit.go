@@ -149,6 +149,7 @@ func (a *Audit) Next(d Digested) {
 		a.checkAutomaticPauseRecorded(e, i)
 		a.checkLedgerRetryAdmitted(e, i)
 		a.checkSequel(e, i)
+		a.checkRevokedKey(e, i)
 		apply(i)
 	}
 	folded()
@@ -212,6 +213,10 @@ func (a *Audit) checkEvent(ev *events.Event, s *eventDigests) {
 		a.checkUnapplied(ev, d)
 	case events.Acknowledged:
 		a.checkAcknowledged(ev, d)
+	case events.KeyReserved:
+		a.checkKeyReserved(ev, d)
+	case events.KeyReleased:
+		a.checkKeyReleased(ev, d)
 	case events.Dismissed:
 		a.checkDismissed(ev)
 	case events.DenialsDismissed:

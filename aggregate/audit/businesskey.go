@@ -13,6 +13,8 @@ import (
 // keyRecord is the audit's record of the effects that currently hold one business key.
 type keyRecord struct {
 	Holds map[events.EffectID]keyHold `json:"holds,omitempty"`
+	// Reserved has the holds of revocations, which stay listed after they have expired.
+	Reserved map[events.EffectID]keyHold `json:"reserved,omitempty"`
 	// LastLapsed is the hold that expired last, of those that have been removed.
 	LastLapsed *keyHold `json:"last_lapsed,omitzero"`
 	// Taken is the latest position at which an effect took the key for the first time.

@@ -145,6 +145,11 @@ type effectRecord struct {
 	EndedInFormat int      `json:"ended_in_format,omitzero"`
 	AdoptedKeys   []string `json:"adopted_keys,omitempty"` // see [Audit.moveAdoptedKeys]
 
+	// ReservedKeys are the business keys that the step's revocation has taken.
+	ReservedKeys []string `json:"reserved_keys,omitempty"`
+
+	// FollowsOperator is set for the ledger's attempts after an operator's.
+	FollowsOperator bool `json:"follows_operator,omitzero"`
 	// LedgerRetries counts the ledger's attempts, up to this one, since a user last requested one.
 	// UserLifetimeNS is the lifetime of that user's attempt.
 	LedgerRetries  int   `json:"ledger_retries,omitzero"`

@@ -32,6 +32,7 @@ func (a *Audit) checkLedgerRetry(e, previous *effectRecord, want *events.Retry) 
 	require(!a.isTokenRemoved(previous), "the ledger retried a request whose token had been removed")
 	require(a.head.Format < 7 || want.Number <= lastLedgerAttempt, "the ledger used one of the attempts that are left for people")
 	e.LedgerRetries, e.UserLifetimeNS = previous.LedgerRetries+1, previous.UserLifetimeNS
+	e.FollowsOperator = previous.isForOperator()
 	if !previous.isLedgerRetry() {
 		e.UserLifetimeNS = int64(previous.Prepared.Binding.ExpiresAt.Sub(previous.Since))
 	}

@@ -153,6 +153,11 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 		a.checkShreddedEffect(ev, e, d)
 		return e
 	}
+	if isAboutReservation(ev.Type) { // it can follow the collection too
+		a.checkStepFields(ev, e)
+		a.check(ruleTransitions, e.Stage >= stageDispatched, IllegalTransition, "only a revoked step can reserve or release a business key")
+		return e
+	}
 	// An operator can revoke or dismiss a step after its collection, when the ledger no longer has its task.
 	if isGivenUp := ev.Type == events.TypeStepEnded || ev.Type == events.TypeDismissed; isGivenUp && ev.TaskID == "" {
 		a.checkStepFields(ev, e)

@@ -56,7 +56,7 @@ func (a *Audit) checkPermitted(ev *events.Event, e *effectRecord, d events.Permi
 // checkPermitExpiry checks that a permit expires no later than section 11 of the specification
 // allows.
 func (a *Audit) checkPermitExpiry(e *effectRecord, p *events.Permit) {
-	latest := e.Prepared.Binding.ExpiresAt
+	latest := min(e.Prepared.Binding.ExpiresAt, a.tokenEnd(e))
 	if ttl := a.rules.limits.PermitTTLMS; ttl > 0 {
 		latest = min(latest, a.now.Add(time.Duration(ttl)*time.Millisecond))
 	}
@@ -199,6 +199,7 @@ func (a *Audit) checkEndReason(ev *events.Event, e *effectRecord, reason events.
 		ok = ev.Actor == events.SystemActor && e.Admitted
 	case events.ReasonExpired, events.ReasonTaskClosed, events.ReasonOperationRetired, events.ReasonRunCancelled, events.ReasonConditionUnmet:
 		ok = ev.Actor == events.SystemActor && a.lapseReason(e) == reason || reason == events.ReasonExpired && a.lapseReason(e) != ""
+		ok = ok || reason == events.ReasonExpired && e.Stage == stagePrepared && a.tokenEnd(e) <= a.now
 	}
 	a.check(ruleTransitions, ok, ReasonUnfounded, "the effect ended with the reason "+string(reason)+", but the log does not support that reason")
 }

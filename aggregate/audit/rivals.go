@@ -25,10 +25,13 @@ func (a *Audit) rivals(e *effectRecord) (found []rival) {
 		asOf = e.Since
 	}
 	for _, key := range a.searchedKeys(e) {
-		for id, h := range a.readKey(e, key).Holds {
-			r := rival{h, id, key}
-			if id != e.ID && asOf < a.holdEnd(h) && a.isSameWork(e, r) {
-				found = append(found, r)
+		k := a.readKey(e, key)
+		for _, holds := range [...]map[events.EffectID]keyHold{k.Holds, k.Reserved} {
+			for id, h := range holds {
+				r := rival{h, id, key}
+				if id != e.ID && asOf < a.holdEnd(h) && a.isSameWork(e, r) {
+					found = append(found, r)
+				}
 			}
 		}
 	}

@@ -53,6 +53,25 @@ func (a *Audit) isTokenRemoved(e *effectRecord) bool {
 	return a.rules.removed[id] || e.Format < 7
 }
 
+// isForOperator reports whether e is an operator's attempt, or the ledger's retry of one.
+func (e *effectRecord) isForOperator() bool {
+	return e.FollowsOperator || e.link().By != "" && !e.isLedgerRetry()
+}
+
+// tokenEnd returns the time at which e must end with its producer's token, since log format 9. A token that is gone
+// without a removal has expired.
+func (a *Audit) tokenEnd(e *effectRecord) events.Instant {
+	id := e.Prepared.Context.Auth.TokenID
+	t, exists := a.rules.tokens[id]
+	switch {
+	case a.head.Format < 9, id == "", e.isForOperator(), a.rules.removed[id], exists && t.ExpiresAt == 0:
+		return aggregate.Never
+	case !exists:
+		return 0
+	}
+	return t.ExpiresAt
+}
+
 // hasLostToken reports whether e is an attempt by the ledger that must not be sent without its token.
 func (a *Audit) hasLostToken(e *effectRecord) bool { return e.isLedgerRetry() && a.isTokenRemoved(e) }
 

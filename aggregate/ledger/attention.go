@@ -7,6 +7,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/events/wire/endpoint"
 )
 
 // retry continues a step for an operator.
@@ -14,7 +15,7 @@ func (e *Endpoints) retry(ctx context.Context, c aggregate.Caller, r wire.RetryR
 	if why := e.ledger.Full(); why != "" {
 		return nil, wire.NewError(wire.CapacityExhausted, why)
 	}
-	cmd := aggregate.RetryByOperator{Caller: c, EffectID: r.EffectID, Replace: r.Replace, TaskID: r.TaskID}
+	cmd := aggregate.RetryByOperator{Caller: c, EffectID: r.EffectID, Replace: r.Replace, TaskID: r.TaskID, TokenID: endpoint.TokenID(ctx)}
 	cmd.UnchangedSince, _ = events.ParsePosition(r.UnchangedSince) // zero if it is absent
 	state := e.ledger.State()
 	if effect := state.Effect(r.EffectID); state.MaySee(c, effect) && effect.Prepared.PayloadRef != "" {

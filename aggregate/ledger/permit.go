@@ -67,8 +67,8 @@ func decideEach(r wire.ApprovalRequest, decide func(wire.Stated, policy.Signed) 
 	return out, nil
 }
 
-func (e *Endpoints) revoke(ctx context.Context, c aggregate.Caller, r wire.EffectReasonRequest) (any, *wire.Error) {
-	cmd := aggregate.Revoke{Caller: c, EffectID: r.EffectID, Reason: r.Reason}
+func (e *Endpoints) revoke(ctx context.Context, c aggregate.Caller, r wire.RevokeRequest) (any, *wire.Error) {
+	cmd := aggregate.Revoke{Caller: c, EffectID: r.EffectID, Reason: r.Reason, ReleaseKey: r.ReleaseKey}
 	if index, hasIndex := e.watcher.(collectedIndex); hasIndex {
 		if collected := index.Collected(r.EffectID); collected != nil {
 			cmd.RunID, cmd.CausalID = collected.RunID, collected.CausalID

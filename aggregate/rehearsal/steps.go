@@ -87,6 +87,7 @@ func (w *Walker) reissuing() aggregate.Command {
 // revoking returns the revocation of any attempt, which may have been collected.
 func (w *Walker) revoking() aggregate.Command {
 	cmd := aggregate.Revoke{Caller: w.pickOperator(), EffectID: w.pickEffect(), Reason: "paid by hand"}
+	cmd.ReleaseKey = w.State.Format() >= 9 && w.Pick(3) == 0
 	if len(w.requests) == 0 || w.Pick(2) == 0 {
 		return cmd
 	}
@@ -103,6 +104,9 @@ func (w *Walker) toggleToken() aggregate.Command {
 		return aggregate.RemoveToken{User: Producer.Actor(), ID: w.token}
 	}
 	cmd := w.AddToken(Producer, fmt.Sprint("secret-", len(w.Entries)))
+	if w.State.Format() >= 9 && w.Pick(2) == 0 {
+		cmd.Token.ExpiresAt = w.State.Head().Clock.WallTime(w.At).Add(time.Duration(1+w.Pick(180)) * time.Second)
+	}
 	w.token = cmd.Token.ID
 	return cmd
 }

@@ -66,7 +66,8 @@ func isOperatorAction(ev *events.Event) bool {
 		return false
 	}
 	switch d := ev.Data.(type) {
-	case events.Acknowledged, events.Corrected, events.Dismissed, events.StepReopened, events.ReconcileStarted, events.PayloadShredded:
+	case events.Acknowledged, events.Corrected, events.Dismissed, events.StepReopened, events.ReconcileStarted, events.PayloadShredded,
+		events.KeyReserved, events.KeyReleased:
 		return true
 	case events.ReconcileEnded:
 		return d.Result != events.AttemptSuperseded // a producer's report also supersedes an attempt

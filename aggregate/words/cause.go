@@ -20,6 +20,7 @@ var causes = map[wire.AttentionCause]string{
 	wire.AttentionRejected:     "ended without the action",
 	wire.AttentionNotRetried:   "ended without the action, and got no further attempt",
 	wire.AttentionRetrying:     "had to wait, because the earlier attempts did not perform the action",
+	wire.AttentionKeyReserved:  "ended unsent, because a revoked step held the business key",
 	wire.AttentionNotAdmitted:  "got a permit, but no admission",
 	wire.AttentionExpiring:     "may expire while waiting",
 	wire.AttentionStalled:      "made no progress for over a minute",

@@ -70,6 +70,10 @@ func (u Units) Event(ev *events.Event) string {
 		return u.describeCorrection(ev.Actor, d)
 	case events.StepEnded:
 		return joinNonEmpty(string(d.Reason)+" by "+string(d.By), u.describeCorrectedCost(d.MaxCost), d.Detail)
+	case events.KeyReserved:
+		return joinNonEmpty(d.Keys...) + ", held by the revocation of " + string(d.By)
+	case events.KeyReleased:
+		return joinNonEmpty(joinNonEmpty(d.Keys...), "left free by "+string(d.By), d.Detail)
 	case events.CallEnded:
 		if d.Ending == events.EndingAbandoned {
 			return "without an outcome; work that it began may still be running"

@@ -21,6 +21,7 @@ type model struct {
 	hasNewKey  bool
 	hasDayGone bool
 	wasDenied  bool // by an approver, or revoked
+	hand       handPayment
 
 	// These are used only for calls.
 	functions   [maxAttempts]function
@@ -32,6 +33,7 @@ type model struct {
 
 type attempt struct {
 	step, key    int
+	period       int // in which it was requested, if that was after a payment by hand
 	amount       int64
 	hasUnique    bool // its version declares a business key
 	isSent       bool

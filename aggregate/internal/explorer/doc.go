@@ -1,12 +1,13 @@
 // Package explorer has only tests. They search every history of one invoice, up to a bound, with the
 // ledger's real rules, and a model of the bank judges each history.
 //
-// There are three searches. Each has a file for what can happen, and one for what must not:
+// There are four searches. Each has a file for what can happen, and one for what must not:
 //
 //   - sends, in several steps: moves_test.go and bank_test.go
 //   - calls, which their producers perform: callmoves_test.go and function_test.go
 //   - one step, with its corrections and its operators: stepmoves_test.go and office_test.go, with
 //     remedies_test.go for the remedies that are tried in every state
+//   - a payment by hand, and the key that its revocation reserves: byhand_test.go has both
 //
 // Read bounds_test.go for the bounds, and fingerprint_test.go for which states count as equal.
 //
@@ -30,12 +31,15 @@
 //   - A correction that came too late is not reported with both amounts.
 //   - The producer cannot return to an amount that a correction has stopped.
 //   - A revoked step is sent, a step that was paid by hand is sent from a stale list, or the ledger
-//     retries under a removed token.
+//     retries under a removed token. A request is sent after its token has expired.
 //   - The step's fate disagrees with the bank, or a remedy of its verdict is refused. Every remedy
 //     is tried in every state.
 //   - An operator alone cannot close an unpaid step, or cannot get it sent by following the
 //     remedies. The second is not required of a step that was superseded, collected, only prepared
 //     or a dead end before log format 7, or is past its producer's expiry.
+//
+// TestEveryShortHistoryOfAPaymentByHand fails if the invoice is sent again without an approval, a
+// release or the end of `within`, or if a request that meets the reserved key needs no attention.
 //
 // TestEveryShortHistoryOfCalls fails if a function can start while an earlier one runs, may have
 // paid, or has left work or a request behind.

@@ -6,6 +6,7 @@ import (
 	"encoding/json/v2"
 	"fmt"
 	"hash/maphash"
+	"slices"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -34,7 +35,7 @@ func (w *world) fingerprint() fingerprint {
 		}
 		c := w.State.CausalOf(id)
 		_, hasUnapplied := w.State.Record(aggregate.Key{Kind: aggregate.KindUnapplied, ID: string(id)})
-		b = fmt.Appendln(b, c.Outcome, c.Contradicted, c.Free, c.ReleasedKey, c.Revised, c.Undone, c.Cleared, hasUnapplied)
+		b = fmt.Appendln(b, c.Outcome, c.Contradicted, c.Free, c.ReleasedKey, c.Revised, c.Undone, c.Cleared, hasUnapplied, c.Keys)
 		if c.Call != nil {
 			b = fmt.Appendln(b, c.Call.IsFree, c.Completion, w.State.NotDone(id) != nil && w.State.NotDone(id).Interrupted)
 		}
@@ -143,13 +144,13 @@ type mention struct {
 
 func (w *world) appendKey(b, record []byte) []byte {
 	var k struct {
-		Holders                        []mention
+		Holders, Reservations          []mention
 		Dropped, LastTaker, LastDenial mention
 	}
 	if err := json.Unmarshal(record, &k, json.MatchCaseInsensitiveNames(true)); err != nil {
 		w.t.Fatal(err)
 	}
-	for _, m := range append(k.Holders, k.Dropped, k.LastTaker) {
+	for _, m := range slices.Concat(k.Holders, []mention{k.Dropped, k.LastTaker}, k.Reservations) {
 		b = fmt.Appendln(b, w.number(m.EffectID), w.requestsBefore(m.Position), w.requestsBefore(m.Contradicted), minute(m.Until))
 		for _, other := range k.Holders { // the holder that lapses first is dropped first
 			b = fmt.Append(b, m.Until < other.Until)

@@ -134,6 +134,9 @@ func (w *world) noteAttempt(d aggregate.Decision, step int, amount int64) aggreg
 	e := w.State.Effect(d.Events[created].EffectID)
 	w.ids[n], w.keys[n], w.preparedIn[n] = e.ID, e.Prepared.Binding.IdempotencyKey, e.PreparedIn
 	a := attempt{step: step, key: slices.Index(w.keys[:], w.keys[n]), amount: amount, hasUnique: w.unique != "" || w.hasNewKey}
+	if w.hand.stands {
+		a.period = w.period
+	}
 	for i, t := range w.transfers[:n] {
 		a.lapsed[i] = w.hasWithin() && t.stands() && t.isReported && t.reportedIn < w.period
 		if w.attempts[i].step == step {

@@ -27,11 +27,12 @@ type office struct {
 	isByLedger [maxAttempts]bool
 	isUnwanted [maxAttempts]bool // it was requested from a list that is older than a payment by hand
 
-	isRevoked, isDismissed       bool
-	isPaidByHand                 bool // and only dismissed
-	isOnlyPrepared, hasOwnExpiry bool
-	beganDenied                  bool
-	usesToken                    bool // only the first request does
+	isRevoked, isDismissed         bool
+	isPaidByHand                   bool // and only dismissed
+	isOnlyPrepared, hasOwnExpiry   bool
+	beganDenied                    bool
+	usesToken                      bool // only the first request does
+	hasShortToken, hasTokenExpired bool
 	// wasDeadEnd is set if the step had no business key, and only a new name could continue it at the upgrade.
 	wasDeadEnd bool
 
@@ -188,6 +189,8 @@ func (w *world) judgeSend(i int) {
 		w.fail("a step that was paid by hand is sent from a stale list")
 	case w.isPaused:
 		w.fail("a payment is sent during a pause")
+	case w.hasTokenExpired && !w.attempts[i].isSent && !slices.Contains(w.isByLedger[1:i+1], false):
+		w.fail("a request is sent after its token has expired")
 	case isUnderLostToken && w.isPromised() && !w.attempts[i].isSent:
 		w.fail("the ledger retries under a removed token")
 	}

@@ -16,6 +16,7 @@ import (
 var stepMoves = []move{
 	{"the producer submits 900", free, isUnasked, begin(true, false)},
 	{"the producer submits 900 with its own expiry", rare, isUnasked, begin(true, true)},
+	{"the producer submits 900 with a token that expires soon", change, isUnasked, beginWithShortToken},
 	{"an operator pauses, and the producer queues 900", change, canBeginInPause, beginInPause},
 	{"a policy denies everything, and the producer submits 900", free, canBeginDenied, beginDenied},
 	{"the producer only prepares 900", rare, isUnasked, begin(false, false)},
@@ -66,6 +67,7 @@ var stepMoves = []move{
 	{"the policy changes back", free, onStep(func(w *world) bool { return w.policy != "" }), restorePolicy},
 	{"version 2 is registered", change, onStep(func(w *world) bool { return !w.hasNewVersion }), addVersion},
 	{"the token is removed", change, onStep(func(w *world) bool { return !w.hasLostToken }), removeToken},
+	{"the token expires", free, onStep(canOutwaitToken), outwaitToken},
 	{"the request's lifetime passes", change, onStep(canOutwaitRequest), outwaitRequest},
 	{"the task expires", change, onStep(canEndTask), outwaitTask},
 	{"the task is closed", change, onStep(canEndTask), closeTask},
@@ -183,6 +185,22 @@ func begin(isSubmitted, hasOwnExpiry bool) func(*world, int) {
 		}
 		w.requestFirst(c)
 	}
+}
+
+func beginWithShortToken(w *world, _ int) {
+	add := w.AddToken(rehearsal.Producer, "a token that expires soon")
+	add.Token.ExpiresAt, w.hasShortToken = w.At.Add(2*time.Minute), true
+	w.must(add)
+	c := w.stepRequest(amounts[0])
+	c.TokenID = add.Token.ID
+	w.requestFirst(c)
+}
+
+func canOutwaitToken(w *world) bool { return w.hasShortToken && !w.hasTokenExpired && !w.isSending() }
+
+func outwaitToken(w *world, _ int) {
+	w.hasTokenExpired = true
+	w.wait(3 * time.Minute)
 }
 
 func (w *world) takesQueueInPause() bool { return w.keepsTrying && w.State.Format() >= 8 }
