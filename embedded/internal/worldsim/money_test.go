@@ -14,6 +14,7 @@ import (
 
 // checkDuplicates compares a new charge with the other charges of its invoice (invariant X1).
 func (w *world) checkDuplicates(c *charge) {
+	w.checkHandPayments(c)
 	for _, other := range w.service.charges {
 		if other == c || !other.isLive() || other.effect.step.invoice != c.effect.step.invoice {
 			continue

@@ -36,6 +36,7 @@ func (w *world) observe(ev *events.Event) {
 	e.changedAt = ev.Time.Time()
 	w.observeProgress(e, ev.Data, ev.Time.Time())
 	w.observeRevision(e, ev.Data)
+	w.observeToken(e, ev.Data, ev.Time.Time())
 	w.observeLoss(e, ev.Data, ev.Time.Time())
 	if record := w.node.ledger.State().Effect(e.id); record != nil {
 		e.booked = 0

@@ -116,7 +116,13 @@ func (w *world) toggleTokenOf(p *person) {
 	}
 	digest := events.DigestOf(w.nextMoment())
 	p.token = events.TokenID(digest)
-	w.mustCommand(aggregate.AddToken{UserID: p.key.public, Token: events.Token{ID: p.token, SHA256: digest, User: p.actor()}})
+	token := events.Token{ID: p.token, SHA256: digest, User: p.actor()}
+	if p.role == events.RoleProducer && w.node.ledger.State().Format() >= 9 && !w.traits.hasRepairs && w.chance(0.5) {
+		ends := w.now().Add(w.upTo(time.Minute) + time.Second).Truncate(time.Millisecond)
+		token.ExpiresAt = events.Instant(ends.UnixNano())
+		w.rules.shortTokens = append(w.rules.shortTokens, token)
+	}
+	w.mustCommand(aggregate.AddToken{UserID: p.key.public, Token: token})
 }
 
 func (w *world) randomQuorum() quorum {

@@ -72,7 +72,7 @@ func (p *person) sign(text string) string {
 // newRequest returns a request of p. A user who has a bearer token uses it most of the time.
 func (w *world) newRequest(p *person, verb wire.Verb, body any) endpoint.Request {
 	r := endpoint.Request{Caller: endpoint.Caller(p.caller()), Verb: verb, Body: events.CanonicalOf(body)}
-	if p.token != "" && w.chance(0.7) {
+	if p.token != "" && !hasPassed(w.rules.tokenEnd(p.token), w.now()) && w.chance(0.7) {
 		w.count(tokenUsed)
 		r.TokenID = p.token
 	}

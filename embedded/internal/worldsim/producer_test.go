@@ -193,7 +193,8 @@ func (w *world) withdraw() {
 func (w *world) stopStep(p *person, verb wire.Verb, s *step) {
 	w.tell("%s sends %s for %v", p.name, verb, s.latest())
 	e := s.latest()
-	switch _, refusal := w.request(p, verb, wire.EffectReasonRequest{EffectID: e.id, Reason: "a mistake"}); {
+	r := wire.RevokeRequest{EffectID: e.id, Reason: "a mistake", ReleaseKey: verb == wire.PermitRevoke && !s.isPaidByHand()}
+	switch _, refusal := w.request(p, verb, r); {
 	case refusal == nil:
 		s.isStopped = true
 	case refusal.Code != wire.TooLate:

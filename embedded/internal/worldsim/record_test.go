@@ -16,6 +16,8 @@ type invoice struct {
 	amount     int64
 	payment    *effect // set if the invoice is the refund of this effect
 	isReported bool    // the owner has recorded its business key as already sent
+
+	handPayments []handPayment
 }
 
 // A step is a producer's request to pay an invoice.
@@ -124,6 +126,7 @@ type effect struct {
 	changedAt    time.Time    // of its latest event
 	retriedBy    events.Actor // empty if the producer requested it
 	token        string       // the ID of its request's bearer token, if any
+	tokenEnds    time.Time    // the expiry of that token, unless an operator has continued the step since
 
 	wasTaskOpenAtClaim  bool
 	wasTaskHeldAtClaim  bool

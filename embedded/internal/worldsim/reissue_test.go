@@ -11,13 +11,12 @@ import (
 // This file holds the operators who request a step again or close it, and checks invariant X24.
 
 var (
-	paidByReissue      = expect("a reissued payment was charged")
-	waitingReissued    = expect("a waiting payment was moved to a newer version")
-	reissuedAfterGap   = expect("a step from before a gap was reissued")
-	reissuedAfterDeny  = expect("a step that a later policy had ended was reissued")
-	staleListRefused   = expect("a retry from an outdated list was refused")
-	closedAfterPayment = expect("a step was revoked after it had been paid by hand")
-	tokenStoppedRetry  = expect("the ledger's own attempt ended because its token was removed")
+	paidByReissue     = expect("a reissued payment was charged")
+	waitingReissued   = expect("a waiting payment was moved to a newer version")
+	reissuedAfterGap  = expect("a step from before a gap was reissued")
+	reissuedAfterDeny = expect("a step that a later policy had ended was reissued")
+	staleListRefused  = expect("a retry from an outdated list was refused")
+	tokenStoppedRetry = expect("the ledger's own attempt ended because its token was removed")
 )
 
 // remedy returns the remedy of e's step with the given verb, if it can be followed at once.
@@ -86,25 +85,6 @@ func (w *world) reissueFromOldList(e *effect) {
 		}
 		w.countIf(refusal != nil && refusal.Code == wire.StaleReview().Code, staleListRefused)
 	})
-}
-
-// payByHand closes a step that did not happen, because somebody has done its work. The operator has the
-// ID of any attempt.
-func (w *world) payByHand() {
-	s := pickRecent(w, filter(w.steps, (*step).isAccepted), func(s *step) bool {
-		return s.latest().ended != 0 && w.remedy(s.latest(), wire.PermitRevoke, false) != nil
-	})
-	if s == nil {
-		return
-	}
-	e := pick(w, s.attempts...)
-	w.tell("an operator pays %s by hand, and revokes %v", s.invoice.id, e)
-	if !w.succeeds(w.operator(), wire.PermitRevoke, wire.EffectReasonRequest{EffectID: e.id, Reason: "paid by check"}) {
-		w.violate("X24", "%v could not be revoked, want its step closed", e)
-	}
-	s.isStopped = true
-	w.count(closedAfterPayment)
-	w.repeatLater(s)
 }
 
 // reopenCall frees a key whose latest call is older than a gap.

@@ -31,6 +31,7 @@ type rules struct {
 	pauses   []wire.PauseScope
 
 	removedTokens []string
+	shortTokens   []events.Token // those that expire
 	allowsRefunds bool
 	capacity      int64         // in effect records; zero until the owner has changed it
 	permitTTL     time.Duration // zero unless the owner has chosen one

@@ -62,7 +62,7 @@ func (w *world) confirmsReason(e *effect, at time.Time) bool {
 	case events.ReasonConditionUnmet:
 		return s.invoice.isRefund() && s.invoice.payment.isRevised
 	case events.ReasonDuplicate, events.ReasonContradicted:
-		return s.wasSentElsewhere() || slices.ContainsFunc(w.effects, func(other *effect) bool { return other.step.invoice == s.invoice && other.wasClaimed })
+		return s.wasSentElsewhere() || len(s.invoice.handPayments) > 0 || slices.ContainsFunc(w.effects, func(other *effect) bool { return other.step.invoice == s.invoice && other.wasClaimed })
 	}
 	return false
 }
@@ -154,7 +154,7 @@ func (s *step) isWanted() bool {
 // isPayable reports whether the advice for a step has to lead to a payment. It need not after a
 // decision, a later rival or a collection ("Advice" in specification section 6).
 func (w *world) isPayable(s *step) bool {
-	if !s.isWanted() || s.wasSentElsewhere() || w.hasRunEnded(s) || w.hasCollected(s.invoice) {
+	if !s.isWanted() || s.wasSentElsewhere() || w.hasRunEnded(s) || w.hasCollected(s.invoice) || len(s.invoice.handPayments) > 0 {
 		return false
 	}
 	if len(s.attempts) == 0 {
