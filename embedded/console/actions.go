@@ -76,6 +76,12 @@ var actions = []action{
 	{Name: "revoke", Label: "Revoke", Verb: wire.PermitRevoke, NeedsReason: true, Description: "Revoking is permanent: it closes the step, so " +
 		"that nobody can send, retry or replace it. Work that was done by hand needs this. The reason you enter is visible to the producer.",
 		appliesTo: offers(wire.PermitRevoke, ""), request: newRequestWithReason, isAboutStep: true},
+	{Name: "release", Label: "Free the business key", Verb: wire.PermitRevoke, NeedsReason: true, Description: "The step stays closed, but a new " +
+		"step for the same work can then be sent. Do this only if the work was not done by hand.",
+		appliesTo: func(_ *userRequest, x *wire.Effect) bool { return x.ReservedBy == x.EffectID },
+		request: func(id events.EffectID, form url.Values) any {
+			return wire.RevokeRequest{EffectID: id, Reason: strings.TrimSpace(form.Get("reason")), ReleaseKey: true}
+		}},
 	{Name: "withdraw", Label: "Withdraw", Verb: wire.EffectWithdraw, NeedsReason: true, Description: "An effect that has not been sent is " +
 		"canceled. If an attempt can be retried, its step ends, so that no retry is sent.",
 		appliesTo: canWithdraw, request: newRequestWithReason, isAboutStep: true},
@@ -170,7 +176,11 @@ func (v *userRequest) perform(d *action, id events.EffectID, form url.Values) (*
 			return nil, stale
 		}
 	}
-	return call[*wire.Effect](v, d.Verb, d.request(id, form))
+	x, refusal := call[*wire.Effect](v, d.Verb, d.request(id, form))
+	if d.Name == "release" && refusal != nil && refusal.Code == wire.TooLate { // that concerns the attempt, and not the key
+		return refusal.Effect, nil
+	}
+	return x, refusal
 }
 
 // applyAction applies an action to one effect and redirects to the effect's page.
@@ -188,10 +198,26 @@ func describeResult(units words.Units, d *action, x *wire.Effect) string {
 	if n := len(x.Attempts); d.Verb == wire.EffectReconcile && x.State == wire.StateUnknown && n > 0 {
 		return "The outcome is still unknown: " + words.Attempt(&x.Attempts[n-1], string(x.Attempts[n-1].Result)) + "."
 	}
-	if hasEnded := x.StepEnded != nil || isCollected(x); hasEnded && d.isAboutStep {
-		return "The step has ended, so it cannot be retried."
+	if d.Name == "release" {
+		return "The revocation no longer holds the business key."
 	}
-	return cmp.Or(d.done, describeState(x)) + describeCharge(units, x)
+	if hasEnded := x.StepEnded != nil || isCollected(x); hasEnded && d.isAboutStep {
+		return "The step has ended, so it cannot be retried." + describeRevokedKey(d, x)
+	}
+	return cmp.Or(d.done, describeState(x)) + describeCharge(units, x) + describeRevokedKey(d, x)
+}
+
+// describeRevokedKey returns a sentence about the business key after a revocation, or "".
+func describeRevokedKey(d *action, x *wire.Effect) string {
+	switch {
+	case d.Verb != wire.PermitRevoke:
+		return ""
+	case x.KeyReserved:
+		return " Its business key is reserved, so a new step for the same work is a duplicate."
+	case x.BusinessKey != "":
+		return " Its business key was not reserved, so another step for the same work can still be sent, or has been."
+	}
+	return ""
 }
 
 // loadSelection fills p with the effects that are listed in the form. If the form's "all" field is

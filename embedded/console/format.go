@@ -225,7 +225,7 @@ func refusalDetail(x *wire.Effect) string {
 // explainRefusal returns a sentence that explains why an effect was refused. The sentence does not
 // end with a period.
 func explainRefusal(x *wire.Effect) string {
-	text := (&wire.Effect{Reason: x.Reason, AlreadySent: x.AlreadySent}).RefusalError().Message
+	text := (&wire.Effect{Reason: x.Reason, AlreadySent: x.AlreadySent, KeyReserved: x.KeyReserved, ReservedBy: x.ReservedBy}).RefusalError().Message
 	if detail := refusalDetail(x); detail != "" {
 		text += ": " + strings.TrimSuffix(detail, ".")
 	}

@@ -123,7 +123,7 @@ var eventTitles = map[events.Type]string{events.TypePrepared: "requested", event
 	events.TypeDispatched: "sending began", events.TypeSettled: "outcome recorded", events.TypeUnknown: "outcome unknown",
 	events.TypeAdmissionRefused: "not sent", events.TypeReconcileStarted: "check started", events.TypeReconcileEnded: "check ended",
 	events.TypeCorroborated: "confirmed", events.TypeSpooled: "reported late", events.TypeStepReopened: "may be called again",
-	events.TypeCallEnded: "function ended"}
+	events.TypeCallEnded: "function ended", events.TypeKeyReserved: "business key reserved", events.TypeKeyReleased: "business key left free"}
 
 // An outcomeChoice is an outcome that an operator can record, with its consequence.
 type outcomeChoice struct {

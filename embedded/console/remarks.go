@@ -50,6 +50,9 @@ func listRemarks(units words.Units, x *wire.Effect) (all []remark) {
 	if x.StepEnded != nil {
 		add(false, describeStepEnd(units, x))
 	}
+	if x.KeyReserved {
+		add(false, "A revocation holds the business key, because the work may have been done by hand")
+	}
 	if x.Unapplied != nil {
 		add(true, explainUnapplied(x.Unapplied))
 	}

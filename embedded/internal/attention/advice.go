@@ -284,6 +284,14 @@ var otherSteps = map[events.Reason]string{
 // adviseOnOtherStep names a way to continue that no verdict has, because it is another step. Otherwise
 // the first choice would close work that nobody has done.
 func (a groupAdvice) adviseOnOtherStep() []choice {
+	if a.group.Cause == wire.AttentionKeyReserved {
+		revoked := events.EffectID("REVOKED_EFFECT")
+		if a.group.Count == 1 && len(a.samples) == 1 && a.samples[0].effect != nil {
+			revoked = a.samples[0].effect.Duplicate.Of
+		}
+		return []choice{suggest("if the work was not done by hand, free the key, and have the producer request a new step",
+			hint.New("revoke", "%s --release-key", revoked))}
+	}
 	how := otherSteps[events.Reason(a.group.Cause)]
 	if how == "" || a.hasRemedy() {
 		return nil

@@ -243,6 +243,8 @@ func (e *Env) stopDetail(x *wire.Effect) string {
 	switch {
 	case x.AlreadySent:
 		return "; " + alreadySentHint
+	case x.KeyReserved && x.ReservedBy != x.EffectID:
+		return "; " + wire.DescribeReservedKey(x.ReservedBy)
 	case x.Reason == events.ReasonDuplicate && x.DuplicateOf != "":
 		return duplicate + "to see the outcome of the earlier effect, run: " + e.Suggest(hint.New("get", "%s", x.DuplicateOf))
 	case x.Reason == events.ReasonDuplicate:

@@ -46,11 +46,20 @@ func TestRevokeClosesAStepPermanently(t *testing.T) {
 	k.wantPaid()
 }
 
-func TestRevokeWarnsThatTheBusinessKeyStaysFree(t *testing.T) {
+func TestRevokeReservesTheBusinessKey(t *testing.T) {
 	t.Parallel()
 	k := openScriptedBank(t, uniqueInvoice)
-	k.do("revoke", k.decline("a", 900)).want(t, 0).wantStderr(t, "does not reserve the business key")
-	k.submitAmount("again", "a", 900, "--wait", "terminal").want(t, 0)
+	revoked := k.decline("a", 700)
+	release := "effectd revoke " + revoked + " --release-key"
+	k.do("revoke", revoked).want(t, 0).wantStderr(t, "the business key is reserved", release)
+	k.submitAmount("again", "a", 800, "--wait", "terminal").want(t, 1).wantStderr(t, "duplicate_effect", release)
+	k.do("attention").wantStdout(t, "a revoked step held the business key", release)
+	k.do("list", "--attention", "--cause", "key_reserved").want(t, 0).wantStdout(t, "again")
+	k.do("revoke", revoked, "--release-key", "--reason", "the check bounced").want(t, 0)
+	k.do("history", revoked).want(t, 0).wantStdout(t, "key-reserved", "key-released", "the check bounced")
+	k.submitAmount("once-more", "a", 900, "--wait", "terminal").want(t, 0)
+	k.do("attention").want(t, 0)
+	k.do("revoke", "--run-id", "r", "--step", "again").wantStderr(t, "another effect holds or awaits it")
 	k.wantPaid(900)
 }
 

@@ -183,7 +183,7 @@ func checkCause(e *cli.Env, l *client.Client, cause wire.AttentionCause) error {
 func isKnownCause(cause wire.AttentionCause) bool {
 	named := []wire.AttentionCause{wire.AttentionUnknown, wire.AttentionContradicted, wire.AttentionInDoubt, wire.AttentionPartial,
 		wire.AttentionCharged, wire.AttentionReturned, wire.AttentionUnfinished, wire.AttentionRejected, wire.AttentionNotRetried,
-		wire.AttentionRetrying, wire.AttentionNotAdmitted, wire.AttentionExpiring, wire.AttentionStalled}
+		wire.AttentionRetrying, wire.AttentionNotAdmitted, wire.AttentionExpiring, wire.AttentionStalled, wire.AttentionKeyReserved}
 	reasons := []events.Reason{wire.NotDoneFailed, wire.NotDoneKeyReleased, events.ReasonCredentialChanged, events.ReasonContextMismatch,
 		events.ReasonKeyOutdated, events.ReasonNotSent, events.ReasonUnsendable, events.ReasonHistoryMissing, events.ReasonSuperseded,
 		events.ReasonTokenRemoved}

@@ -24,16 +24,21 @@ import (
 type RevokeCmd struct {
 	cli.Target
 	optionalEffectRef
-	Reason    string `placeholder:"TEXT" help:"Reason for revoking the effect, recorded in the log."`
-	Dropped   bool   `help:"Close every dropped step permanently. --operation, --task and --run-id narrow the selection."`
-	Operation string `short:"o" placeholder:"NAME" help:"Revoke only the steps of this operation. Requires --dropped or --state."`
-	Task      string `short:"t" placeholder:"ID" help:"Revoke only the steps of this task, without its subtasks. Requires --dropped or --state."`
-	State     string `placeholder:"STATE" help:"Close every step of --task that is prepared (awaits approval) or permitted (was not admitted), which frees its producer's quota."`
+	Reason     string `placeholder:"TEXT" help:"Reason for revoking the effect, recorded in the log."`
+	ReleaseKey bool   `help:"The work was not done by hand: leave the business key free for a new step, or free it after an earlier revocation."`
+	Dropped    bool   `help:"Close every dropped step permanently. --operation, --task and --run-id narrow the selection."`
+	Operation  string `short:"o" placeholder:"NAME" help:"Revoke only the steps of this operation. Requires --dropped or --state."`
+	Task       string `short:"t" placeholder:"ID" help:"Revoke only the steps of this task, without its subtasks. Requires --dropped or --state."`
+	State      string `placeholder:"STATE" help:"Close every step of --task that is prepared (awaits approval) or permitted (was not admitted), which frees its producer's quota."`
 	// These are pointers, so that an unset shell variable cannot widen the selection.
 	Resource  *string `placeholder:"NAME" help:"Revoke only the steps of this resource. Requires --state."`
 	Principal *string `placeholder:"USER" help:"Revoke only the steps of this producer. Requires --state."`
 	cli.YesFlag
+
+	canReserve bool // the log's format lets a revocation hold a business key
 }
+
+const formatWithReservedKeys = 9
 
 // Validate checks that the user specified a single effect, `--dropped` or `--state`. It is called by kong.
 func (c *RevokeCmd) Validate() error {
@@ -69,6 +74,11 @@ func (c *RevokeCmd) validateState() error {
 // Run implements the command.
 func (c *RevokeCmd) Run(e *cli.Env) error {
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
+		status, err := l.Status(ctx)
+		if err != nil {
+			return err
+		}
+		c.canReserve = status.Format >= formatWithReservedKeys
 		if c.Dropped || c.State != "" {
 			return c.revokeSelected(ctx, e, l)
 		}
@@ -76,28 +86,58 @@ func (c *RevokeCmd) Run(e *cli.Env) error {
 		if err != nil {
 			return err
 		}
-		x, err := l.Revoke(ctx, wire.EffectReasonRequest{EffectID: id, Reason: c.Reason})
+		x, err := c.revoke(ctx, l, id)
 		if err != nil {
-			return explainLateRevocation(cli.MarkOutcomeUnknown(err))
+			return c.explainLateRevocation(cli.MarkOutcomeUnknown(err))
 		}
 		e.Show(x, func(p *cli.Page) { Print(p, &x, e.Now()) })
 		printAlarmHints(e, &x)
 		e.PrintRemedies(&x)
 		e.Note("note: %s", closedPermanently)
-		if x.BusinessKey != "" {
-			e.Note("warning: %s", keyNotReserved)
+		if kind, text := c.describeKey(&x); text != "" {
+			e.Note("%s: %s", kind, text)
 		}
 		return nil
 	})
 }
 
+func (c *RevokeCmd) revoke(ctx context.Context, l *client.Client, id events.EffectID) (wire.Effect, error) {
+	r := wire.EffectReasonRequest{EffectID: id, Reason: c.Reason}
+	if c.ReleaseKey && c.canReserve { // a node of the previous release would refuse the member
+		return l.RevokeAndReleaseKey(ctx, r)
+	}
+	return l.Revoke(ctx, r)
+}
+
+// describeKey tells what has become of the business key of a revoked step, as a "note" or a "warning".
+func (c *RevokeCmd) describeKey(x *wire.Effect) (kind, text string) {
+	switch {
+	case x.KeyReserved && x.ReservedBy == x.EffectID:
+		return "note", "the business key is reserved, so a new step for this work is a duplicate; if the work was not done by hand, " +
+			"free the key: " + hint.New("revoke", "%s --release-key", x.EffectID).String()
+	case x.KeyReserved:
+		return "note", wire.DescribeReservedKey(x.ReservedBy)
+	case x.BusinessKey == "" && x.Collected && !c.ReleaseKey:
+		return "warning", "no business key was reserved; if the step had one, a new step with it may still be sent"
+	case x.BusinessKey == "":
+		return "", ""
+	case c.ReleaseKey:
+		return "note", "this revocation does not hold the business key"
+	case !c.canReserve:
+		return "warning", keyStaysFree
+	}
+	return "warning", "the business key was not reserved, because " + keyIsWanted + ": " + hint.New("list", "--search %s", x.BusinessKey).String()
+}
+
 const closedPermanently = "the step is closed permanently, so nobody can retry, resubmit or replace it"
 
-const keyNotReserved = "revoking does not reserve the business key, so a new step with the same key can still be sent, " +
-	"even if the work was done by hand"
+const keyStaysFree = "the business key stays free, so a new step with the same key can still be sent, even if the work was " +
+	"done by hand; to reserve it, run effectd ledger upgrade, and then revoke the step again"
+
+const keyIsWanted = "another effect holds or awaits it; if the work was done by hand, find that effect, and revoke it too"
 
 // explainLateRevocation adds a hint if a revocation came too late for the latest attempt, but has closed its step.
-func explainLateRevocation(err error) error {
+func (c *RevokeCmd) explainLateRevocation(err error) error {
 	refusal, isRefusal := errors.AsType[*wire.Error](err)
 	if !isRefusal || refusal.Code != wire.TooLate || refusal.Effect == nil {
 		return err
@@ -106,13 +146,19 @@ func explainLateRevocation(err error) error {
 	if x.StepEnded == nil || x.StepEnded.Reason != events.ReasonRevoked {
 		return err
 	}
-	return clierr.Hint(err, "%s; but this attempt cannot be recalled, so check its outcome before you do the work in another way: %s",
-		closedPermanently, hint.New("get", "%s", x.EffectID))
+	_, key := c.describeKey(x)
+	if key != "" {
+		key = "\n  → " + cli.Sanitize(key)
+	}
+	return clierr.Hint(err, "%s; but this attempt cannot be recalled, so check its outcome before you do the work in another way: %s%s",
+		closedPermanently, hint.New("get", "%s", x.EffectID), key)
 }
 
 // A revokeSummary is the output of "revoke --dropped" and "revoke --state".
 type revokeSummary struct {
 	Revoked int `json:"revoked"`
+	// Unreserved lists the revoked steps whose business key no revocation holds, although --release-key was not given.
+	Unreserved []events.EffectID `json:"unreserved,omitempty"`
 	// Refused lists the steps that the ledger did not revoke, for example because they had been retried.
 	Refused []refusedRevocation `json:"refused"`
 }
@@ -143,8 +189,14 @@ func (c *RevokeCmd) revokeSelected(ctx context.Context, e *cli.Env, l *client.Cl
 		e.NoteUnknownOperation(l, c.Operation)
 	} else if err := c.Ask(e, "Revoke them?", func(p *cli.Page) {
 		p.Field("gives up", view.DescribeEffects(p, steps, kind+" step", kind+" steps")+", which are closed permanently and can then never be retried")
-		if slices.ContainsFunc(steps, func(x wire.Effect) bool { return x.BusinessKey != "" }) {
-			p.Field("warning", keyNotReserved)
+		switch {
+		case !slices.ContainsFunc(steps, func(x wire.Effect) bool { return x.BusinessKey != "" }):
+		case c.ReleaseKey:
+			p.Field("business keys", "stay free for new steps")
+		case c.canReserve:
+			p.Field("business keys", "are reserved, so new steps for this work are duplicates; --release-key leaves them free")
+		default:
+			p.Field("warning", keyStaysFree)
 		}
 	}); err != nil {
 		return err
@@ -161,6 +213,13 @@ func (c *RevokeCmd) revokeSelected(ctx context.Context, e *cli.Env, l *client.Cl
 		}
 		p.Line(fmt.Sprintf("%s revoked, %d refused", words.Count(all.Revoked, kind+" step", kind+" steps"), len(all.Refused)))
 	})
+	if !c.canReserve && len(all.Unreserved) > 0 {
+		e.Note("warning: %s", keyStaysFree)
+	} else {
+		for _, id := range all.Unreserved {
+			e.Note("warning: the business key of %s was not reserved, because %s", id, keyIsWanted)
+		}
+	}
 	switch {
 	case err != nil:
 		return cli.MarkOutcomeUnknown(err)
@@ -182,18 +241,24 @@ func (c *RevokeCmd) keepSelected(ctx context.Context, l *client.Client, steps []
 
 func (c *RevokeCmd) revokeEach(ctx context.Context, l *client.Client, steps []wire.Effect) (revokeSummary, error) {
 	all := revokeSummary{Refused: []refusedRevocation{}}
+	// Of several steps that await one key, only the last revocation reserves it.
+	keyOf := func(x *wire.Effect) [2]string { return [2]string{string(x.Operation), x.BusinessKey} }
+	isReserved := map[[2]string]bool{}
+	var revoked []*wire.Effect
 	var mu sync.Mutex
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxConcurrentRevocations)
 	for i := 0; i < len(steps) && ctx.Err() == nil; i++ {
 		g.Go(func() error {
-			_, err := l.Revoke(ctx, wire.EffectReasonRequest{EffectID: steps[i].EffectID, Reason: c.Reason})
+			x, err := c.revoke(ctx, l, steps[i].EffectID)
 			mu.Lock()
 			defer mu.Unlock()
 			var refusal *wire.Error
 			switch {
 			case err == nil:
 				all.Revoked++
+				isReserved[keyOf(&steps[i])] = isReserved[keyOf(&steps[i])] || x.KeyReserved
+				revoked = append(revoked, &steps[i])
 			case errors.As(err, &refusal) && refusal.Code == wire.TooLate:
 				all.Refused = append(all.Refused, refusedRevocation{steps[i].EffectID, wire.NewError(refusal.Code, refusal.Message)})
 			default:
@@ -202,5 +267,11 @@ func (c *RevokeCmd) revokeEach(ctx context.Context, l *client.Client, steps []wi
 			return nil
 		})
 	}
-	return all, g.Wait()
+	err := g.Wait()
+	for _, x := range revoked {
+		if x.BusinessKey != "" && !c.ReleaseKey && !isReserved[keyOf(x)] {
+			all.Unreserved = append(all.Unreserved, x.EffectID)
+		}
+	}
+	return all, err
 }

@@ -1,6 +1,7 @@
 package effects
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -64,6 +65,9 @@ func printDuplicate(p *cli.Page, d *wire.Duplicate, others []string, now time.Ti
 	if d.Unsettled {
 		p.Field("UNSETTLED", "an earlier effect with this business key has no final outcome yet, and may still take effect")
 	}
+	if d.Revoked {
+		p.Field("REVOKED", "an earlier step with this business key was revoked, so its work may have been done by hand")
+	}
 	state := string(d.State)
 	if d.Collected {
 		state = "no longer stored"
@@ -92,6 +96,9 @@ func printRefusal(p *cli.Page, x *wire.Effect) {
 		p.Field("refused by", strings.Join(r.Policies, ", "))
 	}
 	p.Field("business key", x.BusinessKey)
+	if x.KeyReserved {
+		p.Field("key reserved", "by the revocation of "+string(cmp.Or(x.ReservedBy, "another step")))
+	}
 	p.Field("duplicate of", string(x.DuplicateOf))
 }
 

@@ -230,6 +230,8 @@ func reservedAmounts(x *wire.Effect) events.Amounts {
 // `shown` already contains that reason.
 func describeRefusal(x *wire.Effect, shown string) string {
 	switch {
+	case x.Reason == events.ReasonDuplicate && x.KeyReserved && !strings.Contains(shown, "--release-key"):
+		return " Tell your user that " + wire.DescribeReservedKey(x.ReservedBy) + "."
 	case x.Reason == events.ReasonDuplicate && x.DuplicateOf != "" && !strings.Contains(shown, string(x.DuplicateOf)):
 		return " This request is a duplicate of effect " + string(x.DuplicateOf) + "."
 	case x.Refusal != nil && !strings.Contains(shown, x.Refusal.Reason):

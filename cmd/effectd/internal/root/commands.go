@@ -63,7 +63,7 @@ type Commands struct {
 	Report      tasks.ReportCmd        `cmd:"" group:"people" users:"operator, auditor" help:"Show the total amounts spent and reserved, by day, month, task, operation or principal."`
 	Pause       effects.PauseCmd       `cmd:"" group:"people" help:"Pause new requests and sends for the whole tenant, or for one operation, task or producer."`
 	Resume      effects.ResumeCmd      `cmd:"" group:"people" help:"Lift a pause, so that waiting effects are sent. Pass the same flags that you used to pause. With --operation or --task, also end a hold (hold_after). With --operation, also end the delay between attempts of a once call."`
-	Revoke      effects.RevokeCmd      `cmd:"" group:"people" help:"Close any user's step permanently, and cancel its effect if that is not sent yet."`
+	Revoke      effects.RevokeCmd      `cmd:"" group:"people" help:"Close any user's step permanently, cancel its effect if that is not sent yet, and reserve its business key."`
 	Reconcile   effects.ReconcileCmd   `cmd:"" group:"people" help:"Query the service for the outcome of one unknown effect, or of all of them."`
 	Match       effects.MatchCmd       `cmd:"" group:"people" users:"without --settle: auditor" help:"Compare an operation's effects with the service's statement, and settle the unknown ones that it proves."`
 	Settle      effects.SettleCmd      `cmd:"" group:"people" help:"Record the outcome of an unknown effect or of a job, with evidence."`

@@ -517,6 +517,16 @@
         - aggregate.TestUnansweredApprovalIsRetryableSinceFormat5
         - cmd/effectd/internal/e2e.TestUpgradeKeepsAdviceOfEndedSteps
 
+    - guarantee: A revocation reserves its business key until it is released, and a request that meets the key needs attention
+      code: [aggregate/businesskey_reservation.go, aggregate/businesskey_rivals.go, aggregate/audit/reservedkey.go]
+      tests:
+        - aggregate.TestRevocationReservesTheKeyUntilItIsReleased
+        - aggregate.TestRevocationLeavesTheKeyToAnotherStep
+        - aggregate.TestRevocationInFormat8ReservesNothing
+        - aggregate/audit.TestAuditDetectsForgedReservations
+        - aggregate/internal/explorer.TestEveryPlainHistoryOfAPaymentByHand
+        - cmd/effectd/internal/e2e.TestRevokeReservesTheBusinessKey
+
     - guarantee: A revoked step is not retried, and a retry through an older version cannot avoid a business key
       code: [aggregate/unsent.go, aggregate/businesskey.go]
       tests:
@@ -870,7 +880,7 @@
       code: [aggregate/retry_keeptrying.go, aggregate/sending.go]
       tests:
         - aggregate.TestLedgerMakesNoAttemptUnderARemovedToken
-        - aggregate.TestExpiredTokenDoesNotStopTheLedgersAttempts
+        - aggregate.TestExpiredTokenDoesNotStopTheLedgersAttemptsInFormat8
 
     - guarantee: The ledger's own attempts back off, and leave ten for people
       code: [aggregate/retry_keeptrying.go]
@@ -1626,6 +1636,13 @@
       tests:
         - embedded/internal/effecttest.TestHTTPMatchesNATS
         - cmd/effectd/internal/e2e.TestCommandsOverHTTP
+
+    - guarantee: No permit and no retry by the ledger outlasts the token that requested it
+      code: [aggregate/user.go, aggregate/audit/tokens.go]
+      tests:
+        - aggregate.TestWorkEndsWithItsToken
+        - aggregate.TestWorkFromFormat8GetsNoPermitAfterItsToken
+        - aggregate/audit.TestAuditDetectsWorkThatOutlastsItsToken
 
     - guarantee: A revoked token gets no further reply from any node, even to a request that is waiting
       code: [aggregate/user.go, embedded/internal/api/http.go, embedded/internal/api/http_forward.go]

@@ -946,6 +946,41 @@ contradicted step is retried:
   new: '!s.isContradicted(p[len(p)-1:])'
   test: aggregate.TestContradictionEndsTheStep
 
+reserved key is ignored:
+  guarantee: A revocation reserves its business key
+  file: aggregate/businesskey_rivals.go
+  old: "add(rival{kind: rivalDone, keyHolder: h, isReservation: true})"
+  new: "_ = h"
+  test: aggregate/internal/explorer.TestEveryPlainHistoryOfAPaymentByHand
+
+collection forgets the key to reserve:
+  guarantee: A revocation reserves its business key
+  file: aggregate/core_apply.go
+  old: "c.Keys = s.revocationKeysOf(e)"
+  new: "c.Keys = nil"
+  test: aggregate.TestRevocationReservesTheKeyUntilItIsReleased
+
+reservation hides a refused request:
+  guarantee: A revocation reserves its business key
+  file: aggregate/businesskey_rivals.go
+  old: "return !r.isReservation"
+  new: "return true"
+  test: aggregate.TestRevocationReservesTheKeyUntilItIsReleased
+
+revocation takes the key of another step:
+  guarantee: A revocation reserves its business key
+  file: aggregate/businesskey_reservation.go
+  old: "return !attempts.has(r.EffectID)"
+  new: "return false"
+  test: aggregate.TestRevocationLeavesTheKeyToAnotherStep
+
+audit ignores a reserved key:
+  guarantee: A revocation reserves its business key
+  file: aggregate/audit/rivals.go
+  old: "{k.Holds, k.Reserved}"
+  new: "{k.Holds}"
+  test: aggregate/audit.TestAuditDetectsForgedReservations
+
 revoked step is retried:
   guarantee: A revoked step is not retried
   file: aggregate/retry.go
@@ -2135,6 +2170,27 @@ quorum is not rechecked:
   test: aggregate.TestQuorumIsRecheckedAtAdmissionAndClaim
 
 # The HTTP API
+
+work outlasts its token:
+  guarantee: No permit and no retry by the ledger
+  file: aggregate/user.go
+  old: "return cmp.Or(s.head.Clock.ledgerExpiry(token.ExpiresAt), Never)"
+  new: "return max(token.ExpiresAt, Never)"
+  test: aggregate.TestWorkEndsWithItsToken
+
+older request is retried after its token:
+  guarantee: No permit and no retry by the ledger
+  file: aggregate/retry_keeptrying.go
+  old: "min(e.Prepared.Binding.ExpiresAt, tx.s.tokenEnd(e))"
+  new: "e.Prepared.Binding.ExpiresAt"
+  test: aggregate.TestWorkFromFormat8GetsNoPermitAfterItsToken
+
+audit accepts a permit after its token:
+  guarantee: No permit and no retry by the ledger
+  file: aggregate/audit/permit.go
+  old: "min(e.Prepared.Binding.ExpiresAt, a.tokenEnd(e))"
+  new: "e.Prepared.Binding.ExpiresAt"
+  test: aggregate/audit.TestAuditDetectsWorkThatOutlastsItsToken
 
 revoked token stays valid:
   guarantee: A revoked token gets no further reply
