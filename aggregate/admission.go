@@ -67,7 +67,7 @@ func (s *State) PermitExpiry(e *Effect, approver events.Actor, at events.Instant
 // permitExpiry returns the expiry of a permit that is issued at the given time. `approver` is empty
 // if the policy issues the permit.
 func (s *State) permitExpiry(e *Effect, chain []*Task, approver events.Actor, at events.Instant) events.Instant {
-	expires := e.Prepared.Binding.ExpiresAt
+	expires := min(e.Prepared.Binding.ExpiresAt, s.tokenEnd(e))
 	if ttl := s.head.Limits.PermitTTLMS; ttl > 0 {
 		expires = min(expires, at.Add(time.Duration(ttl)*time.Millisecond))
 	}

@@ -63,7 +63,11 @@ func (c Approve) decide(tx *draft) *wire.Error {
 	case e.State != wire.StatePrepared:
 		return notWaitingError()
 	}
-	if reason := tx.s.endReason(e, tx.in.At); reason != "" {
+	reason := tx.s.endReason(e, tx.in.At)
+	if reason == "" && tx.s.tokenEnd(e) <= tx.in.At { // a binding from log format 8 can outlast its token
+		reason = events.ReasonExpired
+	}
+	if reason != "" {
 		tx.terminateEffect(e, events.SystemActor, reason)
 		return RefusalError(reason)
 	}

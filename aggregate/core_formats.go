@@ -33,6 +33,7 @@ const (
 
 	// user.go
 	formatWithRemovedTokens = 7 // the state remembers a removed token, so that it differs from an expired one
+	formatWithTokenExpiry   = 9 // a binding, a permit and the ledger's retries end with the request's token
 
 	// secret.go
 	formatWithLastCredentials = 6 // an effect that can wait for a missing secret is bound to its last value
@@ -56,6 +57,7 @@ const (
 	formatWithTwins               = 5 // an effect is refused while its twin waits for approval
 	formatWithRivalsOfAllVersions = 6 // a rival is found under the key of every version
 	formatWithReopening           = 7 // a step whose cost was taken back can continue in place
+	formatWithReservedKeys        = 9 // a revocation reserves its step's key, which a collected effect therefore keeps
 
 	// approval.go
 	formatWithRevokedApprovals = 2 // an approval ends with its approver

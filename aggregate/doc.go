@@ -178,4 +178,7 @@
 //	    version, or for a request that was queued before the closing. Closing ends no effect.
 //	A40 A version that adds or changes the business key is registered only if no earlier effect of its operation may
 //	    have happened, or if its `unique.since` names it.
+//	A41 A revocation reserves its step's business key, unless the operator releases it, or another step holds or
+//	    awaits it. No outcome, correction or collection ends that hold. A request that it refuses needs attention.
+//	A42 Neither a permit nor an attempt by the ledger outlasts the token with which a user requested the work.
 package aggregate

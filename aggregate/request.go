@@ -274,7 +274,8 @@ func (c Prepare) buildPrepared(tx *draft, user events.User, chain []*Task) (*eve
 		return nil, refusal
 	}
 	requested := c.requestedExpiry(tx.in.At)
-	binding.ExpiresAt = min(limitExpiry(c.contractExpiry(contract, tx.in.At), user, chain), cmp.Or(requested, Never), tx.s.Recognized(contract))
+	binding.ExpiresAt = min(limitExpiry(c.contractExpiry(contract, tx.in.At), user, chain), cmp.Or(requested, Never), tx.s.Recognized(contract),
+		tx.s.tokenExpiry(c.TokenID))
 	if requested != 0 && requested <= tx.in.At {
 		return nil, wire.FieldError(wire.Expired, "expires_at", "must be later than the current ledger time")
 	}

@@ -217,7 +217,7 @@ func (s *State) destinationObstacle(to destination, e *Effect, at events.Instant
 		return "the operation's business key cannot be computed from its request"
 	case s.operatorExpiry(e, to.contract, at) <= at && s.precedesGap(e):
 		return "the expiry or the precondition that its producer set has passed; if the service shows that nothing happened, " +
-			"revoke the step, and have the producer request a new one"
+			"revoke the step (effectd revoke --release-key), and have the producer request a new one"
 	case s.operatorExpiry(e, to.contract, at) <= at:
 		return producersExpiryHasPassed
 	}

@@ -31,6 +31,7 @@ func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDiges
 	}
 	a.checkCallRequest(e)
 	a.checkLaterAttempt(e)
+	a.check(ruleAuthority, d.Binding.ExpiresAt <= a.tokenEnd(e), Unauthorized, "the binding expires after the token with which it was requested")
 	if d.Tracestate != "" {
 		a.requireFormat3("a tracestate")
 	}

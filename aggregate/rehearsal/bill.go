@@ -70,6 +70,12 @@ func (w *Walker) Billing() aggregate.Command {
 	if w.Pick(16) == 0 {
 		return w.replacing()
 	}
+	if w.State.Format() >= 9 && w.Pick(20) == 0 {
+		id := w.pickEnded(func(v *wire.Effect) bool {
+			return v.BusinessKey != "" && (v.NotDone != nil || v.ReservedBy == v.EffectID)
+		})
+		return aggregate.Revoke{Caller: Operator, EffectID: id, ReleaseKey: w.Pick(2) == 0}
+	}
 	switch w.Pick(17) {
 	case 16:
 		return w.randomCorrection()

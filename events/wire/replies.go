@@ -68,6 +68,10 @@ type Effect struct {
 	// DuplicateOf is the ID of an earlier effect that has the same business key. It is set only if
 	// such an effect exists and the caller is allowed to see it.
 	DuplicateOf events.EffectID `json:"duplicate_of,omitzero"`
+	// KeyReserved is set while the revocation of this step or of another holds the business key. ReservedBy is
+	// the revoked effect, if the caller is allowed to see it.
+	KeyReserved bool            `json:"key_reserved,omitzero"`
+	ReservedBy  events.EffectID `json:"reserved_by,omitzero"`
 	// Tool is "SERVER/TOOL" if the effect is the call of a guarded or wrapped MCP tool.
 	Tool string `json:"tool,omitzero"`
 	// Guarded is set if only the `effectd guard` that requested the effect can perform it.
@@ -598,6 +602,8 @@ type Duplicate struct {
 	// a final outcome yet, which means that it could still take place.
 	Unsettled bool `json:"unsettled"`
 	Others    int  `json:"others,omitzero"` // number of other effects that hold the key
+	// Revoked is set if one of these effects holds the key by its revocation, so the work may have been done by hand.
+	Revoked bool `json:"revoked,omitzero"`
 	// Approvable is false if the contract does not allow duplicates. In that case, approving the
 	// pending effect causes it to be refused rather than sent.
 	Approvable bool `json:"approvable"`
