@@ -9,7 +9,8 @@
 // and never by calling the ledger's rules, so they can notice that a rule is missing:
 //
 //	X1  While the service keeps its promises, an invoice is charged at most once after `unique`
-//	    was declared, plus once for each approval that named every earlier charge.
+//	    was declared, plus once for each approval that named every earlier charge. A payment
+//	    by hand counts if its step was revoked.
 //	X2  The money that left in any window is within each hard limit and budget, and above a soft
 //	    limit only with the right approvers.
 //	X3  Every difference between the world and the books is an open alarm once its evidence has
