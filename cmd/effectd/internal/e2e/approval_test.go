@@ -230,16 +230,18 @@ func TestEffectApprovedDuringPauseIsSentAfterResume(t *testing.T) {
 	do("verify").want(t, 0)
 }
 
-// An unset permit_ttl means the default of the format in which the ledger was created, whatever has
-// happened to the ledger since.
-func TestUnsetPermitTTLIsTheLedgersOwnDefault(t *testing.T) {
+// An unset permit_ttl means no limit, also in a ledger that had a default. One that its owner has set stays.
+func TestUpgradeLiftsOnlyTheDefaultPermitTTL(t *testing.T) {
 	t.Parallel()
+	older := func(t *testing.T) string { return filepath.Join(unpackFixture(t, "format3.tgz"), "ledger") }
 	for name, c := range map[string]struct {
 		dir  func(*testing.T) string
+		line string
 		want time.Duration
 	}{
-		"new":                 {newLedgerDir, 0},
-		"older, and archived": {func(t *testing.T) string { return filepath.Join(unpackFixture(t, "format3.tgz"), "ledger") }, 5 * time.Minute},
+		"new":                    {newLedgerDir, "", 0},
+		"older, and archived":    {older, "", 0},
+		"older, with the same set": {older, "permit_ttl: 5m", 5 * time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -260,6 +262,7 @@ func TestUnsetPermitTTLIsTheLedgersOwnDefault(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			writeFileInDir(t, dir, "effectd.yaml", string(unset)+"\n"+c.line+"\n")
 			node := serve(t, dir)
 			wantTTL("after the start", c.want)
 
@@ -272,7 +275,7 @@ func TestUnsetPermitTTLIsTheLedgersOwnDefault(t *testing.T) {
 			serve(t, dir)
 			writeFileInDir(t, dir, "effectd.yaml", string(unset))
 			do("policy", "apply")
-			wantTTL("without the key again", c.want)
+			wantTTL("without the key", 0)
 			do("verify")
 		})
 	}
@@ -287,6 +290,7 @@ func TestShortPermitTTLIsReportedWithTheLineToAdd(t *testing.T) {
 	file := writeFileInDir(t, dir, "operations/mail.yaml", paced)
 	writeFileInDir(t, dir, "operations/unpaced.yaml", strings.NewReplacer("name: mail", "name: unpaced", "on_unreachable: wait\n", "", "24h", "48h").Replace(paced))
 	writeFileInDir(t, dir, "operations/unstated.yaml", strings.NewReplacer("name: mail", "name: unstated", "expires: 24h\n", "").Replace(paced))
+	editFile(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return text + "\npermit_ttl: 5m\n" })
 	const line = "permit_ttl: 24h"
 	check := func(when string, want int) {
 		t.Helper()
@@ -301,6 +305,6 @@ func TestShortPermitTTLIsReportedWithTheLineToAdd(t *testing.T) {
 	check("with a stopped node", 1)
 	serve(t, dir)
 	check("with a running node", 1)
-	editFile(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return text + "\n" + line + "\n" })
+	editFile(t, filepath.Join(dir, "effectd.yaml"), func(text string) string { return strings.Replace(text, "\npermit_ttl: 5m", "\n"+line, 1) })
 	check("with the line", 0)
 }

@@ -43,7 +43,7 @@ func TestNewestBusinessKeyGovernsOlderVersions(t *testing.T) {
 	t.Parallel()
 	b := openBooks(t, "", "")
 	b.pay("first", "a", 429)
-	writeFileInDir(t, b.dir, "operations/pay.yaml", strings.Replace(b.source, "version: 1", "version: 2", 1)+uniqueInvoice)
+	writeFileInDir(t, b.dir, "operations/pay.yaml", strings.Replace(b.source, "version: 1", "version: 2\nalso_accept: [1]", 1)+uniqueInvoice)
 	b.do("policy", "apply").want(t, 0).wantStderr(t, "version 1 has no key")
 	b.pay("second", "a", 201)
 	b.do(payArgs("first", "a", "--retry", "--wait", "terminal")...).want(t, 1)

@@ -38,7 +38,7 @@ func TestHalfOfAStepsNameIsAUsageError(t *testing.T) {
 	}
 
 	// Only the version that the request names counts.
-	writeFileInDir(t, k.dir, "operations/look.yaml", strings.NewReplacer("name: pay", "name: look", "version: 1", "version: 2").Replace(k.file))
+	writeFileInDir(t, k.dir, "operations/look.yaml", strings.NewReplacer("name: pay", "name: look", "version: 1", "version: 2\nalso_accept: [1]").Replace(k.file))
 	k.do("policy", "apply").want(t, 0)
 	k.do("prepare", "-t", "shop", "-o", "look", "--step", "s", payload).want(t, 2)
 	k.do("prepare", "-t", "shop", "-o", "look", "--step", "s", "--version", "1", "{}").want(t, 0)

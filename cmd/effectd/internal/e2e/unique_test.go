@@ -108,7 +108,7 @@ func TestWarnsWhenBusinessKeyChanges(t *testing.T) {
 	write("1", "")
 	serve(t, dir)
 	write("2", `unique: {key: "${payload.account}"}`)
-	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, "version 1 has no key", "can be repeated once")
+	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, "version 1 has no key", "its unsent effects end")
 	if r := effectd(t, "doctor", "--data", dir).want(t, 0); strings.Contains(r.out, "operation retire") {
 		t.Errorf("doctor suggests retiring a version, want no warning while the new key applies to it: %s", r.out)
 	}
@@ -123,7 +123,7 @@ func TestWarnsWhenBusinessKeyChanges(t *testing.T) {
 	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, "this version has no key")
 
 	// The key of the newest version makes a version unusable if it does not expose the key's fields.
-	writeFileInDir(t, dir, "operations/charge.yaml", strings.NewReplacer("URL", "http://127.0.0.1:9", "version: 1", "version: 5",
+	writeFileInDir(t, dir, "operations/charge.yaml", strings.NewReplacer("URL", "http://127.0.0.1:9", "version: 1", "version: 5\nalso_accept: [4]",
 		"properties: {", "properties: {invoice: {type: string}, ", "required: [", "required: [invoice, ", "exposes: [", "exposes: [invoice, ").Replace(retryableChargeContract)+`unique: {key: "${payload.invoice}"}`)
 	const unusable = "version 4, which does not expose payload.invoice"
 	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, unusable)

@@ -8,10 +8,13 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
 )
 
-func TestEarlierVersionThatAvoidsConditionsIsReported(t *testing.T) {
-	c := rehearsal.Contract(strings.Replace(rehearsal.Refund().Text, "version: 1", "version: 3", 1))
-	warnings := datadir.VersionsToRetire(c, []datadir.Version{{Name: c.Name, Number: 1}, {Name: c.Name, Number: 2, Active: true}, datadir.VersionOf(c)})
-	if len(warnings) != 1 || !strings.HasSuffix(warnings[0].Next, "effectd operation retire refund 2") {
+func TestOpenVersionThatHidesTheKeyIsReported(t *testing.T) {
+	c := rehearsal.Contract(rehearsal.Bill(5).Text + "also_accept: [1, 2]\n")
+	hiding := func(number int64, isActive bool) datadir.Version {
+		return datadir.Version{Name: c.Name, Number: number, Active: isActive, Exposes: []string{}}
+	}
+	warnings := datadir.VersionsToRetire(c, []datadir.Version{hiding(1, false), hiding(2, true), hiding(3, true), datadir.VersionOf(c)})
+	if len(warnings) != 1 || !strings.HasSuffix(warnings[0].Next, "effectd operation retire bill 2") {
 		t.Errorf("got %+v, want one warning that says to retire version 2", warnings)
 	}
 }
