@@ -40,6 +40,6 @@ func (w *world) checkOpenVersion(s *step) {
 	}
 	w.count(closedVersionRefused)
 	if len(s.attempts) > 0 {
-		w.violate("closed version", "%v was accepted under version %d", s, s.request.Version)
+		w.violate("X6", "%v was accepted under version %d, want it refused as closed", s, s.request.Version)
 	}
 }

@@ -239,8 +239,8 @@ func TestUpgradeLiftsOnlyTheDefaultPermitTTL(t *testing.T) {
 		line string
 		want time.Duration
 	}{
-		"new":                    {newLedgerDir, "", 0},
-		"older, and archived":    {older, "", 0},
+		"new":                      {newLedgerDir, "", 0},
+		"older, and archived":      {older, "", 0},
 		"older, with the same set": {older, "permit_ttl: 5m", 5 * time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
