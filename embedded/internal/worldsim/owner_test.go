@@ -154,7 +154,7 @@ func (w *world) register(v version) {
 	v.keepsTrying = w.traits.contract.keepsTrying
 	number := len(w.rules.versions) + 1
 	w.tell("the owner adds version %d with %+v", number, v)
-	w.mustCommand(aggregate.RegisterOperation{Contract: w.traits.contract.compile(number, v)})
+	w.mustCommand(aggregate.RegisterOperation{Contract: w.followEarlierVersions(w.traits.contract.compile(number, v), &v)})
 	w.rules.versions = append(w.rules.versions, v)
 	w.noteVersionChange()
 }

@@ -76,6 +76,7 @@ func (w *world) startStep(inv *invoice) *step {
 		s.request.Version = 1 + w.random.Int64N(int64(len(w.rules.versions)))
 	}
 	w.tell("%s requests %v: %d for %s to %s in %s, version %d", p.name, s, inv.amount, inv.id, inv.vendor, t.id, s.request.Version)
+	defer w.checkOpenVersion(s)
 	switch {
 	case w.usesQueue():
 		w.publish(s, "")

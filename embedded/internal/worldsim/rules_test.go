@@ -46,6 +46,8 @@ type version struct {
 	perMinute   int // the rate; zero means none
 	holdAfter   int
 	isRetired   bool
+	isInFormat9 bool // it decides whether the earlier versions are open
+	closes      bool
 	keepsTrying bool
 	query       queryRules
 }
