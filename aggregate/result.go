@@ -341,6 +341,9 @@ func KeptResponse(c *operation.Contract, r operation.Response, truncated bool, o
 	if c.ResponseLimit(outcome) == 0 {
 		return operation.Response{}, false
 	}
+	if c.ReturnHidden {
+		in.Payload = operation.Payload{} // only the secrets are removed
+	}
 	kept := c.Scrubber(in, r.Tokens...).Response(r)
 	if truncated {
 		secrets := slices.Concat(r.Tokens, c.Hold(in.Secret).Values())

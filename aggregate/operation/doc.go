@@ -27,7 +27,7 @@
 //	    scheme and host of a URL are always literal, and a value stays within one path
 //	    segment, query component, header line or resource segment.
 //	O4  Secrets never appear in a URL. Any payload field that is used in a resource or a
-//	    URL is exposed to the policy and to approvers.
+//	    URL is exposed to the policy and to approvers, except in a protected payload's `params`.
 //	O5  Computing a unit's cost bound yields either an integer in [0, 2^53−1] or an error.
 //	O6  A rule that cannot be evaluated does not match. If no rule matches, the outcome
 //	    is unknown.

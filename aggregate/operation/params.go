@@ -9,15 +9,17 @@ import (
 )
 
 // parseParams parses `adapter.params`, a map that is form-encoded into the URL's query string.
-// Using a map makes it possible to omit a parameter, which a URL template cannot do. Because the
-// parameters become part of the URL, they must not contain secrets or unexposed payload fields
-// (invariant O4).
-func (c *compiler) parseParams(r *request, n *node, l *exprCompiler, exposes []string) {
+// Using a map makes it possible to omit a parameter, which a URL template cannot do. The parameters
+// cannot contain secrets. From format 9, they can contain the hidden fields of a protected payload,
+// because exposing a field would put it in the log (invariant O4).
+func (c *compiler) parseParams(r *request, n *node, l *exprCompiler, contract *Contract) {
 	r.params = c.compileExpression(n, l, contentVars, types.MapKind)
 	if r.params == nil {
 		return
 	}
-	c.checkExposed(n, r.params, exposes)
+	if c.format < 9 || contract.Payload != PayloadProtected {
+		c.checkExposed(n, r.params, contract.Exposes)
+	}
 	c.checkForm(&request{body: r.params, repeatLists: r.repeatLists}, n, l, contentVars)
 }
 

@@ -41,13 +41,13 @@ type header struct {
 var format3RequestKeys = append([]string{"encoding", "form_lists"}, transportKeys...)
 
 // parseHTTPAdapter parses the `adapter` section of a contract that uses the HTTP adapter.
-func (c *compiler) parseHTTPAdapter(n *node, l *exprCompiler, exposes []string, taken *headerNames) *request {
+func (c *compiler) parseHTTPAdapter(n *node, l *exprCompiler, contract *Contract, taken *headerNames) *request {
 	s := c.parseSection(n, c.withFormat3Keys(c.withFormat3Keys([]string{"kind", "method", "url", "headers", "body"}, format3RequestKeys...), "keep_alive", "params")...)
 	out := &request{method: c.parseEnumValue(s.requireField("method"), "POST", "PUT", "PATCH", "DELETE", "GET")}
 	c.parseBody(out, s, l, contentVars|varSecrets, out.method != "GET")
-	c.parseRequest(out, s, l, contentVars, exposes, taken)
+	c.parseRequest(out, s, l, contentVars, contract.Exposes, taken)
 	if c.format >= 3 {
-		c.parseParams(out, s.get("params"), l, exposes)
+		c.parseParams(out, s.get("params"), l, contract)
 	}
 	c.send = out
 	return out

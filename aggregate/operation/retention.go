@@ -20,7 +20,10 @@ func (c *compiler) parseResponseRetention(out *Contract, s section) {
 	out.ResponseKeep = c.parseDurationValue(keep, 0, maxResponseRetention, DefaultResponseKeep)
 	out.ResponseKeepDeclared = keep != nil
 	out.ReturnResponse = c.parseBoolValue(returned)
+	out.ReturnHidden = c.parseBoolValue(s.get("return_hidden"))
 	switch {
+	case out.ReturnHidden && !out.ReturnResponse:
+		c.errorf(s.get("return_hidden"), `this setting requires "return_response: true"`)
 	case out.ReturnResponse && out.Kind == KindFile:
 		c.errorf(returned, "the file adapter does not produce a response, so there is nothing to return")
 	case out.ReturnResponse && out.ResponseKeep == 0:
