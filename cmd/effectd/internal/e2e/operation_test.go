@@ -156,7 +156,7 @@ func TestOperationCheckSuggestsKeepTrying(t *testing.T) {
 
 func TestImportWarnsThatSettingsAreLogged(t *testing.T) {
 	t.Parallel()
-	effectd(t, "operation", "import", "--mcp-command", "API_KEY=abc /bin/false", "--out", t.TempDir()).want(t, 1).wantStderr(t, "permanently in its log")
+	effectd(t, "operation", "import", "--mcp-command", "REGION=eu /bin/false", "--out", t.TempDir()).want(t, 1).wantStderr(t, "permanently in its log")
 }
 
 // Tools can be imported from an MCP server that is accessed by URL and requires a token. Calls to

@@ -16,7 +16,7 @@ import (
 const (
 	maxCandidates       = 10_000
 	maxNameLength       = 64
-	maxExposedFields    = 64
+	maxFields           = 64   // top-level fields of an endpoint's payload
 	maxDescriptionBytes = 2000 // longer descriptions are truncated
 	// 4 KiB less than the file size limit, to leave room for manual edits
 	maxFileBytes = 44 << 10
@@ -45,9 +45,7 @@ type draft struct {
 	description string
 	input       object
 	resource    string
-	// exposes lists the fields that must be exposed. Other fields are exposed too, as long as the
-	// total does not exceed [maxExposedFields].
-	exposes     []string
+	exposes     []string // the fields of the resource
 	adapter     orderedObject
 	idempotency orderedObject // the `idempotency` section; may be nil
 	secrets     []string
@@ -90,11 +88,15 @@ func (c *Candidate) File() (File, error) {
 	return File{}, errors.New("the definition is too large for an operation file, even without its nested schemas")
 }
 
-// verify compiles a generated file, and checks that the strings copied from the imported definition
-// are unchanged after the file is parsed (invariants I1 and I3).
+// verify checks that a generated file can be registered, and that the strings copied from the imported
+// definition are unchanged after the file is parsed (invariants I1 and I3).
 func (c *Candidate) verify(text []byte, d *draft) error {
 	contract, err := operation.Propose(c.Name+".yaml", text)
-	if faults, ok := errors.AsType[operation.Faults](err); ok {
+	faults, _ := errors.AsType[operation.Faults](err)
+	if err == nil {
+		faults = contract.Refusals(events.NewestLogFormat)
+	}
+	if len(faults) > 0 {
 		return fmt.Errorf("%s: %s", faults[0].Key, faults[0].Message)
 	}
 	if err == nil && (contract.Description != d.description || !bytes.Equal(contract.Input, events.CanonicalOf(d.input))) {

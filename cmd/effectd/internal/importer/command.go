@@ -37,6 +37,38 @@ func ParseCommand(line string) (Server, error) {
 	return s, err
 }
 
+// credentialName matches the end of the name of a variable, flag or URL parameter that holds a credential.
+const credentialName = `(?i:passw(or)?d|passphrase|secret|credentials?|token|authorization|(api|access|private|secret)[-_]?key)|_(KEY|PAT|PASS|PWD)`
+
+var (
+	credentialFlagPattern = regexp.MustCompile(`^--?[\w-]*(` + credentialName + `)$`)
+	// A value that starts like a path or a variable names the place of a credential.
+	credentialPattern = regexp.MustCompile(`(` + credentialName + `)=[^/.~$\s-]|://[^/@\s]*:[^/@\s]+@|(?i:\bbearer) [^$\s]{8}`)
+)
+
+// FindCredential describes the place of a value that looks like a credential, or returns "". The
+// server's settings are part of each file, and so stay in the log.
+func (s Server) FindCredential() string {
+	for _, pair := range s.Env {
+		if credentialPattern.MatchString(pair) {
+			name, _, _ := strings.Cut(pair, "=")
+			return "the variable " + name
+		}
+	}
+	for i, word := range s.Command {
+		if i > 0 && credentialFlagPattern.MatchString(s.Command[i-1]) {
+			word = s.Command[i-1] + "=" + word
+		}
+		if credentialPattern.MatchString(word) {
+			return fmt.Sprintf("argument %d of the command", i)
+		}
+	}
+	if credentialPattern.MatchString(s.URL) {
+		return "the URL"
+	}
+	return ""
+}
+
 // splitWords splits a command line using POSIX shell quoting rules. It performs no expansion, and
 // rejects unquoted shell operators.
 func splitWords(line string) (words []string, err error) {

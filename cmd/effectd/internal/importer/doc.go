@@ -5,8 +5,8 @@
 //
 // The package maintains the following invariants:
 //
-//	I1  Every generated file compiles as a new contract. If such a file cannot be generated,
-//	    the importer returns an error that explains why.
+//	I1  Every generated file can be registered. If such a file cannot be generated, the importer
+//	    returns an error that explains why.
 //	I2  A generated file never declares a cost, reconciliation, or that the service enforces
 //	    idempotency keys. Only the owner can mark an operation as read_only, or its errors as
 //	    failures.
@@ -21,4 +21,5 @@
 //	    candidates are selected.
 //	I6  An endpoint's values are sent as its document declares, and two different payloads give
 //	    different requests. Where that cannot be ensured, the owner is told.
+//	I7  A generated file puts only the fields of its resource in the log.
 package importer

@@ -24,6 +24,13 @@ func compile(t *testing.T, c *Candidate) *operation.Contract {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// Invariant I7.
+	_, resource, _ := strings.Cut(contract.Text, "\nresource: ")
+	resource, _, _ = strings.Cut(resource, "\n")
+	isUnneeded := func(field string) bool { return !strings.Contains(resource, "${"+formatCELSelector(field, false)+"}") }
+	if contract.Payload != operation.PayloadProtected || slices.ContainsFunc(contract.Exposes, isUnneeded) {
+		t.Errorf("want a protected payload that exposes only the resource's fields:\n%s", file.Text)
+	}
 	return contract
 }
 
@@ -63,7 +70,7 @@ func TestToolTextCannotChangeFileStructure(t *testing.T) {
 	}
 	for i, candidate := range newToolCandidates(tools...) {
 		s, c := hostileStrings[i], compile(t, candidate)
-		if !events.ValidToken(candidate.Name) || candidate.Name[0] == '-' || c.MCP.Tool != s || c.Description != s || !slices.Equal(c.Exposes, []string{s}) {
+		if !events.ValidToken(candidate.Name) || candidate.Name[0] == '-' || c.MCP.Tool != s || c.Description != s || len(c.Exposes) > 0 {
 			t.Errorf("%q changed:\n%s", s, c.Text)
 		}
 		if c.ReadOnly || promisesAnything(c) || !c.ReturnResponse || c.MCP.SchemaSHA256 == "" {
@@ -89,6 +96,9 @@ func TestDocumentTextCannotChangeFileStructure(t *testing.T) {
 				"requestBody": object{"content": object{"application/json": object{"schema": object{"properties": object{s + "2": object{}}}}}}}}}}), "")
 		if err != nil {
 			t.Fatal(err)
+		}
+		if _, err := all[0].File(); s == "${secret.KEY}" && err != nil && strings.Contains(err.Error(), "is literal text") {
+			continue // a node would refuse this name as a mistake, so the endpoint is skipped
 		}
 		call, err := compile(t, all[0]).HTTPSend(operation.Input{Payload: mustParsePayload(t, string(marshalJSON(object{"id": "7", s: "q", s + "2": "b"})))})
 		if want := "https://api.example/%24/7/%247?" + url.QueryEscape(s) + "=q"; err != nil || call.URL != want || string(call.Body) != string(events.CanonicalOf(object{s + "2": "b"})) {
@@ -274,6 +284,9 @@ func TestImportedRequestWithoutBodyOmitsOptionalKeyHeaders(t *testing.T) {
 			if got := strings.Count(fmt.Sprint(call.Header), "["+name); err != nil || got != tc.want {
 				t.Errorf("%s, %+v: headers %v, error %v; want the header %d times", name, tc, call.Header, err, tc.want)
 			}
+			if hasBody := len(call.Body) > 0; hasBody != (tc.want == 1) {
+				t.Errorf("%s, %+v: body = %q, want one exactly if the request has the header", name, tc, call.Body)
+			}
 		}
 	}
 }
@@ -291,21 +304,38 @@ func TestCommandKeepsDirectoryAndHome(t *testing.T) {
 	}
 }
 
-// Approvers see only declared arguments, so a write either refuses others or has a note.
-func TestUndeclaredArgumentsAreRefusedOrNoted(t *testing.T) {
+func TestUndeclaredArgumentsAreRefusedUnlessTheToolTakesAny(t *testing.T) {
 	for members, wantRefused := range map[string]bool{
 		`,"properties":{}`: true, `,"properties":{},"description":"d"`: true, `,"additionalProperties":false`: true,
 		``: false, `,"description":"d"`: false, `,"properties":{},"additionalProperties":true`: false, `,"properties":{},"patternProperties":{"a":{}}`: false,
 	} {
 		c := newToolCandidates(mcpcall.Tool{Name: "t", InputSchema: jsontext.Value(`{"type":"object"` + members + `}`)})[0]
-		file, err := c.File()
-		if err != nil {
-			t.Fatal(err)
-		}
 		isRefused := strings.Contains(string(compile(t, c).Input), `"additionalProperties":false`)
-		if notes := strings.Count(strings.Join(file.Notes, ""), unexposedFieldsNote); isRefused != wantRefused || (notes == 1) == wantRefused {
-			t.Errorf("%s: refused = %t, notes = %q, want refused = %t, and otherwise one note", members, isRefused, file.Notes, wantRefused)
+		if isRefused != wantRefused {
+			t.Errorf("%s: refused = %t, want %t", members, isRefused, wantRefused)
 		}
+	}
+}
+
+func TestCredentialInTheServersSettingsIsFound(t *testing.T) {
+	for line, want := range map[string]string{
+		"GITHUB_TOKEN=ghp_1 /bin/sh":                                         "the variable GITHUB_TOKEN",
+		"A=1 STRIPE_KEY=sk_1 /bin/sh":                                        "the variable STRIPE_KEY",
+		"DATABASE_URL=postgres://shop:hunter2@db/shop /bin/sh":               "the variable DATABASE_URL",
+		"/bin/sh --api-key sk_1":                                             "argument 2 of the command",
+		"/bin/sh --accessToken=sk_1":                                         "argument 1 of the command",
+		"/bin/sh --header 'Authorization: Bearer sk_123456'":                 "argument 2 of the command",
+		"/bin/sh 'host=db password=hunter2'":                                 "argument 1 of the command",
+		"MAX_TOKENS=9 TOKEN_FILE=t GOOGLE_CREDENTIALS=/etc/g.json /bin/sh":   "",
+		"/bin/sh --sort-key name --no-token --verbose postgres://shop@db/db": "",
+	} {
+		s, err := ParseCommand(line)
+		if got := s.FindCredential(); err != nil || got != want {
+			t.Errorf("%s: place = %q, error = %v; want %q", line, got, err, want)
+		}
+	}
+	if got := (Server{URL: "https://tools.example/mcp?api_key=sk_1"}).FindCredential(); got != "the URL" {
+		t.Errorf("place = %q, want the URL", got)
 	}
 }
 

@@ -10,12 +10,22 @@ import (
 // defaultKeyHeader carries the key of every request that has a body.
 const defaultKeyHeader = "Idempotency-Key"
 
+// unusedKeyHeader carries the key if the service must not read it.
+const unusedKeyHeader = "Effect-Key"
+
 // A keyHeader is a header in which an endpoint takes an idempotency key.
 type keyHeader struct {
 	name       string
 	isRequired bool
 	schema     any
 }
+
+func (h keyHeader) isConventional() bool {
+	return strings.EqualFold(h.name, defaultKeyHeader) || strings.EqualFold(h.name, "X-"+defaultKeyHeader)
+}
+
+// invitesRepeat reports whether every request has a header for which proxies repeat one without a body.
+func (h keyHeader) invitesRepeat() bool { return h.isRequired && h.isConventional() }
 
 // A keyFormat is a value of idempotency.format.
 type keyFormat struct {
@@ -39,14 +49,17 @@ const (
 )
 
 // addKeyHeaders sends the idempotency key in the headers that the endpoint declares, in a format that
-// they allow. Proxies repeat a request without a body if it has a conventional header, so such a request
-// gets that header only if it is required.
-func (r *requestBuilder) addKeyHeaders(hasBody bool) {
-	sent := slices.DeleteFunc(r.keyHeaders, func(h keyHeader) bool {
-		isConventional := strings.EqualFold(h.name, defaultKeyHeader) || strings.EqualFold(h.name, "X-"+defaultKeyHeader)
-		return isConventional && !hasBody && !h.isRequired
-	})
-	switch format := r.selectKeyFormat(sent); {
+// they allow. A service may shorten any other key, and then take a new request for a repeat. Proxies repeat
+// a request without a body if it has a conventional header, so such a request omits an optional one.
+func (r *requestBuilder) addKeyHeaders(hasBody bool) error {
+	sent := slices.DeleteFunc(r.keyHeaders, func(h keyHeader) bool { return h.isConventional() && !hasBody && !h.isRequired })
+	switch format, unfit := r.selectKeyFormat(sent); {
+	case unfit != "" && slices.ContainsFunc(sent, func(h keyHeader) bool { return h.isRequired }):
+		return fmt.Errorf("no format of idempotency key fits the header %.100q, and a service that shortens keys can take a new request for "+
+			"a repeat; write this file by hand, with a key of at least 32 characters in idempotency.format", unfit)
+	case unfit != "":
+		r.idempotency, sent = orderedObject{{"header", unusedKeyHeader}}, nil
+		r.note(fmt.Sprintf("no format of idempotency key fits the optional header %.100q, so the key is sent as %s instead", unfit, unusedKeyHeader))
 	case format != keyFormats[0]:
 		r.idempotency = orderedObject{{"header", sent[0].name}, {"format", format.name}}
 		r.note(fmt.Sprintf("the header %.100q does not allow the ledger's key of %d characters, so the service receives %d bits of it, as %s "+
@@ -62,6 +75,7 @@ func (r *requestBuilder) addKeyHeaders(hasBody bool) {
 			r.headers = append(r.headers, member{h.name, "${idempotency_key}"})
 		}
 	}
+	return nil
 }
 
 // isSentByAdapter reports whether a request has the key in a header that the file does not mention.
@@ -88,9 +102,9 @@ func (e endpoint) mentionsIdempotency() bool {
 	})
 }
 
-// selectKeyFormat returns the strongest format that all the headers allow. Without one, it adds a note,
-// and returns the default.
-func (r *requestBuilder) selectKeyFormat(headers []keyHeader) keyFormat {
+// selectKeyFormat returns the strongest format that all the headers allow. Without one, it returns the
+// name of the header that has excluded the last.
+func (r *requestBuilder) selectKeyFormat(headers []keyHeader) (_ keyFormat, unfit string) {
 	fitting := slices.Clone(keyFormats)
 	for _, h := range headers {
 		for _, schema := range r.keySchemas(h) {
@@ -98,12 +112,10 @@ func (r *requestBuilder) selectKeyFormat(headers []keyHeader) keyFormat {
 			fitting = slices.DeleteFunc(fitting, func(f keyFormat) bool { return !f.fits(schema, pattern) })
 		}
 		if len(fitting) == 0 {
-			r.note(fmt.Sprintf("no format of idempotency key fits the length, format and pattern of the header %.100q, so the service may "+
-				"refuse or shorten the key; a key needs at least 32 characters, and idempotency.format can add a prefix or suffix", h.name))
-			return keyFormats[0]
+			return keyFormat{}, h.name
 		}
 	}
-	return fitting[0]
+	return fitting[0], ""
 }
 
 // keySchemas returns the schema of a header, and those that it includes.

@@ -23,8 +23,6 @@ func TestImportedKeyFitsItsHeader(t *testing.T) {
 		{`{format: uuid}`, uuid, "122 bits"},
 		{`{minLength: 36, maxLength: 36}`, uuid, "122 bits"},
 		{`{pattern: '^` + uuid + `$'}`, uuid, "122 bits"},
-		{`{maxLength: 31}`, whole, "no format"},
-		{`{pattern: '^[0-9]+$'}`, whole, "no format"},
 		{`{maxLength: 64, pattern: '^(?!x)'}`, `[0-9a-f]{40}`, "is not supported"},
 	} {
 		for _, name := range []string{"Idempotency-Key", "X-Idempotency-Key", "Shop-Idempotency-Key"} {
@@ -42,7 +40,7 @@ func TestImportedKeyFitsItsHeader(t *testing.T) {
 				if err != nil || len(regexp.MustCompile(`\[`+name+` `+c.key+`\]`).FindAllString(headers, -1)) != 1 {
 					t.Errorf("%s: headers = %s, error = %v; want %s once, with a key like %s", c.schema, headers, err, name, c.key)
 				}
-				if body == "" && strings.Count(headers, "Idempotency-Key") != 1 {
+				if len(call.Body) == 0 && strings.Count(headers, "Idempotency-Key") != 1 {
 					t.Errorf("%s: headers without a body = %s, want only %s, because proxies repeat others", c.schema, headers, name)
 				}
 				file, _ := all[0].File()
@@ -56,6 +54,38 @@ func TestImportedKeyFitsItsHeader(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A service that shortened the key could answer a new request with the result of another.
+func TestKeyIsNotSentInAHeaderThatNoFormatFits(t *testing.T) {
+	const definition = `{requestBody: {content: {application/json: {schema: {type: object}}}}, parameters: [{in: header, name: %s, required: %t, schema: %s}]}`
+	for _, schema := range []string{`{maxLength: 31}`, `{pattern: '^[0-9]+$'}`} {
+		for _, name := range []string{"Idempotency-Key", "Shop-Idempotency-Key"} {
+			_, err := importEndpoint(t, API{}, "/x", fmt.Sprintf(definition, name, true, schema), "").File()
+			if err == nil || !strings.Contains(err.Error(), "no format") {
+				t.Errorf("required %s %s: error = %v, want the endpoint skipped", name, schema, err)
+			}
+			optional := compile(t, importEndpoint(t, API{}, "/x", fmt.Sprintf(definition, name, false, schema), ""))
+			call, err := optional.HTTPSend(operation.Input{Payload: mustParsePayload(t, `{"body":{}}`)})
+			if err != nil || strings.Contains(fmt.Sprint(call.Header), "Idempotency-Key") {
+				t.Errorf("optional %s %s: headers = %v, error = %v; want no such header", name, schema, call.Header, err)
+			}
+		}
+	}
+}
+
+// A GET cannot have the body that keeps a proxy from repeating it (invariant I1).
+func TestGetThatRequiresAKeyIsImportedOnlyAsARead(t *testing.T) {
+	all, err := FromOpenAPI(API{}, []byte("openapi: 3.0.0\nservers: [{url: 'https://shop.example'}]\n"+
+		"paths: {/close: {get: {parameters: [{in: header, name: Idempotency-Key, required: true}]}}}"), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := all[0].File(); err == nil || !strings.Contains(err.Error(), "repeated_by_proxy") {
+		t.Errorf("error = %v, want repeated_by_proxy", err)
+	}
+	all[0].ReadOnly = true
+	compile(t, all[0])
 }
 
 func TestOptionalKeyHeaderWithoutBodyNeedsNoFormat(t *testing.T) {

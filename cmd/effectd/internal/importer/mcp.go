@@ -105,13 +105,10 @@ func (s Server) newDraft(c *Candidate, tool mcpcall.Tool, schemas *schemaConvert
 	}
 	input["type"] = "object"
 	var notes []string
-	// Reject undeclared fields, because approvers would not see them. Some clients pass a dummy
+	// Reject undeclared fields, which the tool may ignore or misread. Some clients pass a dummy
 	// argument to a tool that has none, which is harmless for a read.
-	switch {
-	case isPlainObjectSchema(input), !c.ReadOnly && schemas.loosened == 0 && declaresNoArguments(input):
+	if isPlainObjectSchema(input) || !c.ReadOnly && schemas.loosened == 0 && declaresNoArguments(input) {
 		input["additionalProperties"] = false
-	case !c.ReadOnly && len(input) <= 2 && input["additionalProperties"] != false: // selectExposedFields notes the other cases
-		notes = append(notes, unexposedFieldsNote)
 	}
 	if tool.RequiresTask() {
 		notes = append(notes, "the server runs this tool only as an MCP task, which effectd does not support, so its effects will end without being sent")

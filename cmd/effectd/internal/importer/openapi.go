@@ -100,7 +100,7 @@ func dereference(root, v any) (object, error) {
 	return nil, errors.New("the document's $ref references form a cycle")
 }
 
-func (e endpoint) newDraft(_ *Candidate, schemas *schemaConverter) (*draft, error) {
+func (e endpoint) newDraft(c *Candidate, schemas *schemaConverter) (*draft, error) {
 	switch {
 	case e.op == nil:
 		return nil, errors.New("the endpoint's definition is not an object")
@@ -113,7 +113,7 @@ func (e endpoint) newDraft(_ *Candidate, schemas *schemaConverter) (*draft, erro
 	if err != nil {
 		return nil, err
 	}
-	r := &requestBuilder{endpoint: e, schemas: schemas, fields: object{}}
+	r := &requestBuilder{endpoint: e, schemas: schemas, isRead: c.ReadOnly, fields: object{}}
 	r.origin, r.succeeded = base.Scheme+"://"+base.Host, "response.status >= 200 && response.status < 300"
 	r.description = truncate(cmp.Or(stringValue(e.op["summary"]), stringValue(e.op["description"])), maxDescriptionBytes)
 	if r.origin == PlaceholderOrigin {

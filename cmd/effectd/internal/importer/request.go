@@ -29,6 +29,7 @@ type requestBuilder struct {
 	endpoint
 	draft
 	schemas *schemaConverter
+	isRead  bool
 
 	fields   object // the schema of each payload field
 	required []string
@@ -100,7 +101,13 @@ func (r *requestBuilder) build(base string) (*draft, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.addKeyHeaders(body != "none")
+	if body == "none" && !r.isRead && r.method != "GET" && slices.ContainsFunc(r.keyHeaders, keyHeader.invitesRepeat) {
+		body, encoding, mediaType = "{}", "json", "application/json"
+		r.note("the request gets the body {}, because proxies repeat a request that has an idempotency key and no body")
+	}
+	if err := r.addKeyHeaders(body != "none"); err != nil {
+		return nil, err
+	}
 	if body != "none" && encoding == "json" && mediaType != "application/json" {
 		r.headers = append(r.headers, member{"Content-Type", strings.ReplaceAll(mediaType, "${", "$${")})
 	}
@@ -183,8 +190,8 @@ func (r *requestBuilder) addParameter(p object) error {
 	switch {
 	case name == "" || r.fields[name] != nil:
 		return errors.New("is unnamed or has the same name as another parameter")
-	case len(r.fields) >= maxExposedFields-1:
-		return errors.New("would exceed the maximum number of exposed fields")
+	case len(r.fields) >= maxFields-1:
+		return errors.New("would exceed the maximum number of fields")
 	case p["content"] != nil:
 		return errors.New("is defined with \"content\" instead of \"schema\"")
 	}
@@ -223,7 +230,7 @@ func (r *requestBuilder) addParameter(p object) error {
 	if description := stringValue(p["description"]); description != "" && r.schemas.limit.described > 0 {
 		schema["description"] = truncate(description, maxDescriptionBytes/2)
 	}
-	r.fields[name], r.exposes = schema, append(r.exposes, name)
+	r.fields[name] = schema
 	if isRequired {
 		r.required = append(r.required, name)
 	}
@@ -247,6 +254,9 @@ func (r *requestBuilder) buildPathTemplate() (string, error) {
 			if err := r.separatePathParameters(previous, name, between); err != nil {
 				return "", err
 			}
+		}
+		if !slices.Contains(r.exposes, name) {
+			r.exposes = append(r.exposes, name)
 		}
 		out.WriteString(escapeLiteral(r.path[last:at[0]]) + "${" + formatCELSelector(name, false) + "}")
 		last, previous = at[1], name
@@ -284,8 +294,8 @@ func (r *requestBuilder) selectMediaType() (encoding, mediaType string, media ob
 }
 
 // addBody adds the payload fields for the request body, and returns the expression for
-// `adapter.body`. The body's properties become top-level payload fields, provided that all of them
-// can be exposed and none has the same name as a parameter.
+// `adapter.body`. The body's properties become top-level payload fields, provided that there are
+// not too many, and none has the same name as a parameter.
 func (r *requestBuilder) addBody(media object, isForm bool) (string, error) {
 	if media == nil {
 		return "none", nil
@@ -293,7 +303,7 @@ func (r *requestBuilder) addBody(media object, isForm bool) (string, error) {
 	loosened := r.schemas.loosened
 	schema := r.schemas.convert(media["schema"], 0)
 	members, _ := schema["properties"].(object)
-	isFlat := isPlainObjectSchema(schema) && len(r.fields)+len(members) <= maxExposedFields
+	isFlat := isPlainObjectSchema(schema) && len(r.fields)+len(members) <= maxFields
 	for name := range members {
 		isFlat = isFlat && name != "" && r.fields[name] == nil
 	}

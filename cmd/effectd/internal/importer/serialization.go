@@ -25,8 +25,8 @@ func isStructured(schema object) bool {
 func (r *requestBuilder) narrowText(wasLoosened bool, narrow func(*textNarrower)) {
 	n := &textNarrower{repeatsLists: !r.indexed, keepsOpen: wasLoosened}
 	if narrow(n); n.isInexact {
-		r.note("parts of the input have no exact type and are sent as text, so a policy must treat 1 and \"1\" alike there, " +
-			"and null or an empty list like a missing field")
+		r.note("parts of the input have no exact type and are sent as text; if you expose them, a policy must treat " +
+			"1 and \"1\" alike there, and null or an empty list like a missing field")
 	}
 }
 
@@ -82,11 +82,7 @@ func (r *requestBuilder) serializeForm(schema, styles object, wasLoosened, isFla
 	joins := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		member := members[name].(object)
-		declared, isDeclared := styles[name].(object)
-		if !isDeclared && (slices.Contains(possibleTypes(member), "object") || r.indexed && isStructured(member)) {
-			r.note(fmt.Sprintf("the document does not say how to send the form field %.100q; it is sent with brackets, as in a[b]=c", name))
-			continue
-		}
+		declared, _ := styles[name].(object)
 		join, err := r.serializeField(name, member, declared)
 		if join != "" && !isFlat {
 			err = errUnsupportedStyle

@@ -100,6 +100,7 @@ func TestDeclaredSerializationIsObeyedOrReported(t *testing.T) {
 		{"/x", formField(textList, "explode: true"), `{"v":["a","b"]}`, "/x v=a&v=b", ""},
 		{"/x", formField("{type: object}", "style: deepObject"), `{"v":{"k":"a"}}`, "/x v[k]=a", ""},
 		{"/x", formField("{type: object}", "contentType: application/json"), `{"v":{"k":"a"}}`, "", "omitted"},
+		{"/x", strings.Replace(formField("{type: object}", ""), ", encoding: {v: {}}", "", 1), `{"v":{"k":"a"}}`, "", "omitted"},
 		{"/{a}...{b}", pair, `{"a":"v1.2","b":"v1.3"}`, "/v1.2...v1.3", ""},
 		{"/{a}...{b}", pair, `{"a":"v1.","b":"x"}`, "", ""},
 		{"/{a}-{b}", pair, `{"a":"x-y","b":"z"}`, "", ""},

@@ -62,9 +62,6 @@ type skippedItem struct {
 	Reason string `json:"reason"`
 }
 
-const loggedPayloadsNotice = "The log keeps every payload permanently. To keep a field out of it, such as the text of a mail, add " +
-	"\"payload: protected\" to the operation's file and remove the field from \"exposes\", before the first request."
-
 var errFileDiffers = errors.New("already exists with different content; import into another directory, and compare the two files")
 
 // Run implements the command. The exit code is 1 if nothing was imported, if an item listed in
@@ -110,9 +107,6 @@ func (c *operationImportCmd) Run(e *cli.Env) error {
 		report.Secrets, report.Origins = appendUnique(report.Secrets, file.Secrets...), appendUnique(report.Origins, file.Origin)
 	}
 	e.Show(report, func(p *cli.Page) { report.show(p, c.Out) })
-	if e.JSON && len(report.Imported) > 0 {
-		e.Note("%s", loggedPayloadsNotice)
-	}
 	if failed || len(report.Imported) == 0 {
 		return cli.ExitRefused
 	}
@@ -160,6 +154,11 @@ func (c *operationImportCmd) loadCandidates(e *cli.Env) (all []*importer.Candida
 		if server, err = importer.ParseCommand(c.MCPCommand); err != nil {
 			return nil, clierr.Usage("--mcp-command: "+err.Error(), "effectd operation import --help")
 		}
+	}
+	if place := server.FindCredential(); place != "" {
+		return nil, clierr.Usage(place+" seems to hold a credential, which a node would keep in its log permanently; nothing was written",
+			"remove it, set the variable NAME in your environment, and pass --secret NAME; for an argument, or a value that is "+
+				"no credential, start the server with a script")
 	}
 	if len(server.Env) > 0 && !e.JSON {
 		e.Note("The environment variables in --mcp-command are written to the operation files, which a node stores permanently " +
@@ -238,7 +237,7 @@ func (r ImportReport) show(p *cli.Page, dir string) {
 		p.Line("The node needs these secrets, either as environment variables or as files in its secrets directory: " + strings.Join(r.Secrets, ", "))
 	}
 	if len(r.Imported) > 0 {
-		p.Line(loggedPayloadsNotice)
+		p.Line("The payloads are protected. The log keeps, and the policy can read, only the fields that each file lists in \"exposes\".")
 	}
 	if hasHints {
 		p.Line("Operations marked \"suggested\" are read-only according to the service. Once you have verified this for an operation, set " +
