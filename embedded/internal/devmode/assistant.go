@@ -37,11 +37,12 @@ type Assistant struct {
 
 	seen atomic.Pointer[map[string]stamp] // the files before the last load
 
-	mu         sync.Mutex // held while files are written or loaded
-	hasSynced  bool
-	hasToken   bool
-	hasProblem bool
-	missing    []events.OperationName // the operations that were reported to have no file
+	mu          sync.Mutex // held while files are written or loaded
+	hasSynced   bool
+	hasNarrowed bool
+	hasToken    bool
+	hasProblem  bool
+	missing     []events.OperationName // the operations that were reported to have no file
 }
 
 // A stamp changes when its file does. It is zero for a missing file.
@@ -111,6 +112,10 @@ func (a *Assistant) load(ctx context.Context) error {
 	stamps := a.readStamps()
 	defer a.seen.Store(&stamps) // until then, calls wait for the load (invariant V4)
 	contracts, err := a.Rules.Contracts()
+	if err == nil && !a.hasNarrowed {
+		contracts, err = a.narrowDrafts(contracts)
+		a.hasNarrowed = err == nil
+	}
 	if err == nil {
 		a.reportMissingFiles(contracts)
 		err = a.raiseVersions(contracts)

@@ -10,12 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/effectd/effectd/embedded/rulesync"
 	"github.com/effectd/effectd/events"
-)
-
-const (
-	maxExposed   = 64 // the limit of an operation file
-	maxFieldName = 128
 )
 
 var (
@@ -25,15 +21,11 @@ var (
 	moneyName = regexp.MustCompile(`(?i)cents|amount|price|total|cost`)
 )
 
-// Draft returns an operation file that suits a first call. It contains none of the payload's values.
+// Draft returns an operation file that suits a first call. It contains none of the payload's values,
+// and exposes no field, because it has no resource, cost or business key that would need one.
 func Draft(name events.OperationName, payload events.Raw) string {
 	var fields map[string]any
 	_ = json.Unmarshal(payload, &fields) // the operation will refuse anything but an object
-	numbers := numberFields(fields)
-	exposed := make([]string, len(numbers))
-	for i, field := range numbers {
-		exposed[i] = yamlString(field)
-	}
 	timeout := "# timeout: 1m"
 	if isCommand(fields) {
 		timeout = "timeout: 1h"
@@ -41,9 +33,7 @@ func Draft(name events.OperationName, payload events.Raw) string {
 	return fmt.Sprintf(`name: %s
 version: 1
 adapter: {kind: caller}
-# The log, the policy and approvers see only the key and the exposed arguments.
-payload: protected
-exposes: [%s]
+%s[]
 # The caller's check may settle an unknown call. If the service always lists a call within a known
 # time, enable the two lines below. A check that returns NotFound after that time then runs it again.
 reconcile:
@@ -59,31 +49,7 @@ reconcile:
 # To charge each call to the task's budget, give a unit and a whole amount.
 # cost:
 #   %s
-`, yamlString(string(name)), strings.Join(exposed, ", "), timeout, exampleCost(fields, numbers))
-}
-
-// describeExposure returns a sentence that names the values which [Draft]'s file puts in the log.
-func describeExposure(payload events.Raw) string {
-	var fields map[string]any
-	_ = json.Unmarshal(payload, &fields) // as in Draft
-	if names := numberFields(fields); len(names) > 0 {
-		return "It exposes the key and these arguments in the log: " + strings.Join(names, ", ") + "."
-	}
-	return "It exposes the key in the log, but no arguments."
-}
-
-func numberFields(fields map[string]any) (names []string) {
-	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		if _, isNumber := fields[name].(float64); isNumber && isExposable(name) {
-			names = append(names, name)
-		}
-	}
-	return names[:min(len(names), maxExposed)]
-}
-
-func isExposable(name string) bool {
-	isHidden := func(r rune) bool { return !strconv.IsPrint(r) }
-	return strings.TrimSpace(name) != "" && len(name) <= maxFieldName && !strings.ContainsFunc(name, isHidden)
+`, yamlString(string(name)), rulesync.DraftPayload, timeout, exampleCost(fields))
 }
 
 // isCommand recognizes the payload of `effectd once`.
@@ -93,10 +59,10 @@ func isCommand(fields map[string]any) bool {
 }
 
 // exampleCost charges a whole number that is named like money, or else counts the calls.
-func exampleCost(fields map[string]any, numbers []string) string {
-	for _, name := range numbers {
-		n, _ := fields[name].(float64)
-		if n == math.Trunc(n) && identifier.MatchString(name) && moneyName.MatchString(name) {
+func exampleCost(fields map[string]any) string {
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		n, isNumber := fields[name].(float64)
+		if isNumber && n == math.Trunc(n) && identifier.MatchString(name) && moneyName.MatchString(name) {
 			return "usd_cents: payload." + name
 		}
 	}

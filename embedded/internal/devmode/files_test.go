@@ -1,8 +1,6 @@
 package devmode
 
 import (
-	"cmp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,28 +13,24 @@ func TestDraftCompilesWithAndWithoutItsCost(t *testing.T) {
 	for _, c := range []struct {
 		name    events.OperationName
 		payload string
-		exposes []string
 		timeout time.Duration
 	}{
-		{"refund", `{"order":"secret","cents":5,"rate":0.5,"inner":{"n":1}}`, []string{"cents", "rate"}, time.Minute},
-		{"007", `{"command":["secret"]}`, nil, time.Hour},
-		{"null", `{"command":"secret"}`, nil, time.Minute},
-		{"-", `{"":1,"a\nb":1,"1":1,"a, \"b\\]: #":1,"größe":1,"no":1,"total-cents":1}`, []string{"1", `a, "b\]: #`, "größe", "no", "total-cents"}, time.Minute},
+		{"refund", `{"order":"secret","cents":5,"rate":0.5,"inner":{"n":1}}`, time.Minute},
+		{"007", `{"command":["secret"]}`, time.Hour},
+		{"null", `{"command":"secret"}`, time.Minute},
+		{"-", `{"":1,"a\nb":1,"1":1,"a, \"b\\]: #":1,"größe":1,"no":1,"total-cents":1}`, time.Minute},
 	} {
 		draft := Draft(c.name, events.Raw(c.payload))
 		if strings.Contains(draft, "secret") {
 			t.Errorf("the file has a value of the payload, want none:\n%s", draft)
-		}
-		if got, want := describeExposure(events.Raw(c.payload)), cmp.Or(strings.Join(c.exposes, ", "), "no arguments")+"."; !strings.HasSuffix(got, want) {
-			t.Errorf("notice = %q, want it to end with %q", got, want)
 		}
 		for units, text := range []string{draft, strings.Replace(draft, "# cost:\n# ", "cost:\n", 1)} {
 			got, err := operation.Propose("", []byte(text))
 			if err != nil {
 				t.Fatalf("error = %v, want a valid file:\n%s", err, text)
 			}
-			if got.Name != c.name || !slices.Equal(got.Exposes, c.exposes) || got.Timeout != c.timeout || len(got.Units) != units {
-				t.Errorf("want %s with exposes %q, timeout %v and %d units, got:\n%s", c.name, c.exposes, c.timeout, units, text)
+			if got.Name != c.name || len(got.Exposes) > 0 || got.Payload != operation.PayloadProtected || got.Timeout != c.timeout || len(got.Units) != units {
+				t.Errorf("want %s with every field hidden, timeout %v and %d units, got:\n%s", c.name, c.timeout, units, text)
 			}
 		}
 	}
@@ -50,8 +44,8 @@ func TestDraftCompilesWithItsCommentedSettings(t *testing.T) {
 		}
 		text = strings.Replace(text, "# "+key, key, 1)
 	}
-	if _, err := operation.Propose("", []byte(text)); err != nil {
-		t.Errorf("error = %v, want a valid file:\n%s", err, text)
+	if c, err := operation.Propose("", []byte(text)); err != nil || c.Refusals(events.NewestLogFormat) != nil {
+		t.Errorf("error = %v, want a file that can be registered:\n%s", err, text)
 	}
 }
 

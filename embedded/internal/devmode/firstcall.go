@@ -89,6 +89,6 @@ func (a *Assistant) provideFile(name events.OperationName, payload events.Raw) (
 	if err := atomicfile.Write(file, []byte(Draft(name, payload)), 0o644); err != nil {
 		return "", err
 	}
-	a.notifyf("Wrote %s. %s", file, describeExposure(payload))
+	a.notifyf("Wrote %s. It exposes the key in the log, but no arguments.", file)
 	return file, nil
 }

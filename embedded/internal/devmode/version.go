@@ -1,6 +1,7 @@
 package devmode
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -21,15 +22,19 @@ func (a *Assistant) raiseVersions(contracts []*operation.Contract) error {
 	state := a.State()
 	var errs []error
 	for _, c := range contracts {
-		isRival := func(o *operation.Contract) bool { return o != c && o.Name == c.Name && o.Version >= c.Version }
-		if c.Kind != operation.KindCaller || slices.ContainsFunc(contracts, isRival) || !needsNewVersion(state, c) {
+		if !isNewestOfCaller(contracts, c) || !needsNewVersion(state, c) {
 			continue
 		}
-		if err := renumberFile(state, c); err != nil {
+		if err := editFile(c.File, func(saved []byte) ([]byte, error) { return renumber(state, c, saved) }); err != nil {
 			errs = append(errs, fmt.Errorf("%s: cannot raise the version: %w", c.File, err))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+func isNewestOfCaller(contracts []*operation.Contract, c *operation.Contract) bool {
+	isRival := func(o *operation.Contract) bool { return o != c && o.Name == c.Name && o.Version >= c.Version }
+	return c.Kind == operation.KindCaller && !slices.ContainsFunc(contracts, isRival)
 }
 
 func needsNewVersion(state *aggregate.State, c *operation.Contract) bool {
@@ -50,8 +55,9 @@ func highestVersion(state *aggregate.State, name events.OperationName) (highest 
 	return highest
 }
 
-func renumberFile(state *aggregate.State, c *operation.Contract) error {
-	file, err := filepath.EvalSymlinks(c.File)
+// editFile replaces a file's text, and keeps its mode and any link to it.
+func editFile(name string, edit func(saved []byte) ([]byte, error)) error {
+	file, err := filepath.EvalSymlinks(name)
 	if err != nil {
 		return err
 	}
@@ -63,6 +69,14 @@ func renumberFile(state *aggregate.State, c *operation.Contract) error {
 	if err != nil {
 		return err
 	}
+	text, err := edit(saved)
+	if err != nil || bytes.Equal(text, saved) {
+		return err
+	}
+	return atomicfile.Write(file, text, info.Mode().Perm())
+}
+
+func renumber(state *aggregate.State, c *operation.Contract, saved []byte) ([]byte, error) {
 	version := highestVersion(state, c.Name) + 1
 	// An editor that has not noticed the last raise saves the same contract under its old number.
 	if inForce := state.Operation(c.Name, 0); inForce != nil {
@@ -72,9 +86,9 @@ func renumberFile(state *aggregate.State, c *operation.Contract) error {
 	}
 	text, _ := withVersion(saved, c.Version, version)
 	if text == nil {
-		return fmt.Errorf("write \"version: %d\" in the file", version)
+		return nil, fmt.Errorf("write \"version: %d\" in the file", version)
 	}
-	return atomicfile.Write(file, text, info.Mode().Perm())
+	return text, nil
 }
 
 var digits = regexp.MustCompile(`[0-9]+`)
