@@ -20,7 +20,7 @@ type charge struct {
 	ID      string `json:"id"`
 	Account string `json:"account"`
 	Amount  int64  `json:"amount"`
-	key     string
+	Key     string `json:"key"`
 }
 
 // Service is a fake payment service that charges once per idempotency key. It is safe for
@@ -133,8 +133,10 @@ func (s *Service) handleCreateCharge(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "invalid or missing bearer token", http.StatusUnauthorized)
 		return
 	}
-	wanted := charge{key: r.Header.Get("Idempotency-Key")}
-	if err := json.UnmarshalRead(r.Body, &wanted); err != nil || wanted.key == "" || wanted.Account == "" || wanted.Amount <= 0 {
+	var wanted charge
+	err := json.UnmarshalRead(r.Body, &wanted)
+	wanted.Key = r.Header.Get("Idempotency-Key")
+	if err != nil || wanted.Key == "" || wanted.Account == "" || wanted.Amount <= 0 {
 		http.Error(w, "invalid charge request", http.StatusBadRequest)
 		return
 	}
@@ -162,15 +164,15 @@ func (s *Service) takeHoldChannel() (held chan struct{}) {
 func (s *Service) charge(wanted charge) (done charge, status int, lose bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.posts[wanted.key]++
-	if c, isBooked := s.charges[wanted.key]; isBooked {
+	s.posts[wanted.Key]++
+	if c, isBooked := s.charges[wanted.Key]; isBooked {
 		if c.Account != wanted.Account || c.Amount != wanted.Amount {
 			return charge{}, http.StatusUnprocessableEntity, false
 		}
 		return c, http.StatusOK, false
 	}
 	wanted.ID = fmt.Sprintf("ch_%d", len(s.charges)+1)
-	s.charges[wanted.key] = wanted
+	s.charges[wanted.Key] = wanted
 	if s.toDrop > 0 {
 		s.toDrop--
 		lose = true
@@ -236,8 +238,10 @@ outcomes:
 reconcile:
   query: {method: GET, url: "SERVICE?key=${idempotency_key}"}
   rules:
-    - {when: response.status == 200 && size(response.json.items) > 0, outcome: succeeded, provider_ref: "response.json.items[0].id"}
-    - {when: response.status == 200, not_found: true}
+    - when: response.status == 200 && response.json.items.exists(c, c.key == idempotency_key)
+      outcome: succeeded
+      provider_ref: response.json.items.filter(c, c.key == idempotency_key)[0].id
+    - {when: "response.status == 200 && response.json.items.all(c, c.key != idempotency_key)", not_found: true}
   not_found_is_conclusive: false
   settling_window: 5s
 `

@@ -15,10 +15,10 @@ input:
     subject: {type: string, minLength: 1, maxLength: 200}
     text: {type: string, minLength: 1, maxLength: 20000}
 resource: mailbox/${payload.to}
-# The text is encrypted outside the log, and "effectd payload shred" erases it. The resource and the exposed
-# fields stay in the log permanently, so remove "subject" if it can be private.
+# The subject and the text are encrypted outside the log, and "effectd payload shred" erases them.
+# The recipient stays in the log permanently.
 payload: protected
-exposes: [to, subject]
+exposes: [to]
 cost: {emails: "1"}
 expires: 24h
 keep_trying: true

@@ -15,6 +15,7 @@ input:
     charge_ref: {type: string, maxLength: 100, description: Ignored. The charge is the one that the effect made.}
     amount: {type: integer, minimum: 1, description: In cents.}
 resource: charge/${references.charge.provider_ref}
+payload: protected
 exposes: [charge, amount]
 # These do not limit the sum of several refunds. If you rename card-payment, change its name here.
 conditions:

@@ -10,7 +10,7 @@
 # [events]      The same repository, skills/resend/references/webhooks.md
 # [sdk]         https://github.com/resend/resend-node, the error codes, the webhook types and webhooks.verify
 name: resend-email
-version: 1
+version: 2
 description: Send an email through Resend.
 input:
   type: object
@@ -23,10 +23,10 @@ input:
   examples:
     - {to: delivered@resend.dev, subject: Your order, text: It has shipped.}
 resource: mailbox/${payload.to}
-# The text is encrypted outside the log, and "effectd payload shred" erases it. The resource and the exposed
-# fields stay in the log permanently, so remove "subject" if it can be private.
+# The subject and the text are encrypted outside the log, and "effectd payload shred" erases them.
+# The recipient stays in the log permanently.
 payload: protected
-exposes: [to, subject]
+exposes: [to]
 cost: {emails: "1"}
 expires: 24h # The idempotency key's retention would end a longer permit.
 keep_trying: true

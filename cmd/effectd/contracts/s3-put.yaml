@@ -7,7 +7,7 @@
 # [sdk]    github.com/aws/aws-sdk-go-v2/service/s3 v1.119.2: PutObjectInput.IfNoneMatch, and the error codes in types.Error
 # [minio]  https://github.com/minio/minio at RELEASE.2025-01-20T14-49-07Z, cmd/object-handlers.go and handler-api.go
 name: s3-put
-version: 1
+version: 2
 description: Store a new object in S3.
 input:
   type: object
@@ -19,8 +19,9 @@ input:
   examples:
     - {key: reports/2026.txt, content: Revenue rose.}
 resource: object/${payload.key}
-# The log keeps the content permanently. If it can be private, uncomment the next line.
-# payload: protected
+# The content is encrypted outside the log, and "effectd payload shred" erases it. The key
+# stays in the log permanently.
+payload: protected
 exposes: [key]
 cost: {objects: "1"}
 expires: 24h

@@ -7,7 +7,7 @@
 # [errors] https://www.twilio.com/docs/api/errors
 # [fees]   https://support.twilio.com/hc/en-us/articles/223181728
 name: twilio-sms
-version: 1
+version: 2
 description: Send a text message.
 input:
   type: object
@@ -19,10 +19,10 @@ input:
   examples:
     - {to: "+15555550123", text: Your order has shipped.}
 resource: phone/${payload.to}
-# Approvers see the text, and the log keeps it permanently. If it can be private, remove "text" from
-# "exposes", and uncomment the next line. "effectd payload shred" can then erase it.
-# payload: protected
-exposes: [to, text]
+# The text is encrypted outside the log, and "effectd payload shred" erases it. The number
+# stays in the log permanently.
+payload: protected
+exposes: [to]
 cost: {messages: "1"} # Twilio bills a long message as several segments. [api]
 expires: 4h # A text message that is a day late does more harm than good.
 keep_trying: true

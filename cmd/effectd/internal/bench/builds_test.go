@@ -43,7 +43,7 @@ func BenchmarkBuilds(b *testing.B) {
 	for _, load := range []buildLoad{
 		{"1", 1, 250, ""}, {"64", 64, 3000, ""}, {"512", 512, 3000, ""},
 		{"once", 1, 200, callerContract + "payload: protected\n"}, // as under effectd dev
-		{"once-plain", 1, 200, callerContract},
+		{"once-plain", 1, 200, callerContract + "payload: plain\n"},
 	} {
 		b.Run(load.name, func(b *testing.B) {
 			before, after := startBuild(b, *oldProgram, load), startBuild(b, *newProgram, load)

@@ -67,7 +67,7 @@ func openOncePipeline(b *testing.B, service, api string) (*ledgerPipeline, func(
 	}
 	openLedger(b, b.TempDir(), lp)
 	b.Cleanup(func() { stopOn(b, lp.close(context.Background())) })
-	stopOn(b, os.WriteFile(filepath.Join(lp.node.Ready().Data, "operations", "own.yaml"), []byte(callerContract), 0o600))
+	stopOn(b, os.WriteFile(filepath.Join(lp.node.Ready().Data, "operations", "own.yaml"), []byte(callerContract+"payload: plain\n"), 0o600))
 	stopOn(b, lp.node.Reload(b.Context()))
 	if api == "http" {
 		stopOn(b, lp.switchToHTTP(b.Context()))
@@ -104,9 +104,9 @@ func BenchmarkOnceMemory(b *testing.B) {
 		b.Skip("needs -once.program")
 	}
 	for b.Loop() {
-		g := ledgerPipeline{program: *onceProgram, data: b.TempDir(), contract: callerContract}
+		g := ledgerPipeline{program: *onceProgram, data: b.TempDir(), contract: callerContract + "payload: plain\n"}
 		if *onceProtected {
-			g.contract += "payload: protected\n"
+			g.contract = callerContract + "payload: protected\n"
 		}
 		b.Cleanup(func() { g.close(b.Context()) })
 		stopOn(b, g.open(b.Context()))

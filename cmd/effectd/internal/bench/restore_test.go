@@ -75,7 +75,7 @@ func (l restoreLoad) writeBackup(b *testing.B, backup string) {
 	g := &ledgerPipeline{program: *oldProgram, data: filepath.Join(b.TempDir(), "data"),
 		settings: fmt.Sprintf("backup: %q\nbackup_every: 1s\n", unfinished), contract: contract}
 	if l.payload == "protected" {
-		g.contract += "payload: protected\n"
+		g.contract = strings.Replace(contract, "payload: plain", "payload: protected", 1)
 	}
 	runCommand(b, g.program, "init", "--data", g.data)
 	defer g.close(b.Context())

@@ -21,6 +21,7 @@ exposes: [account, amount]
 cost: {usd_cents: payload.amount}
 timeout: 60s
 concurrency: 1024
+payload: plain
 adapter:
   kind: http
   method: POST

@@ -1,17 +1,24 @@
 package demo
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/payments"
+	"github.com/effectd/effectd/events"
 )
 
-// This test checks that the demo's contract compiles. Without it, a mistake in the contract would
-// not be noticed until the demo started its node.
-func TestDemoContractCompiles(t *testing.T) {
+// Without this test, a mistake in a contract would not be noticed until the demo started its node.
+func TestDemoContractsCanBeRegistered(t *testing.T) {
 	t.Parallel()
-	if _, err := operation.Compile("charge.yaml", []byte(payments.Contract("http://127.0.0.1:8099/charges"))); err != nil {
-		t.Fatal(err)
+	for _, text := range []string{payments.Contract("SERVICE/charges"), receiptContract, refundContract, invoiceContract, emailContract} {
+		c, err := operation.Propose("demo.yaml", []byte(strings.ReplaceAll(text, "SERVICE", "http://127.0.0.1:8099")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if faults := c.Refusals(events.NewestLogFormat); faults != nil {
+			t.Errorf("%s: refusals = %v, want none", c.Name, faults)
+		}
 	}
 }

@@ -19,7 +19,7 @@ type mailer struct {
 const receiptContract = `name: send_receipt
 version: 1
 description: Email a receipt to a customer.
-input: {type: object, required: [to], properties: {to: {type: string}}}
+input: {type: object, required: [to], additionalProperties: false, properties: {to: {type: string}}}
 resource: mailbox/${payload.to}
 exposes: [to]
 expires: 12h

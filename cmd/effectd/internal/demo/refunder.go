@@ -19,7 +19,11 @@ type refunder struct {
 const refundContract = `name: refund
 version: 1
 description: Refund a customer.
-input: {type: object, required: [account, amount], properties: {account: {type: string}, amount: {type: integer, minimum: 1}}}
+input:
+  type: object
+  required: [account, amount]
+  additionalProperties: false
+  properties: {account: {type: string}, amount: {type: integer, minimum: 1}}
 resource: account/${payload.account}
 exposes: [account, amount]
 cost: {usd_cents: payload.amount}
@@ -33,7 +37,7 @@ reconcile:
   settling_window: 50ms
   query: {url: "SERVICE/refunds/${idempotency_key}"}
   rules:
-    - {when: response.status == 200, outcome: succeeded}
+    - {when: response.status == 200 && response.json.key == idempotency_key, outcome: succeeded}
     - {when: response.status == 404 && response.json.code == "no_such_refund", outcome: no_effect, retry: true}
 `
 
@@ -59,7 +63,7 @@ func (f *refunder) handleLookup(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if slices.Contains(f.paid, r.PathValue("key")) {
-		respond(w, r, http.StatusOK, `{}`)
+		respond(w, r, http.StatusOK, `{"key": "`+r.PathValue("key")+`"}`)
 		return
 	}
 	respond(w, r, http.StatusNotFound, `{"code": "no_such_refund"}`)

@@ -55,7 +55,7 @@ reconcile:
   query: {method: GET, url: "SERVICE/transfers/${idempotency_key}"}
   rules:
     - {when: response.status == 200, outcome: succeeded, provider_ref: response.json.id}
-    - {when: response.status == 404, not_found: true}
+    - {when: response.status == 404 && response.json.error == "no such transfer", not_found: true}
 `
 
 const emailContract = `name: send_email
@@ -67,7 +67,8 @@ input:
   additionalProperties: false
   properties: {to: {type: string}, subject: {type: string}}
 resource: mailbox/${payload.to}
-exposes: [to, subject]
+payload: protected
+exposes: [to]
 cost: {emails: "1"}
 expires: 12h
 adapter: {kind: http, method: POST, url: "SERVICE/emails", headers: {Content-Type: application/json}, body: payload}

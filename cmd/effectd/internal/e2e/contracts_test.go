@@ -455,7 +455,7 @@ func TestMailContractsProtectTheText(t *testing.T) {
 			`{"to":"erin@example.com","subject":"Results","text":"`+text+`"}`).wantStdout(t, "no_effect", "classified")
 		do("payload", "shred", "--run-id", "r", "--step", name).want(t, 0)
 	}
-	if log := do("export").wantStdout(t, "Results").out; strings.Contains(log, text) {
+	if log := do("export").wantStdout(t, "erin@example.com").out; strings.Contains(log, text) || strings.Contains(log, "Results") {
 		t.Error("the log has the text, want only the exposed fields")
 	}
 }

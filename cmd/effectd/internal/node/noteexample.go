@@ -11,6 +11,7 @@ input:
   additionalProperties: false
   properties: {name: {type: string, minLength: 1}, text: {type: string}}
 resource: note/${payload.name}
+payload: protected
 exposes: [name]
 cost: {notes: "1"}
 expires: 1h

@@ -12,7 +12,8 @@ input:
   examples:
     - {to: erin@example.com, subject: Hello, text: It has shipped.}
 resource: mailbox/${payload.to}
-exposes: [to, subject, text]
+payload: protected
+exposes: [to]
 cost: {emails: "1"}
 adapter:
   kind: http

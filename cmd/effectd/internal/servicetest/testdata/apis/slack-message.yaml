@@ -13,7 +13,8 @@ input:
   examples:
     - {channel: C123, text: Deployed.}
 resource: channel/${payload.channel}
-exposes: [channel, text]
+payload: protected
+exposes: [channel]
 cost: {messages: "1"}
 rate: 1/s
 adapter:
