@@ -80,7 +80,7 @@ func (c *compiler) parseAdapter(out *Contract, s section, l *exprCompiler) {
 	var headers headerNames
 	switch out.Kind {
 	case KindHTTP:
-		out.send = c.parseHTTPAdapter(n, l, out.Exposes, &headers)
+		out.send = c.parseHTTPAdapter(n, l, out, &headers)
 	case KindNATS:
 		adapter := c.parseSection(n, c.withFormat5Keys([]string{"kind"}, "guarded")...)
 		out.Guarded = c.parseBoolValue(adapter.get("guarded"))

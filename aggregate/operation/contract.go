@@ -83,6 +83,7 @@ type Contract struct {
 	// ResponseKeep holds the default value.
 	ResponseKeepDeclared bool
 	ReturnResponse       bool // if true, all responses are stored and the producer can read them
+	ReturnHidden         bool // if true, those responses keep the values of a protected payload
 
 	Kind    string        // adapter kind
 	Exposes []string      // payload fields that are visible to the policy and to approvers
@@ -333,6 +334,9 @@ func (c *compiler) parseContract(root *node) *Contract {
 	if c.format >= formatWithReasons {
 		keys = append(keys, "because")
 		c.checkReasons(root.get("because"))
+	}
+	if c.format >= 9 {
+		keys = append(keys, "return_hidden")
 	}
 	s := c.parseSection(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response", "webhook")...)
 	c.parseIntValue(s.get("format"), 1, 1, 1) // validate the file format version, which must be 1
