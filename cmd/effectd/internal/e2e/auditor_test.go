@@ -21,12 +21,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// newExampleLedgerDir creates a ledger with the example "note" operation, and returns its data
+// newExampleLedgerDir creates a ledger with a plain example "note" operation, and returns its data
 // directory. The text of a note is not stored anywhere in the ledger except in the payload.
 func newExampleLedgerDir(t *testing.T) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	effectd(t, "init", "--example", "--data", dir).want(t, 0)
+	editFile(t, filepath.Join(dir, "operations", "note.yaml"), strings.NewReplacer("payload: protected", "payload: plain").Replace)
 	return dir
 }
 
