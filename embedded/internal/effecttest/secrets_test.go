@@ -244,10 +244,11 @@ func TestSecretsNeverLeak(t *testing.T) {
 	e, err := producer.Submit(t.Context(), waiting)
 	h.recordReply(e, err)
 	pending, err := approver.Pending(t.Context(), wire.PendingRequest{})
-	h.recordReply(pending, err)
-	if err != nil || len(pending.Pending) != 1 || string(pending.Pending[0].Exposed) != `{"to":"x"}` {
-		t.Errorf("got %v, %+v; want one pending effect that exposes only the field to", err, pending)
+	if err != nil || len(pending.Pending) != 1 || string(pending.Pending[0].Exposed) != `{"to":"x"}` || !strings.Contains(string(pending.Pending[0].Payload), secretText) {
+		t.Fatalf("got %v, %+v; want one pending effect with its payload, which exposes only the field to", err, pending)
 	}
+	pending.Pending[0].Payload = nil // the only member that may have it
+	h.recordReply(pending, err)
 	queued := h.newSubmitRequest("hush", "queued")
 	if _, err := producer.Conn().Request(wire.RequestsSubject("main", "producer"), encodeWithoutValidation(queued), testnode.WaitTimeout); err != nil {
 		t.Fatal(err)

@@ -271,7 +271,7 @@ func TestMisspelledAnnotationIsRejectedOnlyInNewPolicy(t *testing.T) {
 		t.Fatal(err)
 	}
 	do("policy", "check").want(t, 0).wantStdout(t, "warning", want)
-	do("doctor").want(t, 0).wantStdout(t, want)
+	do("doctor").want(t, 1).wantStdout(t, want)
 }
 
 // A step that was refused as a duplicate stays refused after the earlier effect has released the
