@@ -2041,12 +2041,24 @@
       tests: [embedded/internal/effecttest.TestSecretsNeverLeak (system)]
 
     - guarantee: >-
-        The unexposed fields of a protected payload never appear in anything that a node writes or returns. The log
-        cannot be used to confirm a guess at their values
+        The unexposed fields of a protected payload never appear in anything that a node writes or returns, except to
+        an awaited approver. The log cannot be used to confirm a guess at their values
       code: [aggregate/secret.go, aggregate/ledger/sealed/]
       tests:
         - embedded/internal/effecttest.TestSecretsNeverLeak (system)
         - aggregate/ledger/sealed.TestPayloadIsWrittenOnce
+
+    - guarantee: An approver sees the protected payload in the binding, and only until signing
+      code: [aggregate/ledger/sealed/pending.go]
+      tests:
+        - embedded/internal/effecttest.TestOnlyAnAwaitedApproverSeesAProtectedPayload
+        - embedded/internal/effecttest.TestPayloadThatCannotBeShownCannotBeApproved
+
+    - guarantee: An auditor outside the tenant main reads the log only with a grant
+      code: [events/rules.go, embedded/home/users.go]
+      tests:
+        - cmd/effectd/internal/e2e.TestAuditorOfAnotherTenantNeedsAGrant
+        - embedded/internal/clustertest.TestAuditorWithoutGrantKeepsItsConsumers
 
     - guarantee: An auditor without log access cannot read payloads in any other way
       code: [embedded/natsserver/permissions.go, projector/history.go]

@@ -2464,6 +2464,20 @@ denial names no correction:
   new: "if !x.Guarded {"
   test: cmd/effectd/internal/e2e.TestDenySaysBeforehandThatItIsPermanent
 
+unreadable payload can be approved:
+  guarantee: An approver sees the protected payload in the binding
+  file: aggregate/ledger/sealed/pending.go
+  old: x.Statement, x.PayloadError = "", p.err.Error()
+  new: x.PayloadError = p.err.Error()
+  test: embedded/internal/effecttest.TestPayloadThatCannotBeShownCannotBeApproved
+
+auditor of another tenant reads the log by default:
+  guarantee: An auditor outside the tenant main reads the log only with a grant
+  file: events/rules.go
+  old: return !u.LacksLogGrant() && (u.Log == nil || *u.Log)
+  new: return u.Log == nil || *u.Log
+  test: cmd/effectd/internal/e2e.TestAuditorOfAnotherTenantNeedsAGrant
+
 once trusts a code that Connect has made up:
   guarantee: In Go, a code frees a key only if
   file: events/client/once_codes.go
