@@ -36,9 +36,19 @@ const formatWithReasons = 9
 // format, although it compiles. It returns nil if there are none. A hazard is no error in a format in
 // which `because` cannot lift it.
 func (c *Contract) Refusals(logFormat int) Faults {
-	x, samples := newExaminer(c)
+	x, samples := newBareExaminer(c), []sample(nil)
+	if c.needsSamples() {
+		x, samples = newExaminer(c)
+	}
 	x.findRefusals(samples)
 	return c.toFaults(slices.DeleteFunc(x.out.Doubts, func(d Doubt) bool { return d.Warning || logFormat < formatWithReasons && !d.isMistake() }))
+}
+
+// needsSamples reports whether a refusal can depend on sample payloads, which take most of the time. A JSON body
+// is never empty.
+func (c *Contract) needsSamples() bool {
+	return c.send != nil && c.send.encoding != encodingJSON || slices.ContainsFunc([]string{"payload", "precondition", "references", "resource"},
+		func(variable string) bool { return rulesRead(c.allRules(), variable) })
 }
 
 // findRefusals adds the mistakes, the hazards that `because` does not lift, and the compiler's warnings.

@@ -166,6 +166,9 @@ func (b *bootstrapAttempt) checkNoEarlierLedger(ctx context.Context) error {
 func readFirstPolicy(h *home.Home) (string, error) {
 	contracts, err := rulesync.LoadContracts(h, rulesync.NothingRegistered)
 	if err == nil {
+		_, _, err = rulesync.CheckRefusals(contracts, rulesync.NothingRegistered, events.NewestLogFormat)
+	}
+	if err == nil {
 		_, err = h.Users()
 	}
 	switch {

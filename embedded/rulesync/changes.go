@@ -14,6 +14,7 @@ type changes struct {
 	loaded     []string              // one description for each change
 	kinds      []string              // "limits" and "users"
 	contracts  []*operation.Contract // the versions that were registered
+	skipped    []string              // see [CheckRefusals]
 	versions   VersionComparison
 	collection string // see [warnAboutCollection]
 	hasPolicy  bool
@@ -34,7 +35,7 @@ func (c *changes) warnings(state *aggregate.State) (all []string) {
 			all = append(all, f.String())
 		}
 	}
-	return slices.Concat(all, c.versions.Older, c.versions.Weaker)
+	return slices.Concat(all, c.skipped, c.versions.Older, c.versions.Weaker)
 }
 
 // warnAboutCollection returns a warning if new limits make the ledger collect effects sooner, or "".

@@ -28,4 +28,6 @@
 //	    watching. A [Review] never edits the files of a revision.
 //	S10 A change is attributed to a command only if it has exactly the content that the command stated,
 //	    and only while that command runs or, if the node was stopped, at the next start.
+//	S11 A version that [operation.Contract.Refusals] refuses is never registered. One that is registered
+//	    already keeps loading.
 package rulesync

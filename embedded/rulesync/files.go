@@ -74,6 +74,11 @@ func (s *Syncer) readFiles(sel selection) (p proposal, err error) {
 		err = CheckVersions(p.contracts, s.registeredDigest)
 	}
 	add(err)
+	p.contracts, s.changes.skipped, err = CheckRefusals(p.contracts, s.registeredDigest, s.cfg.Ledger.State().Format())
+	add(err)
+	for _, warning := range s.changes.skipped {
+		s.cfg.Logger.Warn("an operation file is skipped", "warning", warning)
+	}
 	add(s.checkContracts(p.contracts))
 	add(s.checkExpressions(p.contracts, sel.atStart))
 	if sel.withOperations {

@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // load validates the selected configuration files (invariant S1), and then loads them into the log
@@ -222,7 +223,11 @@ func (s *Syncer) register(ctx context.Context, contracts []*operation.Contract, 
 	for _, c := range contracts {
 		all.Go(func() error {
 			by := stated.about(home.OperationEdit(c.File, []byte(c.Text)))
-			if err := s.submit(ctx, aggregate.RegisterOperation{Contract: c, Attribution: by}); err != nil {
+			err := s.submit(ctx, aggregate.RegisterOperation{Contract: c, Attribution: by})
+			if refusal, ok := errors.AsType[*wire.Error](err); ok && (refusal.Code == wire.InvalidRequest || refusal.Code == wire.Unsupported) {
+				err = refusedFileError{err}
+			}
+			if err != nil {
 				return fmt.Errorf("operation %s version %d: %w", c.Name, c.Version, err)
 			}
 			return nil

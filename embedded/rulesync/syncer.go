@@ -173,7 +173,8 @@ func (s *Syncer) checkWritable() error {
 
 // LoadAtStart loads the configuration files at startup, if this node has any. It does not return an
 // error if the files are outdated, use a newer format or list too many users. In those cases, the
-// node runs with the rules that are already in the log. So does a node that watches invalid files.
+// node runs with the rules that are already in the log. So does a node that watches invalid files,
+// or that has a refused operation file, unless its ledger is new.
 func (s *Syncer) LoadAtStart(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -191,7 +192,8 @@ func (s *Syncer) LoadAtStart(ctx context.Context) error {
 	s.logVersionWarnings()
 	unloadable := errors.Is(err, home.ErrTableTooLong) || errors.Is(err, events.ErrNewer)
 	isWatched := s.cfg.Watch && err != nil && s.hasPolicy() && !isUndecided(err) && !errors.Is(err, errNoConsumers)
-	if errors.Is(err, ErrOutdated) || (unloadable || isWatched) && s.cfg.Ledger.State().AccessRevision() > 0 {
+	keepsRules := errors.Is(err, ErrOutdated) || isRefusedFile(err) && !isNewLedger(s.cfg.Ledger.State())
+	if keepsRules || (unloadable || isWatched) && s.cfg.Ledger.State().AccessRevision() > 0 {
 		s.recordRefusal(err)
 		err = s.authorize(ctx)
 	}

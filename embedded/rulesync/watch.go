@@ -69,7 +69,8 @@ func (s *Syncer) hasConfigDir() bool { return s.cfg.Watch || s.cfg.Home.ConfigNa
 
 // reportProblems reports the invalid, outdated and ignored files. The caller must hold s.mu.
 func (s *Syncer) reportProblems() {
-	if !s.hasConfigDir() {
+	hasRefusedFile := s.result.Refused != "" && isRefusedFile(s.refusal) // it does not stop a start, so no command may have printed it
+	if !s.hasConfigDir() && !hasRefusedFile {
 		s.cfg.ReportProblem(strings.Join(s.listOtherVersions(), "; "))
 		return
 	}

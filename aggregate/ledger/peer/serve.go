@@ -13,6 +13,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger"
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -139,9 +140,24 @@ func (s *server) decodeCommand(verb wire.NodeVerb, body []byte) (aggregate.Comma
 		if refusal != nil {
 			return nil, refusal
 		}
-		return commandFromProposal(r)
+		c, refusal := commandFromProposal(r)
+		if register, ok := c.(aggregate.RegisterOperation); ok {
+			refusal = checkNewVersion(s.ledger.State(), register.Contract)
+		}
+		return c, refusal
 	}
 	return nil, wire.NewError(wire.Unsupported, "this type of request cannot be sent from one node to another")
+}
+
+// checkNewVersion refuses an unsafe operation, because the standby that proposes it may run an earlier release.
+func checkNewVersion(state *aggregate.State, c *operation.Contract) *wire.Error {
+	if state.Operation(c.Name, c.Version) != nil {
+		return nil
+	}
+	if faults := c.Refusals(state.Format()); faults != nil {
+		return wire.FieldError(wire.InvalidRequest, "contract", faults.Error())
+	}
+	return nil
 }
 
 // checkLedger refuses a request that is addressed to a different ledger.

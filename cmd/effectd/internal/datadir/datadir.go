@@ -45,11 +45,13 @@ func Contracts(ctx context.Context, h *home.Home) ([]*operation.Contract, error)
 }
 
 // CheckNewVersions examines the contracts that are not registered yet, as a reload does. It returns
-// an error for expressions that can never be evaluated and for a version with two definitions, and
-// warnings for the other findings. It also returns those versions.
+// an error for a refused file, an expression that can never be evaluated and a version with two
+// definitions, and warnings for the other findings. It also returns those versions.
 func CheckNewVersions(ctx context.Context, h *home.Home, contracts []*operation.Contract) (added []*operation.Contract, warnings []string, err error) {
 	known, _ := readRegisteredVersions(ctx, h) // if the log cannot be read, every version is examined
 	errs := []error{rulesync.CheckVersions(contracts, func(v rulesync.OperationVersion) events.Digest { return known[v] })}
+	warnings, err = CheckRefusals(ctx, h, contracts)
+	errs = append(errs, err)
 	for _, c := range contracts {
 		if known[rulesync.OperationVersion{Name: c.Name, Number: c.Version}] != "" {
 			continue

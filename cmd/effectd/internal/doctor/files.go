@@ -236,6 +236,10 @@ func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operat
 	contracts, err := datadir.Contracts(ctx, h)
 	files := len(contracts)
 	contracts = slices.DeleteFunc(contracts, func(c *operation.Contract) bool { return c.Wrapped != nil })
+	var skipped []string
+	if err == nil {
+		skipped, err = datadir.CheckRefusals(ctx, h, contracts)
+	}
 	d := newOKDiagnosis("operations", words.Count(len(contracts), "contract compiles", "contracts compile"))
 	switch {
 	case errors.Is(err, objectstore.ErrUnavailable):
@@ -251,7 +255,10 @@ func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operat
 		d = newWarningDiagnosis("operations", "no operation files in "+h.OperationsDir(), "add an operation file; effects cannot be submitted without one")
 	}
 	all := []Diagnosis{d}
-	for _, w := range datadir.Warnings(contracts) {
+	for _, says := range datadir.UnsafeVersions(ctx, h, contracts) {
+		all = append(all, newFaultDiagnosis("operations", says, datadir.FixUnsafe))
+	}
+	for _, w := range append(skipped, datadir.Warnings(contracts)...) {
 		all = append(all, newWarningDiagnosis("operations", w, ""))
 	}
 	if err == nil { // otherwise, the newest file may be missing from the contracts

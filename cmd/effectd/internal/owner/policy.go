@@ -185,7 +185,11 @@ func (c *policyCheckCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
-	warnings := append([]string{}, datadir.Warnings(contracts)...)
+	skipped, err := datadir.CheckRefusals(e.Ctx, h, contracts)
+	if err != nil {
+		return err
+	}
+	warnings := append(append([]string{}, skipped...), datadir.Warnings(contracts)...)
 	for _, says := range datadir.LegacyErrors(contracts) {
 		warnings = append(warnings, says+": "+datadir.FixLegacy)
 	}
