@@ -39,7 +39,7 @@ func Example() {
 	must(os.WriteFile(filepath.Join(data, "operations", "ship.yaml"), []byte(`
 name: ship
 version: 1
-input: {type: object, required: [order], properties: {order: {type: string}}}
+input: {type: object, required: [order], additionalProperties: false, properties: {order: {type: string}}}
 resource: order/${payload.order}
 exposes: [order]
 timeout: 60s

@@ -51,7 +51,7 @@ func callPaymentService(context.Context) (string, error) {
 func createRefundLedger(ctx context.Context, data string, logger *slog.Logger) {
 	_, err := embedded.Init(ctx, embedded.InitOptions{Data: data, Logger: logger})
 	exitOn(err)
-	exitOn(os.WriteFile(filepath.Join(data, "operations", "refund.yaml"), []byte("{name: refund, version: 1, adapter: {kind: caller}}"), 0o600))
+	exitOn(os.WriteFile(filepath.Join(data, "operations", "refund.yaml"), []byte("{name: refund, version: 1, payload: protected, adapter: {kind: caller}}"), 0o600))
 	node, err := embedded.Start(ctx, embedded.Options{Data: data, Listen: "127.0.0.1:0", Logger: logger})
 	exitOn(err)
 	defer node.Stop(ctx)

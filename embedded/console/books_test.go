@@ -26,6 +26,7 @@ import (
 const payoutContract = `
 name: payout
 version: 1
+payload: plain
 input: {type: object}
 resource: invoice/${payload.invoice}
 exposes: [invoice, amount]
@@ -343,7 +344,7 @@ func TestUnappliedEvidenceIsShownUntilCleared(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	w := newPayoutFixture(t, func(w *fixture) { w.policy += hideFromApproversPolicy },
-		"secrets:", "payload: protected\nsecrets:", "request.json.amount", "payload.amount")
+		"payload: plain", "payload: protected", "request.json.amount", "payload.amount")
 	x := w.payOut("a", "7", http.StatusPaymentRequired)
 	if _, err := w.clientAs("operator").Shred(t.Context(), wire.EffectReasonRequest{EffectID: x.EffectID, Reason: "erasure"}); err != nil {
 		t.Fatal(err)

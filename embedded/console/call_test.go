@@ -14,7 +14,7 @@ import (
 func TestPagesOfAnAbandonedCallNameItsProcess(t *testing.T) {
 	t.Parallel()
 	w := newFixture(t, func(w *fixture) {
-		w.writeFile("operations/own.yaml", "{name: own, version: 1, adapter: {kind: caller}}")
+		w.writeFile("operations/own.yaml", "{name: own, version: 1, payload: plain, adapter: {kind: caller}}")
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

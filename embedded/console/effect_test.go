@@ -17,6 +17,7 @@ import (
 const parcelContract = `
 name: parcel
 version: 1
+payload: plain
 input: {type: object}
 resource: parcel
 cost: {}
@@ -25,6 +26,7 @@ adapter: {kind: http, method: POST, url: "%s"}
 outcomes:
   - {when: response.status == 200, outcome: succeeded, result: response.json}
   - {when: response.status == 409, outcome: no_effect, retry: true}
+because: {no_effect_on_server_error: the test's 409 does nothing}
 `
 
 // withParcels registers the "parcel" operation for the service at url.

@@ -14,6 +14,7 @@ import (
 const payoutByInvoice = `
 name: invoice
 version: 1
+payload: plain
 input:
   type: object
   required: [payee, amount]

@@ -27,6 +27,7 @@ import (
 const variableStatusContract = `
 name: %s
 version: 1
+payload: plain
 input: {type: object, properties: {amount: {type: integer}, status: {type: integer}}}
 resource: item/${payload.amount}
 exposes: [amount, status]

@@ -52,6 +52,7 @@ permit (principal, action == Action::"observe", resource);
 const noteContract = `
 name: note
 version: 1
+payload: plain
 input:
   type: object
   required: [text]

@@ -163,6 +163,7 @@ func TestApproverCanSignWithoutObservePermission(t *testing.T) {
 const invoiceContract = `
 name: invoice
 version: 1
+payload: plain
 input: {type: object}
 resource: invoice/${payload.number}
 exposes: [number, yen, supplier]

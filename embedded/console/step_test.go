@@ -15,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-const keylessContract = `{name: pay, version: 1, resource: "invoice/${payload.invoice}", cost: {usd_cents: payload.amount}, input: {type: object},
+const keylessContract = `{name: pay, version: 1, payload: plain, resource: "invoice/${payload.invoice}", cost: {usd_cents: payload.amount}, input: {type: object},
   exposes: [invoice, amount], adapter: {kind: http, method: POST, url: "URL"}, outcomes: [{when: response.status == 200, outcome: succeeded},
   {when: response.status == 402, outcome: failed, cost: {usd_cents: "0"}}, {when: response.status == 429, outcome: no_effect, retry: true}]}`
 

@@ -91,7 +91,7 @@ func startBenchmarkCluster(b *testing.B) *benchmarkCluster {
 	service := testnode.NewService(b)
 	leader, servers := testnode.NewClusterFixture(b, service)
 	leader.WriteFile("operations/protected.yaml",
-		strings.NewReplacer("name: charge", "name: protected\npayload: protected", "URL", service.URL).Replace(testnode.ChargeContract))
+		strings.NewReplacer("name: charge", "name: protected", "payload: plain", "payload: protected", "URL", service.URL).Replace(testnode.ChargeContract))
 	leader.Opts.NATSURL, leader.Opts.FailoverTimeout = servers.URL(0), testnode.LongFailoverTimeout
 	leader.Start()
 	servers.AwaitRouting(leader)

@@ -48,7 +48,7 @@ func BenchmarkOnceOnSlowNetwork(b *testing.B) {
 // serveCalls starts a cluster with the operations "plain" and "protected", and returns a producer on the leader's server.
 func (l *programLedger) serveCalls() *client.Client {
 	servers := testnode.NewCluster(l.b, l.begin(), testnode.ClusterOptions{})
-	l.WriteFile("operations/plain.yaml", "{name: plain, version: 1, adapter: {kind: caller}}")
+	l.WriteFile("operations/plain.yaml", "{name: plain, version: 1, payload: plain, adapter: {kind: caller}}")
 	l.WriteFile("operations/protected.yaml", "{name: protected, version: 1, payload: protected, adapter: {kind: caller}}")
 	l.serveTwoNodes(servers.URL(0), servers.URL(1))
 	testnode.MustOpenTask(l, l.connect(servers.URL(0), "operator"), testnode.NewTaskOpenRequest("shop", 1_000_000))

@@ -18,6 +18,7 @@ import (
 const eraseContract = `
 name: erase
 version: 1
+payload: plain
 input: {type: object, required: [id], properties: {id: {type: string}}}
 resource: account/${payload.id}
 exposes: [id]
@@ -26,7 +27,7 @@ audit: [receipt]
 cleanup: [hold]
 adapter: {kind: http, method: DELETE, url: "URL/accounts/${payload.id}", body: none}
 precondition: {header: If-Match, from: precondition.etag, required: true}
-idempotency: {scope: account, format: '"${uuid}"'}
+idempotency: {scope: account, concurrent: true, format: '"${uuid}"'}
 outcomes:
   - {when: response.status == 200, outcome: succeeded, audit: {receipt: response.json.receipt}, cleanup: {hold: response.json.hold == "released"}}
 reconcile:

@@ -22,6 +22,7 @@ import (
 const searchContract = `
 name: search
 version: 1
+payload: plain
 input:
   type: object
   properties:

@@ -53,9 +53,14 @@ func TestSuccessRequiresProviderRef(t *testing.T) {
 	}
 	r.CheckBudget(5, 0, 5)
 	// This response does not prove whether the charge exists.
-	s.SetQueryHandler(respondWith(200, `{"items":[{"id":0,"amount":5}]}`))
+	listCharge := func(id int) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			respondWith(200, fmt.Sprintf(`{"items":[{"id":%d,"key":%q,"amount":5}]}`, id, r.URL.Query().Get("key")))(w, r)
+		}
+	}
+	s.SetQueryHandler(listCharge(0))
 	testnode.WantUnknown(t, reconcile(r, e.EffectID), events.ReasonUnclassified)
-	s.SetQueryHandler(respondWith(200, `{"items":[{"id":4711,"amount":5}]}`))
+	s.SetQueryHandler(listCharge(4711))
 	e = reconcile(r, e.EffectID)
 	if e.ProviderRef != "4711" {
 		t.Fatal(testnode.FormatEffect(e))

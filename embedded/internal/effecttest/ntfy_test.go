@@ -53,7 +53,7 @@ func TestOnlyAnOutageIsNotifiedAndOnlyOnce(t *testing.T) {
 	t.Parallel()
 	start := func(s *testnode.Service) func() []string {
 		topic, messages := startNtfy(t)
-		r := testnode.New(t, s, "timeout: 60s", "timeout: 60s\nkeep_trying: true\nexpires: 30m", "  - {when: response.status == 402,",
+		r := testnode.New(t, s, "timeout: 60s", "timeout: 60s\nkeep_trying: true\nexpires: 30m\nbecause: {no_effect_on_server_error: the test's 503 does nothing}", "  - {when: response.status == 402,",
 			"  - {when: \"response.status in [429, 503]\", outcome: no_effect, retry: true}\n  - {when: response.status == 402, expected: true,")
 		r.WriteFile("effectd.yaml", "notify: {url: \""+topic+"\", format: ntfy}\n")
 		r.Start()

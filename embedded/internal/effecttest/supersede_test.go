@@ -214,7 +214,7 @@ func TestReissueMovesAProtectedPayloadToTheNewestVersion(t *testing.T) {
 	r := testnode.New(t, wrong, testnode.ProtectedPayloadEdits...)
 	declined := startAndDecline(r, wrong)
 	r.WriteFile("operations/charge.yaml", strings.NewReplacer("version: 1", "version: 2", "URL", right.URL,
-		"exposes: [account, amount]", "exposes: [account, amount]\npayload: protected").Replace(testnode.ChargeContract))
+		"payload: plain", "payload: protected").Replace(testnode.ChargeContract))
 	r.Reload()
 	e, err := r.UserClient("operator").RetryEffect(t.Context(), wire.RetryRequest{EffectID: declined.EffectID, Replace: true, UnchangedSince: declined.Position.String()})
 	testnode.Must(t, err)

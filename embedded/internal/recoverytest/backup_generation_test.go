@@ -20,7 +20,7 @@ func TestWaitForNewGenerationIsReported(t *testing.T) {
 	bucket := s3test.New(t) // it must outlive the nodes
 	original := testnode.New(t, testnode.NewService(t))
 	original.WriteFile("effectd.yaml", "backup: "+bucket.URL+"\nbackup_every: 24h\n")
-	original.WriteFile("operations/refund.yaml", "{name: refund, version: 1, adapter: {kind: caller}}")
+	original.WriteFile("operations/refund.yaml", "{name: refund, version: 1, payload: plain, adapter: {kind: caller}}")
 	original.Opts.RootKeys = testRootKeys
 	original.Start()
 	original.OpenTask("shop", 1_000_000)

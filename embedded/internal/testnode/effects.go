@@ -149,7 +149,7 @@ const ConclusiveNotFoundEdit = "reconcile:\n  not_found_is_conclusive: true\n  s
 
 // ProtectedPayloadEdits changes the charge contract so that its payload is protected. The "account"
 // field is exposed, but the "note" field stays hidden.
-var ProtectedPayloadEdits = []string{"exposes: [account, amount]", "exposes: [account]\npayload: protected"}
+var ProtectedPayloadEdits = []string{"exposes: [account, amount]\npayload: plain", "exposes: [account]\npayload: protected"}
 
 const ProtectedNote = "pay the ransom quietly"
 

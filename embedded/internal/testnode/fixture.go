@@ -36,6 +36,7 @@ input:
   properties: {account: {type: string}, amount: {type: integer, minimum: 1}, note: {type: string}}
 resource: account/${payload.account}
 exposes: [account, amount]
+payload: plain
 cost: {usd_cents: payload.amount}
 timeout: 60s
 concurrency: 32
@@ -47,7 +48,7 @@ outcomes:
 reconcile:
   query: {method: GET, url: "URL/charges?key=${idempotency_key}"}
   rules:
-    - {when: response.status == 200 && size(response.json.items) > 0, outcome: succeeded, provider_ref: "response.json.items[0].id", cost: {usd_cents: "response.json.items[0].amount"}}
+    - {when: "response.status == 200 && size(response.json.items) > 0 && response.json.items[0].key == idempotency_key", outcome: succeeded, provider_ref: "response.json.items[0].id", cost: {usd_cents: "response.json.items[0].amount"}}
     - {when: response.status == 200, not_found: true}
 `
 

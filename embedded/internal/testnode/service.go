@@ -102,7 +102,7 @@ func (s *Service) lookUpCharge(w http.ResponseWriter, key string) {
 		fmt.Fprint(w, `{"items":[]}`)
 		return
 	}
-	fmt.Fprintf(w, `{"items":[{"id":"ch_%s","amount":%d}]}`, key, s.amounts[key])
+	fmt.Fprintf(w, `{"items":[{"id":"ch_%s","key":%q,"amount":%d}]}`, key, key, s.amounts[key])
 }
 
 // SetHandler sets the handler that responds to subsequent charges. If f is nil, they succeed.

@@ -11,7 +11,7 @@ import (
 )
 
 // RefundContract is an operation that its producer performs.
-const RefundContract = "{name: refund, version: 1, timeout: 10m, adapter: {kind: caller}}"
+const RefundContract = "{name: refund, version: 1, payload: plain, timeout: 10m, adapter: {kind: caller}}"
 
 var claimSecret = fmt.Sprintf("%064d", 1)
 

@@ -24,6 +24,7 @@ import (
 // The operation has no business key, and its service pays every request.
 const payContract = `name: pay
 version: 1
+payload: plain
 input:
   type: object
   required: [invoice, amount]

@@ -11,6 +11,7 @@ import (
 
 const queriedChargeContract = `name: charge
 version: 1
+payload: plain
 input: {type: object}
 resource: charges
 cost: {}
@@ -23,7 +24,7 @@ reconcile:
   query: {url: "URL/charges/${idempotency_key}"}
   rules:
     - {when: response.status == 200, outcome: no_effect, provider_ref: response.json.request}
-    - {when: response.status == 404, outcome: no_effect}
+    - {when: has(response.json.request) && response.status == 404, outcome: no_effect}
 `
 
 func stepArgs(command, step string, more ...string) []string {

@@ -23,6 +23,7 @@ const (
 	invoiceSecret   = "a-secret-that-signs-webhooks"
 	invoiceContract = `name: pay
 version: 1
+payload: plain
 input:
   type: object
   required: [invoice, amount]
@@ -87,6 +88,9 @@ func (b *books) addService(unique, policy string) {
 	})
 	b.status.Store(http.StatusCreated)
 	b.source = strings.Replace(invoiceContract, "URL", service.URL, 1)
+	if strings.Contains(unique, "payload: protected") {
+		b.source = strings.Replace(b.source, "payload: plain\n", "", 1)
+	}
 	if err := os.MkdirAll(filepath.Join(b.dir, "secrets"), 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -158,7 +158,7 @@ func makeWorldReadable(t *testing.T, file string) {
 func TestDoctorReportsExposedSecrets(t *testing.T) {
 	t.Parallel()
 	dir := newLedgerDir(t)
-	writeFileInDir(t, dir, "operations/pay.yaml", "name: pay\nversion: 1\ninput: {type: object}\nresource: x\nsecrets: [TOKEN]\n"+
+	writeFileInDir(t, dir, "operations/pay.yaml", "name: pay\nversion: 1\npayload: plain\ninput: {type: object}\nresource: x\nsecrets: [TOKEN]\n"+
 		"adapter: {kind: http, method: POST, url: \"http://127.0.0.1:1/\", headers: {Authorization: \"${secret.TOKEN}\"}}\n")
 	if err := os.MkdirAll(filepath.Join(dir, "secrets"), 0o755); err != nil {
 		t.Fatal(err)

@@ -29,6 +29,7 @@ const findingsHookSecret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 
 const findingsContract = `name: %s
 version: 1
+payload: plain
 input: {type: object, required: [amount], properties: {amount: {type: integer}}}
 resource: account
 exposes: [amount]

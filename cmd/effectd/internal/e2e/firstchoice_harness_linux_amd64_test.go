@@ -24,6 +24,7 @@ import (
 // status in `answer`, until the operation is repaired.
 const troubleContract = `name: NAME
 version: 1
+because: {no_effect_on_server_error: the test's service pays only with a 2xx}
 input:
   type: object
   required: [invoice, answer]
@@ -56,7 +57,7 @@ const troubleQuery = `reconcile:
   query: {url: "URL/NAME/${idempotency_key}"}
   rules:
     - {when: response.status == 200, outcome: succeeded, means: completed}
-    - {when: response.status == 404, not_found: true}
+    - {when: 'response.status == 404 && "x-no-record" in response.headers', not_found: true}
   not_found_is_conclusive: true
   settling_window: 1s
 `
@@ -103,6 +104,7 @@ func (s *troubledSite) answer(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodGet && isRepaired:
 		w.WriteHeader(http.StatusOK)
 	case r.Method == http.MethodGet:
+		w.Header().Set("X-No-Record", "true")
 		w.WriteHeader(http.StatusNotFound)
 	case isRepaired:
 		w.WriteHeader(http.StatusCreated)

@@ -291,7 +291,7 @@ func BenchmarkGuard(b *testing.B) {
 	defer service.Close()
 	direct, guarded := p.startProgram(b, guardedServerCommand), p.start(b, "--allow", "put")
 	guarded.call("put", "first", "", "Done")
-	os.WriteFile(filepath.Join(p.data, "operations", "plain.yaml"), []byte(`{name: plain, version: 1, input: {type: object}, resource: plain,
+	os.WriteFile(filepath.Join(p.data, "operations", "plain.yaml"), []byte(`{name: plain, version: 1, payload: plain, input: {type: object}, resource: plain,
   adapter: {kind: http, method: POST, url: "`+service.URL+`/"}, outcomes: [{when: response.status == 200, outcome: succeeded}]}`), 0o600)
 	for _, command := range []string{"policy apply", "task amend guard --yes --approve-above effects=1000000/1h"} {
 		p.startProgram(b, append(strings.Fields(command), "--data", p.data)...).end()

@@ -126,7 +126,7 @@ func openIncident(t *testing.T) *incident {
 	contract := strings.NewReplacer("URL/payments", service.URL+", body: payload", "exposes: [", "exposes: [customer, ",
 		"memo: {", "tenant: {type: string}, customer: {type: string}, memo: {").Replace(invoiceContract)
 	writeFileInDir(t, in.dir, "operations/pay.yaml", contract+"hold_after: 2\n")
-	writeFileInDir(t, in.dir, "operations/payout.yaml", strings.Replace(contract, "name: pay", "name: payout", 1)+"payload: protected\n")
+	writeFileInDir(t, in.dir, "operations/payout.yaml", strings.NewReplacer("name: pay", "name: payout", "payload: plain", "payload: protected").Replace(contract))
 	for _, u := range [][3]string{{"eu", "till", "producer"}, {"eu", "eve", "operator"}, {"main", "omar", "operator"}, {"main", "ben", "approver"}} {
 		in.must("user", "add", "--tenant", u[0], u[1], "--role", u[2])
 	}

@@ -168,7 +168,7 @@ func startEchoLedger(t *testing.T) (dir, backup string, node *backgroundCmd) {
 	})
 	dir, backup = newLedgerDir(t), t.TempDir()
 	contract := strings.ReplaceAll(echoContract, "URL", service.URL)
-	writeFileInDir(t, dir, "operations/echo.yaml", strings.Replace(contract, "NAME", "echo", 1))
+	writeFileInDir(t, dir, "operations/echo.yaml", strings.Replace(contract, "NAME", "echo", 1)+"payload: plain\n")
 	writeFileInDir(t, dir, "operations/sealed.yaml", strings.Replace(contract, "NAME", "sealed", 1)+"payload: protected\n")
 	writeFileInDir(t, dir, "effectd.yaml", "backup: "+backup+"\nbackup_every: 250ms\n")
 	editFile(t, filepath.Join(dir, "policy.cedar"), func(text string) string {

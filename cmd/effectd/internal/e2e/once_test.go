@@ -23,7 +23,7 @@ import (
 func startOnceLedger(t *testing.T) (string, *backgroundCmd) {
 	data := filepath.Join(t.TempDir(), cli.DefaultDataDir)
 	effectd(t, "init", "--data", data).want(t, 0)
-	writeFileInDir(t, data, "operations/job.yaml", "{name: job, version: 1, timeout: 1h, adapter: {kind: caller}}")
+	writeFileInDir(t, data, "operations/job.yaml", "{name: job, version: 1, payload: plain, timeout: 1h, adapter: {kind: caller}}")
 	node := serve(t, data)
 	effectd(t, "task", "open", "default", "-b", "effects=100", "--holder", "producer", "--data", data).want(t, 0)
 	return data, node

@@ -76,7 +76,7 @@ func startKillableLedger(t *testing.T, nodes int) *killableLedger {
 		do("init", "--nats", url)
 		l.flags = []string{"--nats", url, "--nkey", filepath.Join(l.dirs[0], "keys", "ledger.nk"), "--bootstrap"}
 	}
-	writeFileInDir(t, l.dirs[0], "operations/job.yaml", "{name: job, version: 1, timeout: 1s, adapter: {kind: caller}, reconcile: {by_caller: true}}")
+	writeFileInDir(t, l.dirs[0], "operations/job.yaml", "{name: job, version: 1, payload: plain, timeout: 1s, adapter: {kind: caller}, reconcile: {by_caller: true}}")
 	l.startNode(0)
 	do("task", "open", "default", "-b", "effects=1000000", "--holder", "producer")
 	l.token = strings.TrimSpace(do("user", "token", "producer"))

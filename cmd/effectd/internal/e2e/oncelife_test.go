@@ -70,7 +70,7 @@ func TestConclusiveCheckRunsACallAgain(t *testing.T) {
 	t.Parallel()
 	data, _ := startOnceLedger(t)
 	writeFileInDir(t, data, "operations/pay.yaml",
-		"{name: pay, version: 1, adapter: {kind: caller}, reconcile: {by_caller: true, not_found_is_conclusive: true, settling_window: 1s}}")
+		"{name: pay, version: 1, payload: plain, adapter: {kind: caller}, reconcile: {by_caller: true, not_found_is_conclusive: true, settling_window: 1s}}")
 	effectd(t, "policy", "apply", "--data", data).want(t, 0)
 	producer := openProducer(t, data)
 	var keys []string
@@ -137,7 +137,7 @@ func TestOnceIsSafeWithAnOldNode(t *testing.T) {
 	t.Parallel()
 	released, data := release6.build(t), filepath.Join(t.TempDir(), "data")
 	runChildProgram(t, released, "init", "--data", data).want(t, 0)
-	writeFileInDir(t, data, "operations/job.yaml", "{name: job, version: 1, adapter: {kind: caller}, reconcile: {by_caller: true}}")
+	writeFileInDir(t, data, "operations/job.yaml", "{name: job, version: 1, payload: plain, adapter: {kind: caller}, reconcile: {by_caller: true}}")
 	startChildProcess(t, exec.Command(released, "serve", "--json", "--data", data, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0")).wantReady(t)
 	runChildProgram(t, released, "task", "open", "default", "-b", "effects=100", "--holder", "producer", "--data", data).want(t, 0)
 	producer := openProducer(t, data)

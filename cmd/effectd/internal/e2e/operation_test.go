@@ -129,7 +129,7 @@ func TestOperationCheck(t *testing.T) {
 func TestOperationCheckReadsReferencedOperations(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	const rest = `version: 1, resource: a, cost: {}, adapter: {kind: http, method: POST, url: "https://api.example/"}`
+	const rest = `version: 1, payload: plain, resource: a, cost: {}, adapter: {kind: http, method: POST, url: "https://api.example/"}`
 	writeFileInDir(t, dir, "lookup.yaml", `{name: lookup, `+rest+`, input: {type: object}, read_only: true,
   outcomes: [{when: true, outcome: succeeded, result: '{"account": response.json.id}'}]}`)
 	writeFileInDir(t, dir, "pay.yaml", `{name: pay, `+rest+`, exposes: [l], input: {type: object, required: [l], properties: {l: {type: string, format: effect-ref}}},

@@ -21,6 +21,7 @@ import (
 // orderChargeContract describes a service that does not deduplicate.
 const orderChargeContract = `name: charge
 version: 1
+payload: plain
 input: {type: object, required: [account, amount], additionalProperties: false, properties: {account: {type: string}, amount: {type: integer}}}
 resource: account/${payload.account}
 exposes: [account]

@@ -351,6 +351,7 @@ func startThrottlingBank(t *testing.T, data string) *throttlingBank {
 	})
 	writeFileInDir(t, data, "operations/note.yaml", `name: note
 version: 1
+payload: plain
 input: {type: object, required: [name, text], additionalProperties: false, properties: {name: {type: string}, text: {type: string}}}
 resource: payment/${payload.name}
 exposes: [name]

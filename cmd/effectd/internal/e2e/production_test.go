@@ -84,6 +84,9 @@ const (
 )
 
 func refundFile(version int, rules string) string {
+	if rules != refundRules {
+		rules += "payload: plain\n"
+	}
 	return fmt.Sprintf("%sversion: %d\n%s", refundHead, version, rules)
 }
 

@@ -107,6 +107,7 @@ reconcile:
 const tracedShipContract = `
 name: ship
 version: 1
+payload: plain
 input: {type: object}
 resource: order
 cost: {}

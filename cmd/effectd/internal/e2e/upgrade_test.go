@@ -476,7 +476,7 @@ func TestReleasedOnceSharesKeysWithThisVersion(t *testing.T) {
 	t.Parallel()
 	programs := []string{release10.build(t), testkit.Effectd(t)}
 	dir := newLedgerDir(t)
-	writeFileInDir(t, filepath.Join(dir, "operations"), "job.yaml", "name: job\nversion: 1\nadapter: {kind: caller}\n")
+	writeFileInDir(t, filepath.Join(dir, "operations"), "job.yaml", "name: job\nversion: 1\npayload: plain\nadapter: {kind: caller}\n")
 	serve(t, dir)
 	effectd(t, "task", "open", "default", "--holder", "producer", "--data", dir).want(t, 0)
 	for i, first := range programs {

@@ -18,7 +18,7 @@ func TestRelease10TakesOverAFusedCall(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	released, dir := release10.build(t), newLedgerDir(t)
-	writeFileInDir(t, filepath.Join(dir, "operations"), "job.yaml", "name: job\nversion: 1\ntimeout: 1h\nadapter: {kind: caller}\n")
+	writeFileInDir(t, filepath.Join(dir, "operations"), "job.yaml", "name: job\nversion: 1\npayload: plain\ntimeout: 1h\nadapter: {kind: caller}\n")
 	connect := func() *client.Client {
 		c, err := client.Open(t.Context(), client.Config{Data: dir, User: "producer"})
 		if err != nil {

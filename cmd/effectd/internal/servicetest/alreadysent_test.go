@@ -22,6 +22,7 @@ import (
 
 const payContract = `name: pay
 version: 1
+payload: plain
 input: {type: object, required: [invoice], properties: {invoice: {type: string}}}
 exposes: [invoice]
 resource: invoices

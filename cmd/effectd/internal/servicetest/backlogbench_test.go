@@ -375,6 +375,7 @@ func (k *backlog) measurePast() {
 // With keep_trying, effects stay admitted while the service refuses connections.
 const mailContract = `name: %s
 version: 1
+payload: plain
 input:
   type: object
   required: [to, subject]

@@ -115,6 +115,7 @@ const (
 
 const customerContract = `name: charge
 version: 1
+payload: plain
 input:
   type: object
   required: [customer, invoice, amount]

@@ -36,7 +36,8 @@ func newOutboxSetup(t *testing.T) *outboxSetup {
 	s.service = startInvoiceService(t)
 	// Without a business key or an idempotency key, only the step prevents a second payment.
 	s.contract = editContract(t, readTestdata(t, "invoice-charge.yaml"), "SERVICE", s.service.URL, `unique: {key: "invoice/${payload.invoice}"}`, "") +
-		"    - {when: response.status == 404, not_found: true}\n  not_found_is_conclusive: true\n  settling_window: 1s\n  auto: true\n"
+		"    - {when: response.status == 404, not_found: true}\n  not_found_is_conclusive: true\n  settling_window: 1s\n  auto: true\n" +
+		"because: {absence_by_status: no router stands before the test's service}\n"
 	s.node = &testNode{t: t, dir: filepath.Join(s.dir, "effectd-data")}
 	s.createLedger()
 	return s

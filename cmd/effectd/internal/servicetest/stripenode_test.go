@@ -30,7 +30,7 @@ func TestOnceAroundStripeNode(t *testing.T) {
 	writeFile(t, dir, "package.json", `{"type": "module"}`)
 	script := writeFile(t, dir, "refund.mjs", readTestdata(t, "stripenode.mjs"))
 	startServer(t, newServerCommand(dir, installedPath(t, "go/stripe-mock"), "-http-addr", address, "-https-addr", freeAddress()), acceptsConnections(address))
-	n := startNode(t, nil, "name: refund\nversion: 1\nadapter: {kind: caller}\n")
+	n := startNode(t, nil, "name: refund\nversion: 1\npayload: plain\nadapter: {kind: caller}\n")
 
 	var requests atomic.Int32
 	stripe := testkit.NewForwarder(t, "http://"+address, nil)

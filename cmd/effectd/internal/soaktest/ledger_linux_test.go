@@ -74,7 +74,7 @@ func startLedger(t *testing.T, program string) *ledger {
 	l.run("init")
 	for name, text := range map[string]string{
 		"effectd.yaml":              fmt.Sprintf(settings, dir),
-		"operations/plain.yaml":     fmt.Sprintf(contract, "plain", service.URL),
+		"operations/plain.yaml":     fmt.Sprintf(contract, "plain", service.URL) + "payload: plain\n",
 		"operations/protected.yaml": fmt.Sprintf(contract, "protected", service.URL) + "payload: protected\n",
 	} {
 		check(t, os.WriteFile(filepath.Join(l.data, name), []byte(text), 0o600))

@@ -60,6 +60,7 @@ outcomes:
   - {when: response.status == 0, outcome: succeeded, provider_ref: response.json.result.parcel}
   - {when: response.status == 1, outcome: failed}
   - {when: response.status != 0, outcome: no_effect}
+because: {no_effect_on_server_error: Serve sends only a status that proves the outcome}
 `
 
 const largeChargeApprovalPolicy = `
@@ -116,7 +117,7 @@ func createLedger(ctx context.Context, dir string, s *payments.Service) error {
 	}
 	for name, text := range map[string]string{
 		"operations/charge.yaml": payments.Contract(s.URL) + "  resubmit_same_key: true\n", "operations/ship.yaml": parcelContract,
-		"operations/refund.yaml":    "{name: refund, version: 1, adapter: {kind: caller}}",
+		"operations/refund.yaml":    "{name: refund, version: 1, payload: plain, adapter: {kind: caller}}",
 		"secrets/" + payments.Token: "secret\n", "policy.cedar": string(policy) + largeChargeApprovalPolicy,
 	} {
 		file := filepath.Join(dir, name)

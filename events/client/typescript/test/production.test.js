@@ -25,7 +25,7 @@ async function repeat(call) {
 describe("a temporary node", { skip, timeout: 100_000 }, () => {
   let ledger;
   const effectd = (...args) => promisify(execFile)("effectd", [...args, "--data", ledger.data], { env: { PATH: process.env.PATH } });
-  const define = (name, lines) => writeFileSync(join(ledger.data, "operations", `${name}.yaml`), `name: ${name}\nversion: 1\nadapter: {kind: caller}\n${lines}\n`);
+  const define = (name, lines) => writeFileSync(join(ledger.data, "operations", `${name}.yaml`), `name: ${name}\nversion: 1\npayload: plain\nadapter: {kind: caller}\n${lines}\n`);
 
   before(async () => {
     process.env.EFFECTD_TASK = "of-another-ledger";

@@ -15,7 +15,7 @@ import { httpRecipe, range, recipe, startServer, startShop, until } from "./shop
 
 const env = { PATH: process.env.PATH };
 const commandFor = (data) => (...args) => promisify(execFile)("effectd", [...args, "--data", data], { env });
-const define = (data, lines) => writeFileSync(join(data, "operations", "receipt.yaml"), `name: receipt\nversion: 1\nadapter: {kind: caller}\n${lines}\n`);
+const define = (data, lines) => writeFileSync(join(data, "operations", "receipt.yaml"), `name: receipt\nversion: 1\npayload: plain\nadapter: {kind: caller}\n${lines}\n`);
 const ordersOf = (t) => range(30).map((i) => `${t.name}-${i}`.replaceAll(" ", "-"));
 
 /** Returns a mail server that refuses at one stage with `fault.reply`, for as long as that is set. */
