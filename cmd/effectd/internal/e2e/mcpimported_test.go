@@ -87,6 +87,9 @@ func startNotesLedger(t *testing.T) (dir string, notes *notesServer) {
 		if c.Source == "priced" {
 			file.Text = append(file.Text, "cost: {usd_cents: size(payload.text)}\n"...)
 		}
+		if c.Source == "writeNote" {
+			file.Text = []byte(strings.Replace(string(file.Text), "exposes: []", "exposes: [text]", 1))
+		}
 		writeFileInDir(t, dir, "operations/"+c.Name+".yaml", string(file.Text))
 	}
 	editFile(t, filepath.Join(dir, "policy.cedar"), func(text string) string {
@@ -159,6 +162,11 @@ func TestImportedToolsGiveTheirResultsAndErrors(t *testing.T) {
 		toolResult{text: string(html)}.wantText(t, string(first.EffectID), "earlier call of notes_write_note", "Its fields", "</html>")
 		shown := effectd(t, "approve", string(corrected.EffectID), "--yes", "--data", dir).want(t, 0)
 		toolResult{text: shown.out + shown.err}.wantText(t, string(first.EffectID), "earlier call", "error")
+
+		// Another tool may have the same target, which its protected payload hides.
+		other := write(t, "atomic", "other-tool", "better")
+		shown = effectd(t, "approve", string(other.EffectID), "--yes", "--data", dir).want(t, 0)
+		toolResult{text: shown.out + shown.err}.wantText(t, string(first.EffectID), "earlier call")
 
 		write(t, "auto", "unapproved", "error").wantAdvice(t, wire.AdviceAskOperator, "no such note")
 		approved(t, "priced", "priced", "error").wantAdvice(t, wire.AdviceAskOperator, "no such note")

@@ -160,7 +160,9 @@ func TestProxiesCauseNoFalseOutcomeOrSecondRun(t *testing.T) {
 		s, prefix := startDroppingService(t, proxy), strings.ReplaceAll(proxy.name, "-", "_")
 		services[proxy.name] = s
 		imported = append(imported, importClose(t, prefix+"_plain", s.url, "Idempotency-Key", false),
-			importClose(t, prefix+"_prefixed", s.url, "X-Idempotency-Key", false), importClose(t, prefix+"_required", s.url, "Idempotency-Key", true))
+			importClose(t, prefix+"_prefixed", s.url, "X-Idempotency-Key", false), importClose(t, prefix+"_required", s.url, "Idempotency-Key", true),
+			strings.Replace(importClose(t, prefix+"_bare", s.url, "Idempotency-Key", true), `body: "{}"`, "body: none\n  headers: {Idempotency-Key: '${idempotency_key}'}", 1)+
+				"because: {repeated_by_proxy: the test needs a repeat}\n")
 	}
 	n := startNode(t, nil, imported...)
 	for _, proxy := range reverseProxies {
@@ -183,20 +185,17 @@ func TestProxiesCauseNoFalseOutcomeOrSecondRun(t *testing.T) {
 				}
 			}
 		}
-		for _, suffix := range []string{"_plain", "_prefixed"} {
+		for _, suffix := range []string{"_plain", "_prefixed", "_required"} {
 			if got := s.countRequests(t, repeatResponse{status: 200}, func() { n.submit(prefix+suffix, "{}").wantSummary("unknown") }); got != 1 {
 				t.Errorf("%s%s ran %d times, want once", prefix, suffix, got)
 			}
 		}
-		// A header that the service requires stays, which shows that this test can detect a repeat. The
+		// Without the body that the importer adds, the header shows that this test can detect a repeat. The
 		// proxy may not have put its connection back yet, so one try is not enough.
 		if proxy.repeatsByKey {
 			eventually(t, proxy.name+" to repeat a request with a key header", func() bool {
-				return s.countRequests(t, repeatResponse{status: 200}, func() { n.submit(prefix+"_required", "{}") }) == 2
+				return s.countRequests(t, repeatResponse{status: 200}, func() { n.submit(prefix+"_bare", "{}") }) == 2
 			})
 		}
-	}
-	if r := n.run("doctor"); strings.Count(r.stdout, "proxies such as Caddy") != len(reverseProxies) {
-		t.Errorf("doctor prints\n%s\nwant a warning for each operation with a required header", r.stdout)
 	}
 }
