@@ -94,7 +94,8 @@ func (s *State) correctedCalls(e *Effect) []*Effect {
 }
 
 // mayCorrect reports whether the call e may be meant to correct the call x. A call of the same tool
-// counts, unless both its targets and its other arguments differ.
+// counts, unless both its targets and its other arguments differ. A call of another tool counts if it
+// has the same target, or if a protected payload may hide that.
 func (s *State) mayCorrect(e, x *Effect) bool {
 	targets, rest := s.splitTargets(e)
 	earlierTargets, earlierRest := s.splitTargets(x)
@@ -102,7 +103,7 @@ func (s *State) mayCorrect(e, x *Effect) bool {
 		return true
 	}
 	if x.Operation() != e.Operation() {
-		return false
+		return len(targets) == 0 && e.Prepared.PayloadRef != "" || len(earlierTargets) == 0 && x.Prepared.PayloadRef != ""
 	}
 	return len(targets) == 0 || len(earlierTargets) == 0 || reflect.DeepEqual(rest, earlierRest)
 }
