@@ -284,14 +284,6 @@ var otherSteps = map[events.Reason]string{
 // adviseOnOtherStep names a way to continue that no verdict has, because it is another step. Otherwise
 // the first choice would close work that nobody has done.
 func (a groupAdvice) adviseOnOtherStep() []choice {
-	if a.group.Cause == wire.AttentionKeyReserved {
-		revoked := events.EffectID("REVOKED_EFFECT")
-		if a.group.Count == 1 && len(a.samples) == 1 && a.samples[0].effect != nil {
-			revoked = a.samples[0].effect.Duplicate.Of
-		}
-		return []choice{suggest("if the work was not done by hand, free the key, and have the producer request a new step",
-			hint.New("revoke", "%s --release-key", revoked))}
-	}
 	how := otherSteps[events.Reason(a.group.Cause)]
 	if how == "" || a.hasRemedy() {
 		return nil
@@ -314,12 +306,24 @@ func (a groupAdvice) closings() (all []choice) {
 	if !a.offers(wire.EffectDismiss) {
 		return nil
 	}
+	dismiss := narrow(hint.New("dismiss", "--operation %s --cause %s --reason TEXT", a.group.Operation, a.group.Cause), a.absent)
+	if a.group.Cause == wire.AttentionKeyReserved { // the choice that cannot pay twice comes first
+		return []choice{suggestVerb(wire.EffectDismiss, "if the work was done by hand, silence this", dismiss),
+			suggest("otherwise, free the key, and have the producer request a new step", hint.New("revoke", "%s --release-key", a.revokedEffect()))}
+	}
 	if a.offers(wire.PermitRevoke) {
 		all = append(all, suggestVerb(wire.PermitRevoke, inflect(a.group.Count, "if it was done by hand, close it permanently"),
 			hint.New("revoke", "EFFECT")))
 	}
-	return append(all, suggestVerb(wire.EffectDismiss, onlySilence,
-		narrow(hint.New("dismiss", "--operation %s --cause %s --reason TEXT", a.group.Operation, a.group.Cause), a.absent)))
+	return append(all, suggestVerb(wire.EffectDismiss, onlySilence, dismiss))
+}
+
+// revokedEffect returns the effect whose reserved key the group has met, or a placeholder unless there is only one.
+func (a groupAdvice) revokedEffect() events.EffectID {
+	if a.group.Count == 1 && len(a.samples) == 1 && a.samples[0].effect != nil {
+		return a.samples[0].effect.Duplicate.Of
+	}
+	return "REVOKED_EFFECT"
 }
 
 const onlySilence = "only silence this"

@@ -33,6 +33,11 @@ var histories = []struct {
 	{"contradicted", func(w *ledger) {
 		w.do(w.Report(w.end(w.submit(9), events.OutcomeFailed, 0), events.OutcomeSucceeded, nil))
 	}},
+	{"key_reserved", func(w *ledger) {
+		w.register(7, "")
+		w.do(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: w.submit(9)})
+		w.Do(rehearsal.Submit(rehearsal.Producer, "bill", string(w.request(9).Request.Payload), "another", "step"))
+	}},
 	{"returned", func(w *ledger) { w.takeBack(false) }},
 	{"key_released", func(w *ledger) { w.takeBack(true) }},
 	{"not_retried not_sent credential_changed token_removed", func(w *ledger) { w.do(w.RateLimited(w.do(w.Claim(w.submit(9))))) }},

@@ -117,6 +117,10 @@ var troubles = []trouble{
 		x.request("a", http.StatusAccepted, "--replace")
 	}},
 	{cause: "not_retried", stage: answered(http.StatusTooManyRequests), prepare: scene.repair, follow: []string{"retry"}},
+	{cause: "key_reserved", rules: uniqueInvoice, says: "--release-key", follow: []string{"dismiss"}, stage: func(x scene) {
+		x.operate("revoke", x.send("a", http.StatusPaymentRequired))
+		x.as(x.producer(), "submit", "-t", x.name, "-o", x.name, "--run-id", x.name, "--step", "b", `{"invoice":"a","answer":201}`)
+	}},
 	{cause: "duplicate_effect", rules: uniqueInvoice, prepare: func(x scene) {
 		x.as(x.producer(), "submit", "-t", x.name, "-o", x.name, "--wait", "terminal", `{"invoice":"a","answer":201}`)
 	}, stage: func(x scene) {
