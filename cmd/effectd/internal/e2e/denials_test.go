@@ -14,7 +14,7 @@ import (
 
 func (b *books) issueToken(user string) (token, id string) {
 	b.t.Helper()
-	r := b.do("user", "token", user, "--expires", "1h").want(b.t, 0).wantStderr(b.t, "Only a user's expiry")
+	r := b.do("user", "token", user, "--expires", "1h").want(b.t, 0).wantStderr(b.t, "expires with it")
 	token = strings.TrimSpace(r.out)
 	return token, events.TokenID(events.DigestBytes([]byte(token)))
 }

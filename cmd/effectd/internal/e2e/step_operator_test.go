@@ -50,7 +50,7 @@ func TestRevokeReservesTheBusinessKey(t *testing.T) {
 	t.Parallel()
 	k := openScriptedBank(t, uniqueInvoice)
 	revoked := k.decline("a", 700)
-	release := "effectd revoke " + revoked + " --release-key"
+	release := revoked + " --release-key"
 	k.do("revoke", revoked).want(t, 0).wantStderr(t, "the business key is reserved", release)
 	k.submitAmount("again", "a", 800, "--wait", "terminal").want(t, 1).wantStderr(t, "duplicate_effect", release)
 	k.do("attention").wantStdout(t, "a revoked step held the business key", release)

@@ -35,10 +35,22 @@ type RevokeCmd struct {
 	Principal *string `placeholder:"USER" help:"Revoke only the steps of this producer. Requires --state."`
 	cli.YesFlag
 
-	canReserve bool // the log's format lets a revocation hold a business key
+	// logFormat returns zero if the status cannot be read, which must not keep an operator from stopping an effect.
+	logFormat func() int
 }
 
 const formatWithReservedKeys = 9
+
+// explainFreeKey tells why a revocation has not reserved its business key.
+func (c *RevokeCmd) explainFreeKey() string {
+	switch format := c.logFormat(); {
+	case format == 0:
+		return "the business key was not reserved; revoke the step again to see why"
+	case format < formatWithReservedKeys:
+		return keyStaysFree
+	}
+	return "the business key was not reserved, because another effect holds or awaits it; if the work was done by hand, revoke that effect too"
+}
 
 // Validate checks that the user specified a single effect, `--dropped` or `--state`. It is called by kong.
 func (c *RevokeCmd) Validate() error {
@@ -74,11 +86,10 @@ func (c *RevokeCmd) validateState() error {
 // Run implements the command.
 func (c *RevokeCmd) Run(e *cli.Env) error {
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		status, err := l.Status(ctx)
-		if err != nil {
-			return err
-		}
-		c.canReserve = status.Format >= formatWithReservedKeys
+		c.logFormat = sync.OnceValue(func() int {
+			status, _ := l.Status(ctx)
+			return status.Format
+		})
 		if c.Dropped || c.State != "" {
 			return c.revokeSelected(ctx, e, l)
 		}
@@ -103,8 +114,12 @@ func (c *RevokeCmd) Run(e *cli.Env) error {
 
 func (c *RevokeCmd) revoke(ctx context.Context, l *client.Client, id events.EffectID) (wire.Effect, error) {
 	r := wire.EffectReasonRequest{EffectID: id, Reason: c.Reason}
-	if c.ReleaseKey && c.canReserve { // a node of the previous release would refuse the member
-		return l.RevokeAndReleaseKey(ctx, r)
+	if c.ReleaseKey {
+		x, err := l.RevokeAndReleaseKey(ctx, r)
+		// A node of the previous release refuses the member, and reserves no key.
+		if refusal, isRefusal := errors.AsType[*wire.Error](err); !isRefusal || refusal.Field != "release_key" {
+			return x, err
+		}
 	}
 	return l.Revoke(ctx, r)
 }
@@ -123,18 +138,14 @@ func (c *RevokeCmd) describeKey(x *wire.Effect) (kind, text string) {
 		return "", ""
 	case c.ReleaseKey:
 		return "note", "this revocation does not hold the business key"
-	case !c.canReserve:
-		return "warning", keyStaysFree
 	}
-	return "warning", "the business key was not reserved, because " + keyIsWanted + ": " + hint.New("list", "--search %s", x.BusinessKey).String()
+	return "warning", c.explainFreeKey() + "; to list the effects with this key, run: " + cli.Sanitize(hint.New("list", "--search %s", x.BusinessKey).String())
 }
 
 const closedPermanently = "the step is closed permanently, so nobody can retry, resubmit or replace it"
 
 const keyStaysFree = "the business key stays free, so a new step with the same key can still be sent, even if the work was " +
 	"done by hand; to reserve it, run effectd ledger upgrade, and then revoke the step again"
-
-const keyIsWanted = "another effect holds or awaits it; if the work was done by hand, find that effect, and revoke it too"
 
 // explainLateRevocation adds a hint if a revocation came too late for the latest attempt, but has closed its step.
 func (c *RevokeCmd) explainLateRevocation(err error) error {
@@ -148,7 +159,7 @@ func (c *RevokeCmd) explainLateRevocation(err error) error {
 	}
 	_, key := c.describeKey(x)
 	if key != "" {
-		key = "\n  → " + cli.Sanitize(key)
+		key = "\n  → " + key
 	}
 	return clierr.Hint(err, "%s; but this attempt cannot be recalled, so check its outcome before you do the work in another way: %s%s",
 		closedPermanently, hint.New("get", "%s", x.EffectID), key)
@@ -193,7 +204,8 @@ func (c *RevokeCmd) revokeSelected(ctx context.Context, e *cli.Env, l *client.Cl
 		case !slices.ContainsFunc(steps, func(x wire.Effect) bool { return x.BusinessKey != "" }):
 		case c.ReleaseKey:
 			p.Field("business keys", "stay free for new steps")
-		case c.canReserve:
+		case c.logFormat() == 0:
+		case c.logFormat() >= formatWithReservedKeys:
 			p.Field("business keys", "are reserved, so new steps for this work are duplicates; --release-key leaves them free")
 		default:
 			p.Field("warning", keyStaysFree)
@@ -213,12 +225,8 @@ func (c *RevokeCmd) revokeSelected(ctx context.Context, e *cli.Env, l *client.Cl
 		}
 		p.Line(fmt.Sprintf("%s revoked, %d refused", words.Count(all.Revoked, kind+" step", kind+" steps"), len(all.Refused)))
 	})
-	if !c.canReserve && len(all.Unreserved) > 0 {
-		e.Note("warning: %s", keyStaysFree)
-	} else {
-		for _, id := range all.Unreserved {
-			e.Note("warning: the business key of %s was not reserved, because %s", id, keyIsWanted)
-		}
+	if n := len(all.Unreserved); n > 0 {
+		e.Note("warning: for %s, such as %s, %s", words.Count(n, "step", "steps"), all.Unreserved[0], c.explainFreeKey())
 	}
 	switch {
 	case err != nil:

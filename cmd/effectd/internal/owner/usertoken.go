@@ -36,7 +36,7 @@ func openWithUserList(data string) (*home.Home, error) {
 // userTokenCmd creates a bearer token for the HTTP API.
 type userTokenCmd struct {
 	userArgs
-	Expires string `placeholder:"30d|TIME" help:"When the token expires, as a duration or a time (default: never). Work that was accepted before then can still be sent: only a user's expiry bounds accepted work."`
+	Expires string `placeholder:"30d|TIME" help:"When the token expires, as a duration or a time (default: never). From log format 9, its unsent work expires with it."`
 	attributionFlags
 }
 
@@ -83,7 +83,7 @@ func (c *userTokenCmd) Run(e *cli.Env) error {
 		e.Note("This token authenticates as %s and will not be shown again. To revoke it, run: effectd user remove-token %s %s", t.User, c.formatArgs(), t.ID)
 	}
 	if !e.JSON && t.ExpiresAt != 0 {
-		e.Note("The token's expiry stops only new requests. Only a user's expiry bounds accepted work.")
+		e.Note("From log format 9, work that this token requests expires with it unless it has been sent, and then needs attention.")
 	}
 	if !known {
 		e.Note("The token takes effect when the node next starts.")
