@@ -16,7 +16,10 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	os.Setenv("EFFECTD_BACKUP_KEYS", "false") // most benchmarks of a backup need no root key
+	goleak.VerifyTestMain(m)
+}
 
 // Even a very short run sends and settles each effect exactly once, reports every measurement, and
 // does not leave any files behind (invariants B2 and B3).
