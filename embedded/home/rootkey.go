@@ -35,16 +35,15 @@ type RootKeys struct {
 }
 
 // BackupKeysRemedy names the two ways in which a backup can be restored.
-const BackupKeysRemedy = "create a root key with: openssl rand -base64 32 > root.key, keep a copy elsewhere, and start the node with " +
-	rootKeyFileEnv + "=root.key; if you save keys/ and effectd.yaml yourself, start it with " + backupKeysEnv + "=false instead"
+const BackupKeysRemedy = "set " + rootKeyFileEnv + " or " + rootKeyEnv + " for the node (if the ledger has no root key yet, generate one with " +
+	"openssl rand -base64 32, and keep a copy elsewhere), or set " + backupKeysEnv + "=false if you save keys/ and effectd.yaml yourself"
 
 // CheckBackup refuses a backup, unless its location is empty, if nothing would save the ledger's keys.
 func (k RootKeys) CheckBackup(location string) error {
 	if location == "" || k.Current != "" || k.OwnerSavesKeys {
 		return nil
 	}
-	return fmt.Errorf("there is no root key, so the backup in %s would lack the ledger's keys, and could not be restored; "+
-		"set %s to the ledger's root key, or %s", location, rootKeyEnv, BackupKeysRemedy)
+	return fmt.Errorf("there is no root key, so the backup in %s would lack the ledger's keys, and could not be restored; %s", location, BackupKeysRemedy)
 }
 
 // Source names the variable that specifies the current root key.
