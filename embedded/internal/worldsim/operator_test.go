@@ -3,6 +3,7 @@ package worldsim
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate"
@@ -45,7 +46,9 @@ func (w *world) revoke() {
 func (w *world) shred() {
 	if e := pickRecent(w, w.effects, w.isIn(wire.StateSettled)); e != nil && w.traits.contract.isProtected {
 		w.tell("an operator shreds %v", e)
-		if w.succeeds(w.operator(), wire.PayloadShred, wire.EffectReasonRequest{EffectID: e.id, Reason: "erasure"}) {
+		// The request also fails if only the record is missing.
+		_, refusal := w.request(w.operator(), wire.PayloadShred, wire.EffectReasonRequest{EffectID: e.id, Reason: "erasure"})
+		if refusal == nil || strings.HasPrefix(refusal.Message, "the data is erased") {
 			e.step.isShredded = true
 		}
 	}
