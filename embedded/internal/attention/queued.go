@@ -166,5 +166,9 @@ func (b *builder) explainStop(r Stuck) (why []string, _ []choice) {
 	case b.LowStorage != "":
 		return []string{inOrder, b.LowStorage}, []choice{seeUsage}
 	}
+	if o := b.state.Operation(r.oldest.Operation, 0); o != nil && o.Contract.Format == 1 {
+		return []string{inOrder, "a request for " + string(o.Contract.Name) + " waits if the arithmetic of log format 1 gives it a wrong amount"},
+			[]choice{suggest("increase the version in the operation's file, and load it", hint.New("policy apply", ""))}
+	}
 	return []string{"the ledger has not decided the oldest request of " + string(r.Principal), "the leader's log output has the reason"}, []choice{seeUsage}
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// CheckNewKeys is [rulesync.CheckNewKeys] for a data directory. It replays the log only if a new version adds or changes
+// checkNewKeys is [rulesync.CheckNewKeys] for a data directory. It replays the log only if a new version adds or changes
 // a business key, and finds nothing if the log cannot be read.
-func CheckNewKeys(ctx context.Context, h *home.Home, contracts []*operation.Contract) (err error) {
+func checkNewKeys(ctx context.Context, h *home.Home, contracts []*operation.Contract) (err error) {
 	keyed := slices.DeleteFunc(slices.Clone(contracts), func(c *operation.Contract) bool { return c.Unique == nil || c.Unique.Since == c.Version })
 	known, _ := Versions(ctx, h.Dir(), keyed)
 	hasNewKey := func(c *operation.Contract) bool {
