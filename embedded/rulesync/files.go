@@ -79,6 +79,9 @@ func (s *Syncer) readFiles(sel selection) (p proposal, err error) {
 	for _, warning := range s.changes.skipped {
 		s.cfg.Logger.Warn("an operation file is skipped", "warning", warning)
 	}
+	if err := CheckNewKeys(s.cfg.Ledger.State(), p.contracts); err != nil {
+		add(refusedFileError{err})
+	}
 	add(s.checkContracts(p.contracts))
 	add(s.checkExpressions(p.contracts, sel.atStart))
 	if sel.withOperations {

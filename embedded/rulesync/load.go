@@ -216,19 +216,21 @@ func (s *Syncer) pendingOperations(p proposal) ([]*operation.Contract, []home.Re
 // longer to process as the rules grow.
 const maxConcurrentRegistrations = 256
 
-// register registers contracts in no particular order.
+// register registers the versions of each operation in ascending order.
 func (s *Syncer) register(ctx context.Context, contracts []*operation.Contract, stated statements) error {
 	var all errgroup.Group
 	all.SetLimit(maxConcurrentRegistrations)
-	for _, c := range contracts {
+	for _, versions := range groupVersions(contracts) {
 		all.Go(func() error {
-			by := stated.about(home.OperationEdit(c.File, []byte(c.Text)))
-			err := s.submit(ctx, aggregate.RegisterOperation{Contract: c, Attribution: by})
-			if refusal, ok := errors.AsType[*wire.Error](err); ok && (refusal.Code == wire.InvalidRequest || refusal.Code == wire.Unsupported) {
-				err = refusedFileError{err}
-			}
-			if err != nil {
-				return fmt.Errorf("operation %s version %d: %w", c.Name, c.Version, err)
+			for _, c := range versions {
+				by := stated.about(home.OperationEdit(c.File, []byte(c.Text)))
+				err := s.submit(ctx, aggregate.RegisterOperation{Contract: c, Attribution: by})
+				if refusal, ok := errors.AsType[*wire.Error](err); ok && (refusal.Code == wire.InvalidRequest || refusal.Code == wire.Unsupported) {
+					err = refusedFileError{err}
+				}
+				if err != nil {
+					return fmt.Errorf("operation %s version %d: %w", c.Name, c.Version, err)
+				}
 			}
 			return nil
 		})
