@@ -19,7 +19,7 @@ func TestInitLayout(t *testing.T) {
 	want := map[string]os.FileMode{
 		"keys": dirMode, "operations": dirMode, "nats": dirMode, "projection": dirMode, "anchor": dirMode, "spool": dirMode,
 		"keys/producer.nk": secretMode, "keys/approver.nk": secretMode, "keys/operator.nk": secretMode, "keys/auditor.nk": secretMode, "keys/payload.xk": secretMode,
-		"keys/executor.nk": secretMode, "policy.cedar": fileMode, "effectd.yaml": fileMode, "users.yaml": fileMode,
+		"keys/executor.nk": secretMode, "policy.cedar": fileMode, "effectd.yaml": fileMode, "users.yaml": secretMode,
 		"ledger.json": fileMode, "basis.json": fileMode, "place.json": fileMode, "lock": secretMode,
 	}
 	if got := fileModes(t, h.Dir()); !reflect.DeepEqual(got, want) {

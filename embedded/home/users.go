@@ -261,7 +261,7 @@ func saveBackup(file string) error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(file+".before", text, fileMode)
+	return atomicfile.Write(file+".before", text, secretMode)
 }
 
 // DeleteKey deletes the seed of a removed user.
@@ -303,7 +303,7 @@ func (h *Home) writeUsers(users []events.User) error {
 	if err != nil {
 		return fmt.Errorf("encode users: %w", err)
 	}
-	return atomicfile.Write(h.UsersFile(), append([]byte(usersHeader), text...), fileMode)
+	return atomicfile.Write(h.UsersFile(), append([]byte(usersHeader), text...), secretMode)
 }
 
 // chooseKeyFile chooses the path of u's seed file. It returns the first candidate path that is not
