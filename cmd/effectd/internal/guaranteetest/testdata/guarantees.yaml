@@ -527,6 +527,28 @@
         - aggregate/internal/explorer.TestEveryPlainHistoryOfAPaymentByHand
         - cmd/effectd/internal/e2e.TestRevokeReservesTheBusinessKey
 
+    - guarantee: A closed version takes no new step or changed payload, unless it was queued before the closing
+      code: [aggregate/configuration_versions.go, aggregate/audit/versions.go]
+      tests:
+        - aggregate.TestNewestVersionDecidesWhichAreOpen
+        - aggregate.TestClosedVersionTakesNoOtherRequestOfAStep
+        - aggregate.TestRequestQueuedBeforeTheClosingIsAccepted
+        - aggregate/audit.TestAuditDetectsWorkUnderAClosedVersion
+
+    - guarantee: A new business key needs `since` if an earlier effect may have happened
+      code: [aggregate/configuration_versions.go, aggregate/audit/versions.go]
+      tests:
+        - aggregate.TestNewKeyIsRefusedAfterPossibleActions
+        - aggregate.TestNewKeyIsRefusedAfterAGap
+        - aggregate/audit.TestAuditDetectsANewKeyWithoutSince
+
+    - guarantee: No attempt is made with a cost or a request that the arithmetic of log format 1 gets wrong
+      code: [aggregate/request_arithmetic.go, aggregate/operation/format1.go]
+      tests:
+        - aggregate.TestMiscalculatedRequestIsRefusedOrWaits
+        - aggregate.TestMiscalculatedStepIsNotRetried
+        - aggregate/operation.TestFormat1MiscalculatesCostsAndRequests
+
     - guarantee: A revoked step is not retried, and a retry through an older version cannot avoid a business key
       code: [aggregate/unsent.go, aggregate/businesskey.go]
       tests:

@@ -2478,6 +2478,27 @@ auditor of another tenant reads the log by default:
   new: return u.Log == nil || *u.Log
   test: cmd/effectd/internal/e2e.TestAuditorOfAnotherTenantNeedsAGrant
 
+closed version takes any queued request:
+  guarantee: A closed version takes no new step
+  file: aggregate/configuration_versions.go
+  old: c.Queued != 0 && c.Queued < o.ClosedAt
+  new: c.Queued != 0
+  test: aggregate.TestRequestQueuedBeforeTheClosingIsAccepted
+
+an earlier since accepts a changed key:
+  guarantee: A new business key needs
+  file: aggregate/configuration_versions.go
+  old: c.Unique.Since == c.Version
+  new: c.Unique.Since != 0
+  test: aggregate.TestNewKeyIsRefusedAfterPossibleActions
+
+only the cost of format 1 is compared:
+  guarantee: No attempt is made with a cost or a request
+  file: aggregate/operation/format1.go
+  old: exact.renderForComparison(p, precondition)
+  new: c.renderForComparison(p, precondition)
+  test: aggregate.TestMiscalculatedRequestIsRefusedOrWaits
+
 once trusts a code that Connect has made up:
   guarantee: In Go, a code frees a key only if
   file: events/client/once_codes.go
