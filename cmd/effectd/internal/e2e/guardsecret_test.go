@@ -192,3 +192,21 @@ func TestGuardOfRelease10RunsBesideANewOne(t *testing.T) {
 	p.run(t, "verify")
 	p.wantNowhere(t, "correct-horse-old")
 }
+
+func TestGuardReplacesNoOperationThatTheOwnerHasChanged(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(unpackFixture(t, "format5.tgz"), "guard")
+	p := guardedProject{dir: filepath.Join(dir, "project"), data: filepath.Join(dir, "ledger")}
+	edited := filepath.Join(p.data, "operations", "guard.yaml")
+	editFile(t, edited, strings.NewReplacer("version: 1", "version: 2", "expires: 1h", "expires: 2h").Replace)
+	want := readFile(t, edited)
+	serve(t, p.data)
+	p.run(t, "operation", "retire", "guard-allowed", "1", "--yes")
+
+	p.start(t, "--allow", "put").call("put", "retired", "retired", "Not performed", "operation_retired")
+	p.wantPerformed(t, "retired", 0)
+	if got := readFile(t, edited); got != want {
+		t.Errorf("the edited file = %s, want %s", got, want)
+	}
+	effectd(t, "doctor", "--json", "--data", p.data).want(t, 1).wantStdout(t, "version 2 of guard keeps the arguments")
+}
