@@ -210,3 +210,22 @@ func TestGuardReplacesNoOperationThatTheOwnerHasChanged(t *testing.T) {
 	}
 	effectd(t, "doctor", "--json", "--data", p.data).want(t, 1).wantStdout(t, "version 2 of guard keeps the arguments")
 }
+
+// A client that drops the variable would use another ledger, which lacks the steps.
+func TestGuardNamesTheLedgerThatAVariableSelects(t *testing.T) {
+	t.Parallel()
+	home := t.TempDir()
+	user := invocation{dir: t.TempDir(), env: map[string]string{"HOME": home}}
+	writeFileInDir(t, user.dir, ".mcp.json", `{"mcpServers":{"shop":{"command":"shop"}}}`)
+	if got := user.run(t, "guard", ".mcp.json").want(t, 0).out; strings.Contains(got, `"--data"`) {
+		t.Errorf("the preview = %s, want no --data for the default ledger", got)
+	}
+	user.env["XDG_STATE_HOME"] = filepath.Join(home, "state")
+	for _, dir := range []string{".local/state", "state"} {
+		if err := os.MkdirAll(filepath.Join(home, dir), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		effectd(t, "init", "--data", filepath.Join(home, dir, "effectd")).want(t, 0)
+	}
+	user.run(t, "guard", ".mcp.json").want(t, 0).wantStdout(t, `"~/state/effectd"`)
+}
