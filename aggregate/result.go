@@ -266,7 +266,9 @@ func (r Result) Kept(c *operation.Contract, p operation.Payload, secrets []strin
 	r = r.Scrubbed(secrets)
 	if c.Payload == operation.PayloadProtected {
 		result := r.Evidence.Result
-		r = r.Scrubbed(c.Hidden(p))
+		hidden := c.Hidden(p)
+		digests := operation.FindDigests(r.ProviderRef+" "+string(r.Evidence.Named)+r.Evidence.Detail, append(hidden, string(p.Raw())))
+		r = r.Scrubbed(append(digests, hidden...))
 		r.Evidence.Result = result
 		// The digest of a response or file could be used to confirm a guess about the payload.
 		r.Evidence.SHA256 = ""

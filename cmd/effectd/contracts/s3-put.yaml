@@ -43,10 +43,10 @@ adapter:
   body: payload.content # For binary data: base64.decode(payload.content)
 secrets: [S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY]
 outcomes:
-  - when: response.status == 200 # [writes]
+  - when: response.status == 200 && has(response.headers.etag) # [writes]
     outcome: succeeded
     means: completed
-    provider_ref: response.headers.etag
+    result: '{"etag": response.headers.etag}' # A provider_ref would keep this digest of the content in the log.
   # A proxy can repeat a PUT, and a refusal of the repeat proves nothing. The next two rules therefore apply
   # only if the store responds directly. nginx replaces the Server header.
   #
@@ -88,7 +88,7 @@ reconcile:
     - when: response.status == 200 && response.headers["x-amz-meta-effect"] == idempotency_key # [guide]
       outcome: succeeded
       means: completed
-      provider_ref: response.headers.etag
+      result: '{"etag": response.headers.etag}'
     - when: response.status in [200, 404] && response.headers[?"x-amz-meta-effect"].orValue("") != idempotency_key
       not_found: true
   # Not finding the object proves nothing, because it may have been created and then deleted or replaced.

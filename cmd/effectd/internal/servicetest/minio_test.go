@@ -92,7 +92,14 @@ func TestS3ContractsAgainstMinIO(t *testing.T) {
 			editContract(t, put, "name: s3-put", "name: binary", "body: payload.content", "body: base64.decode(payload.content)"))
 		e := n.submit("s3-put", `{"key":"a/b c+d=e@ü%","content":"first"}`).wantSummary("completed")
 		const path = "/private/a/b%20c%2Bd%3De%40%C3%BC%25"
-		e.wantRef(wantContent(t, path, "first").header.Get("ETag"))
+		wantETag := func(e effect, path, content string) {
+			t.Helper()
+			want := fmt.Sprintf(`{"etag":%q}`, wantContent(t, path, content).header.Get("ETag"))
+			if got := e.wantRef("").Result; string(got) != want {
+				t.Errorf("result = %s, want %s", got, want)
+			}
+		}
+		wantETag(e, path, "first")
 		n.submit("s3-put", `{"key":"a/b c+d=e@ü%","content":"second"}`).wantSummary("no_effect")
 		wantContent(t, path, "first")
 		n.submit("no-bucket", `{"key":"a","content":"x"}`).wantSummary("no_effect")
@@ -101,7 +108,7 @@ func TestS3ContractsAgainstMinIO(t *testing.T) {
 
 		relay.injectFault(loseResponse)
 		e = n.reconcile(n.submit("s3-put", `{"key":"lost","content":"x"}`).wantResponseLost()).wantSummary("completed")
-		e.wantRef(wantContent(t, "/private/lost", "x").header.Get("ETag"))
+		wantETag(e, "/private/lost", "x")
 
 		// effectd's request is lost, and then another client stores the same content under the same
 		// object key.

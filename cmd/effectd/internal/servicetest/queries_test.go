@@ -112,7 +112,7 @@ func TestBundledQueriesIgnoreUnrelatedRecords(t *testing.T) {
 			want: "completed abc1", lastURL: "/repos/octocat/hello-world/git/commits/abc1"},
 		{contract: "github-merge", pages: pages{merged, newPageResponse(200, `{"sha": "abc1", "message": "Merged by a person"}`)}, want: "nothing"},
 
-		{contract: "s3-put", pages: pages{newPageResponse(200, "", "etag", "e1", "x-amz-meta-effect", "{key}")}, want: "completed e1"},
+		{contract: "s3-put", pages: pages{newPageResponse(200, "", "etag", "e1", "x-amz-meta-effect", "{key}")}, want: "completed"},
 		{contract: "s3-put", pages: pages{newPageResponse(200, "", "etag", "e1")}, want: "not found"},
 		{contract: "s3-put", pages: pages{newPageResponse(404, "")}, want: "not found"},
 		{contract: "s3-delete", pages: pages{newPageResponse(200, "", "etag", `"e1"`, "x-amz-version-id", "v1")}, want: "not found"},
