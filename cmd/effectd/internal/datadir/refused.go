@@ -42,12 +42,12 @@ func readLogFormat(ctx context.Context, h *home.Home) int {
 	return status.Format
 }
 
-// FixUnsafe is the next step for a version that [UnsafeVersions] lists.
-const FixUnsafe = "fix this in a new version, and run effectd policy apply; or stop new steps with effectd operation retire"
+// An UnsafeVersion is one error of a registered version, with its remedy.
+type UnsafeVersion struct{ Says, Next string }
 
 // UnsafeVersions describes each error of the registered versions that take new steps, but would be refused
 // as new ones. It names a version's file, if that is among the contracts.
-func UnsafeVersions(ctx context.Context, h *home.Home, files []*operation.Contract) (found []string) {
+func UnsafeVersions(ctx context.Context, h *home.Home, files []*operation.Contract) (found []UnsafeVersion) {
 	fileOf := func(digest events.Digest) int {
 		return slices.IndexFunc(files, func(c *operation.Contract) bool { return c.Digest == digest })
 	}
@@ -76,12 +76,14 @@ func UnsafeVersions(ctx context.Context, h *home.Home, files []*operation.Contra
 		if c.Wrapped != nil { // it is never called
 			continue
 		}
+		next := fmt.Sprintf(`close it by applying a corrected version that does not list it in "also_accept", which needs log format 9; `+
+			"or cancel its unsent effects and end it: effectd operation retire %s %d", c.Name, c.Version)
 		for _, f := range c.Refusals(events.NewestLogFormat) {
 			f.File = "its text in the log"
 			if i := fileOf(c.Digest); i >= 0 {
 				f.File = files[i].File
 			}
-			found = append(found, fmt.Sprintf("version %d of %s takes new steps, but is unsafe: %s", c.Version, c.Name, f))
+			found = append(found, UnsafeVersion{fmt.Sprintf("version %d of %s takes new steps, but is unsafe: %s", c.Version, c.Name, f), next})
 		}
 	}
 	return found

@@ -255,8 +255,8 @@ func (doc *Doctor) checkOperations(ctx context.Context, h *home.Home) ([]*operat
 		d = newWarningDiagnosis("operations", "no operation files in "+h.OperationsDir(), "add an operation file; effects cannot be submitted without one")
 	}
 	all := []Diagnosis{d}
-	for _, says := range datadir.UnsafeVersions(ctx, h, contracts) {
-		all = append(all, newFaultDiagnosis("operations", says, datadir.FixUnsafe))
+	for _, v := range datadir.UnsafeVersions(ctx, h, contracts) {
+		all = append(all, newFaultDiagnosis("operations", v.Says, v.Next))
 	}
 	for _, w := range append(skipped, datadir.Warnings(contracts)...) {
 		all = append(all, newWarningDiagnosis("operations", w, ""))
