@@ -15,7 +15,7 @@ func TestHalfOfAStepsNameIsAUsageError(t *testing.T) {
 	t.Parallel()
 	k := openScriptedBank(t, "")
 	service := testkit.StartService(t, k.ServeHTTP)
-	writeFileInDir(t, k.dir, "operations/look.yaml", "{name: look, version: 1, resource: r, input: {type: object}, read_only: true, cost: {}, "+
+	writeFileInDir(t, k.dir, "operations/look.yaml", "{name: look, version: 1, resource: r, input: {type: object}, payload: plain, read_only: true, cost: {}, "+
 		"adapter: {kind: http, method: GET, url: '"+service.URL+"'}, outcomes: [{when: response.status == 201, outcome: succeeded}]}")
 	k.do("policy", "apply").want(t, 0)
 	const payload = `{"invoice":"INV-7","amount":5}`
