@@ -1526,14 +1526,14 @@
     - guarantee: >-
         In a new ledger, an admitted effect waits through an outage and a restart for as long as its `expires` and its
         task allow
-      code: [aggregate/admission.go]
+      code: [aggregate/admission.go, embedded/rulesync/permitttl.go]
       tests: [cmd/effectd/internal/e2e.TestPaymentsWaitThroughOutageAndRestart]
 
-    - guarantee: A ledger that was created before log format 5 keeps its default `permit_ttl`
-      code: [aggregate/admission.go]
+    - guarantee: The upgrade lifts the default `permit_ttl` of a ledger from before log format 5, but not its owner's
+      code: [embedded/rulesync/permitttl.go]
       tests:
-        - aggregate.TestUpgradeKeepsTheDefaultPermitTTL
-        - cmd/effectd/internal/e2e.TestUnsetPermitTTLIsTheLedgersOwnDefault
+        - embedded/rulesync.TestUnchangedFileProposesNoOtherPermitTTL
+        - cmd/effectd/internal/e2e.TestUpgradeLiftsOnlyTheDefaultPermitTTL
 
     - guarantee: >-
         A repeated request admits an effect only for the sealed subject, service and host binding, or the reply names

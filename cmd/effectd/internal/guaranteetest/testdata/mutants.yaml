@@ -2115,17 +2115,17 @@ one approver counts twice:
 
 new ledger limits permits:
   guarantee: In a new ledger, an admitted effect waits
-  file: aggregate/admission.go
-  old: limits.PermitTTLMS == 0 && h.CreatedIn < formatWithLastingPermits
-  new: limits.PermitTTLMS == 0
+  file: embedded/rulesync/permitttl.go
+  old: return limits, false
+  new: limits.PermitTTLMS = formerPermitTTLMS; return limits, false
   test: cmd/effectd/internal/e2e.TestPaymentsWaitThroughOutageAndRestart
 
-upgrade lifts the permit TTL:
-  guarantee: A ledger that was created before log format 5
-  file: aggregate/admission.go
-  old: h.CreatedIn < formatWithLastingPermits
-  new: h.Format < formatWithLastingPermits
-  test: aggregate.TestUpgradeKeepsTheDefaultPermitTTL
+upgrade lifts the owner's permit TTL:
+  guarantee: The upgrade lifts the default
+  file: embedded/rulesync/permitttl.go
+  old: head.CreatedIn != 0 || settings.NamesPermitTTL()
+  new: head.CreatedIn != 0
+  test: embedded/rulesync.TestUnchangedFileProposesNoOtherPermitTTL
 
 repeat admits for another subject:
   guarantee: A repeated request admits an effect only
