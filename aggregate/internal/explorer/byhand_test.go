@@ -79,12 +79,14 @@ func judgeHandPayment(w *world) {
 		return
 	}
 	for i := range w.used.attempts {
-		e, isNew := w.effect(i), w.history.move.cost == creates && isNewest(w, i)
+		// While the revoked attempt is unknown, it holds the key itself, so a refusal is judged when that ends.
+		isSettled := w.history.move.name == "settle as no_effect" && w.hand.stands && i >= w.hand.requested
+		e, isDue := w.effect(i), (w.history.move.cost == creates || isSettled) && isNewest(w, i) && !is(wire.StateUnknown)(w, w.hand.attempt)
 		switch {
 		case e == nil:
 		case e.State == wire.StateDispatched:
 			w.judgeSendAfterHandPayment(i)
-		case !isNew || e.Refused == nil || e.Refused.Reason != events.ReasonDuplicate || is(wire.StateUnknown)(w, w.hand.attempt) && !w.hand.stands:
+		case !isDue || e.Refused == nil || e.Refused.Reason != events.ReasonDuplicate:
 		case !w.hand.stands:
 			w.fail("a released key refuses a request")
 		case w.State.ConcernAt(e.ID, aggregate.Wait{}, w.At) == nil:

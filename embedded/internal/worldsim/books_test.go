@@ -180,7 +180,7 @@ func (w *world) checkUnpaidInvoices() {
 	t := w.tasks[len(w.tasks)-1]
 	var payments []*step
 	for _, inv := range filter(w.invoices, func(inv *invoice) bool { return !inv.isReported }) {
-		if !inv.isRefund() && !slices.ContainsFunc(w.steps, func(s *step) bool {
+		if !inv.isRefund() && len(inv.handPayments) == 0 && !slices.ContainsFunc(w.steps, func(s *step) bool {
 			return s.invoice == inv && (s.taken() > 0 || s.isReported || slices.ContainsFunc(s.attempts, w.isCollected))
 		}) {
 			s := w.newStep(t.holders[0], t, inv)
