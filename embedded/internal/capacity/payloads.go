@@ -51,21 +51,23 @@ const formatWithGrowingPayloads = 9
 
 // growPayloadStore raises the payload stream's limit to payload_bytes, or to the default that follows the
 // log's size. It returns how long to wait before the next attempt.
-func (c *Meter) growPayloadStore(ctx context.Context, js jetstream.JetStream) time.Duration {
+func (c *Meter) growPayloadStore(ctx context.Context, js jetstream.JetStream, current int64) time.Duration {
 	state := c.Ledger.State()
-	if !c.Ledger.HasWriter() || c.Ledger.Distrusted() != "" || !c.Home.HoldsSettings(c.Config) ||
+	limit := c.Config.PayloadLimit(state.Head().Limits.LogBytes)
+	if limit <= current || !c.Ledger.HasWriter() || c.Ledger.Distrusted() != "" || !c.Home.HoldsSettings(c.Config) ||
 		!c.Config.NamesPayloadBytes() && state.Format() < formatWithGrowingPayloads {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, AuxInterval)
 	defer cancel()
-	limit := c.Config.PayloadLimit(state.Head().Limits.LogBytes)
-	if s, err := js.Stream(ctx, wire.PayloadStream); err != nil || s.CachedInfo().Config.MaxBytes >= limit {
-		return 0
-	}
 	// An external server reserves the limit, so take its room only for a use, and after the feed has its own.
-	if _, err := js.Stream(ctx, wire.FeedStream); c.Server == nil && (!state.Protects("") || err != nil && !c.NoFeed) {
-		return 0
+	if c.Server == nil {
+		if !state.Protects("") {
+			return 0
+		}
+		if _, err := js.Stream(ctx, wire.FeedStream); err != nil && !c.NoFeed {
+			return 0
+		}
 	}
 	err := c.Payloads.Grow(ctx, limit)
 	if _, isRefused := errors.AsType[*jetstream.APIError](err); !isRefused {

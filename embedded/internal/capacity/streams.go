@@ -26,6 +26,7 @@ type auxStats struct {
 
 	consumers     []monitor.AuditConsumer
 	oldestPayload time.Time
+	payloadLimit  int64 // of the stream, or zero if it has not responded
 }
 
 // AuxInterval is how often the auxiliary streams are measured.
@@ -37,10 +38,11 @@ func (c *Meter) MeasureAuxStreams(ctx context.Context, js jetstream.JetStream) {
 	var replicas monitor.Replicas
 	var growAfter time.Time
 	for ok := true; ok; ok = wait.For(ctx, wait.UntilTick(AuxInterval)) {
-		if time.Now().After(growAfter) {
-			growAfter = time.Now().Add(c.growPayloadStore(ctx, js))
+		stats := c.readAuxStats(ctx, js, &backlog)
+		c.aux.Store(stats)
+		if stats.payloadLimit > 0 && time.Now().After(growAfter) {
+			growAfter = time.Now().Add(c.growPayloadStore(ctx, js, stats.payloadLimit))
 		}
-		c.aux.Store(c.readAuxStats(ctx, js, &backlog))
 		if c.Server == nil {
 			c.checkReplicas(ctx, js, &replicas)
 		}
@@ -74,7 +76,7 @@ func (c *Meter) readAuxStats(ctx context.Context, js jetstream.JetStream, backlo
 	}
 	if s, err := js.Stream(ctx, wire.PayloadStream); err == nil {
 		i := s.CachedInfo()
-		b.oldestPayload = i.State.FirstTime
+		b.oldestPayload, b.payloadLimit = i.State.FirstTime, i.Config.MaxBytes
 		b.limits = append(b.limits, newLimit("payload_bytes", int64(i.State.Bytes), i.Config.MaxBytes, "new effects with a protected payload are refused"))
 	}
 	if s, err := js.Stream(ctx, wire.RequestStream); err == nil {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/effectd/effectd/embedded/internal/testnode"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -38,5 +39,29 @@ func TestPayloadStoreGrowsWithTheLogUnlessItsSizeIsSet(t *testing.T) {
 				r.Stop()
 			}
 		})
+	}
+}
+
+// The server has room for the other streams, but not for the default that follows the log.
+func TestPayloadStoreStaysSmallOnSmallServer(t *testing.T) {
+	t.Parallel()
+	r := testnode.New(t, testnode.NewService(t), testnode.ProtectedPayloadEdits...)
+	x := r.SwitchToExternalServer()
+	x.Stop()
+	x.Server.Options.JetStreamMaxStore = 9000 << 20
+	x.Start()
+	r.WriteFile("effectd.yaml", "replicas: 1\nlimits: {log_bytes: 6GiB}\n")
+	r.Start()
+	js := x.Connect()
+	testnode.Eventually(t, "the node has tried to grow the store, for which it creates the response stream", func() bool {
+		_, err := js.Stream(t.Context(), wire.ResponseStream)
+		return err == nil
+	})
+	r.OpenTask("shop", 1_000_000)
+	e, err := r.SubmitProtectedCharge("run", "step")
+	testnode.Must(t, err)
+	testnode.WantSettled(t, e, events.OutcomeSucceeded)
+	if got := readPayloadUsage(t, r); got.Max != 1<<30 || got.Count != 1 {
+		t.Errorf("payloads = %+v, want one in 1 GiB", got)
 	}
 }
