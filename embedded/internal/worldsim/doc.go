@@ -54,6 +54,7 @@
 //	    `retry`, it also needs a key that the service still has, and never ends a job.
 //	X26 With `keep_trying`, `auto`, a window and `retry`, the node finishes a lost request without a
 //	    person, in at most five further attempts.
+//	X27 A file that loads without `because` neither pays twice nor records a false outcome.
 //
 // A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
 // The node's goroutines stop at a gate before every command and request, and the driver lets them
@@ -83,6 +84,10 @@
 // late, and forgets or ignores keys. A cache may stand before it. Its operation files vary, and may
 // lack a window, but state nothing false. With the documented form, the node must finish lost requests
 // without a person.
+//
+// In another run of every fourth seed, the owner writes the file in a hurry, and changes it until it
+// loads. A router sometimes answers for the service, whose list may ignore its filter.
+// `TestUnsafeFormsDoHarmAndAreRefused` shows that each of the owner's mistakes would do harm.
 //
 // A new ledger gets its limits from the defaults in `embedded/home`, so a bad default fails the
 // test. Every fifth seed has waits of several minutes: outages, paced backlogs and slow approvers.

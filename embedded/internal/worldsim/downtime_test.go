@@ -40,6 +40,9 @@ func (w *world) beginOutage(length time.Duration, isCutOff bool) {
 // balance passes a request to the service. During an outage it answers 502, although the service
 // may still have received the request.
 func (w *world) balance(arrive func() response) response {
+	if w.traits.service.hasRouter && w.strays(0.25) {
+		return w.routerResponse()
+	}
 	if !w.service.isDown {
 		return arrive()
 	}

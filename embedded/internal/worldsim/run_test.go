@@ -14,14 +14,16 @@ import (
 // coveringSize is the number of seeds that it takes for the rarest commands and situations to occur.
 const coveringSize = 100
 
-// plotsOf returns the runs of a seed. One seed in eight also has a run with calls, and one in four
-// a run with lost requests.
+// plotsOf returns the runs of a seed. One seed in eight also has a run with calls, one in four
+// a run with lost requests, and one in four a run with a hurried owner.
 func plotsOf(seed uint64) []func(*world) {
 	switch {
 	case seed%8 == 1:
 		return []func(*world){(*world).runSends, (*world).runCalls}
 	case seed%4 == 2:
 		return []func(*world){(*world).runSends, (*world).runLosses}
+	case seed%4 == 3:
+		return []func(*world){(*world).runSends, (*world).runHurried}
 	}
 	return []func(*world){(*world).runSends}
 }

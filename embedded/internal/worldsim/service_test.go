@@ -17,6 +17,8 @@ type serviceTraits struct {
 	backlog        float64 // the probability that it books a request only after the end of its send
 	forgetsCharges bool    // a query finds a charge only while its key is retained
 	cache          cacheKind
+	hasRouter      bool // it sometimes answers in the service's place
+	ignoresFilter  bool // a list has the charges of all keys
 }
 
 // settlingWindow is the usual lateness, and the longest delay of a request in the network.
@@ -119,7 +121,7 @@ func (w *world) execute(d *departure) response {
 		if w.chance(0.5) {
 			w.charge(d, statusPaid)
 		}
-		return respond(http.StatusInternalServerError, fact{})
+		return respond(http.StatusInternalServerError, fact{body: []byte(`{"error":"internal"}`)})
 	case w.strikes(slowJob):
 		return respond(http.StatusOK, w.charge(d, statusPending).describe())
 	default:
@@ -198,10 +200,12 @@ func (w *world) lookUp(key events.IdempotencyKey) response {
 	w.noteQuery(key, latest)
 	r := respond(http.StatusOK, latest)
 	switch {
+	case w.traits.contract.listsCharges && w.traits.service.ignoresFilter:
+		r.Body = fmt.Appendf(nil, `{"data":[%s]}`, w.unfilteredList())
 	case w.traits.contract.listsCharges:
 		r.Body = fmt.Appendf(nil, `{"data":[%s],"request_id":"req_%d"}`, latest.body, w.nextMoment())
 	case len(charges) == 0:
-		r.Status, r.Body = http.StatusNotFound, fmt.Appendf(nil, `{"request_id":"req_%d"}`, w.nextMoment())
+		r.Status, r.Body = http.StatusNotFound, fmt.Appendf(nil, `{"error":"no_such_charge","request_id":"req_%d"}`, w.nextMoment())
 	}
 	return r
 }

@@ -24,8 +24,9 @@ type world struct {
 	began        time.Time
 	setBack      atomic.Int64 // the total duration by which the clock was corrected
 	agenda       []appointment
-	isCalm       bool // the faults have stopped
-	hasAmpleRoom bool // see makeRoom
+	isCalm       bool     // the faults have stopped
+	hasAmpleRoom bool     // see makeRoom
+	judged       []string // the invariants that apply to the run, unless all do
 
 	site    *site
 	node    *node
@@ -214,7 +215,7 @@ func (w *world) tell(format string, args ...any) {
 // violate records that an invariant does not hold.
 func (w *world) violate(invariant, format string, args ...any) {
 	text := invariant + ": " + fmt.Sprintf(format, args...)
-	if !slices.Contains(w.violations, text) {
+	if !slices.Contains(w.violations, text) && (w.judged == nil || slices.Contains(w.judged, invariant)) {
 		w.violations = append(w.violations, text)
 		w.tell("VIOLATION of %s", text)
 	}
