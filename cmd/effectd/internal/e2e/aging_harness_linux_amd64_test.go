@@ -50,6 +50,7 @@ type agingSite struct {
 	limitSettings   string
 	settings        string // further lines of effectd.yaml
 	node            *backgroundCmd
+	server          []string // the flags of the external server, if the ledger has one
 
 	elapsed    atomic.Int64 // the offset of the clock, as a time.Duration
 	storeClock *wallClock   // MinIO's, or nil
@@ -212,6 +213,17 @@ func (s *agingSite) start(cmd *exec.Cmd) *wallClock {
 	return clock
 }
 
+// startNATS starts a server on the site's clock, and returns the flags that name it.
+func (s *agingSite) startNATS(config string) (*backgroundCmd, []string) {
+	port := fmt.Sprint(porttest.Free(s.T))
+	cmd := exec.Command(requireNATSServer(s.T), "-c", s.write("nats.conf", config+longAuthTimeoutConfig), "-a", "127.0.0.1", "-p", port, "-l", "/dev/stdout")
+	nats := startWithLauncher(s.T, cmd, "Server is ready", func(cmd *exec.Cmd) error {
+		s.start(cmd)
+		return nil
+	})
+	return nats, []string{"--nats", "nats://127.0.0.1:" + port, "--nkey", s.path(s.data + "/keys/ledger.nk")}
+}
+
 func (s *agingSite) command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, s.program, args...)
 	cmd.Dir, cmd.Env = s.dir, append([]string{"EFFECTD_DATA=" + s.data, "HOME=" + s.dir}, s.env...)
@@ -261,6 +273,7 @@ denial_bytes: 1MiB
 spool_bytes: 1MiB
 %s`, s.path("tls/server.pem"), s.path("tls/server.key"), s.backup, s.limitSettings, s.archive, s.archiveKeep,
 		s.receiver.URL, s.backupEvery, payloadKeep, s.payloadBytes, s.settings))
+	flags = slices.Concat(flags, s.server)
 	if !slices.Contains(flags, "--nats") {
 		flags = append([]string{"--listen", "127.0.0.1:0"}, flags...)
 	}

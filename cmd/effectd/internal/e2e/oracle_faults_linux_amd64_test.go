@@ -108,7 +108,7 @@ func (o *restoreOracle) hasMerged(before []string) bool {
 }
 
 // loseDiskDuringCopy kills the restored node while it begins the new generation. After each kill,
-// version 0.10.0 must restore everything from the backup. The next start continues the copy.
+// a restore must get everything from the backup. The next start continues the copy.
 func (o *restoreOracle) loseDiskDuringCopy() {
 	log := o.exportBackup()
 	for _, writes := range []int{1 + o.random.IntN(len(o.listLogObjects())/2+1), math.MaxInt} {
@@ -117,7 +117,7 @@ func (o *restoreOracle) loseDiskDuringCopy() {
 		} else {
 			o.killAtWrite(writes)
 		}
-		o.drill(restoreMethod{name: "version 0.10.0 after a second loss", program: o.released}, restoreTarget{}, countEntries(log))
+		o.drill(restoreMethod{name: "a restore after a second loss"}, restoreTarget{}, countEntries(log))
 		if o.storeURL != "" { // a directory's update may have ended, and no update has the restored requests
 			o.wantQueueRestored()
 		}

@@ -23,14 +23,14 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// A restore by version 0.10.0, a plain restore and a finished spare give the same ledger, at every stage
-// of a ledger's life. One spare follows that life from its beginning.
+// A plain restore and a finished spare give the same ledger, at every stage of a ledger's life. One
+// spare follows that life from its beginning.
 func TestEveryRestoreGivesTheSameLedger(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	current, released, seed := testkit.Effectd(t), release10.build(t), tiertest.Seed(t)
-	forEachBackup(t, current, func(s *agingSite) {
-		o := newRestoreOracle(s, released, seed)
+	seed := tiertest.Seed(t)
+	forEachBackup(t, testkit.Effectd(t), func(s *agingSite) {
+		o := newRestoreOracle(s, seed)
 		o.workAndCrash()
 		o.compareRestores("an archive")
 		o.withoutArchive(func() { o.compareRestores("a lost archive") })
@@ -41,8 +41,8 @@ func TestEveryRestoreGivesTheSameLedger(t *testing.T) {
 		o.workAndCrash()
 		o.compareRestores("an earlier gap")
 
-		o.replaceRunningOriginal(released, "third")
-		o.replaceRunningOriginal(current, "fourth")
+		o.replaceRunningOriginal("third")
+		o.replaceRunningOriginal("fourth")
 		o.keepFork("third")
 		o.workAndCrash()
 		o.compareRestores("a fork")
@@ -52,10 +52,9 @@ func TestEveryRestoreGivesTheSameLedger(t *testing.T) {
 // A restoreOracle is an aging ledger with a spare, and the test's record of what a restore must bring back.
 type restoreOracle struct {
 	*agingLedger
-	current, released string // the programs
-	random            *mathrand.Rand
-	targets           int // counts the comparisons, which take turns at the targets
-	hasForked         bool
+	random    *mathrand.Rand
+	targets   int // counts the comparisons, which take turns at the targets
+	hasForked bool
 
 	live, shredded, lost []agingStep
 	preparedKeys         string // the idempotency keys of payments that are sent during the gap
@@ -89,11 +88,11 @@ outcomes: [{when: response.status == 200, outcome: succeeded, means: completed}]
 
 // newRestoreOracle ages a ledger, and leaves its node stopped. The operation "pay" stays paused, so
 // that its requests wait in the queue.
-func newRestoreOracle(s *agingSite, released string, seed uint64) *restoreOracle {
+func newRestoreOracle(s *agingSite, seed uint64) *restoreOracle {
 	s.payloadBytes, s.limitSettings, s.settings = "8MiB", "log_bytes: 256MiB", singleReplicaConfig
 	s.env = append(s.env, "SSL_CERT_FILE="+s.path("tls/ca.pem")) // for an external server
 	s.write(agingRules+"/operations/pay.yaml", strings.ReplaceAll(oraclePayContract, "URL", s.service.URL))
-	o := &restoreOracle{agingLedger: newAgingLedger(s), current: s.program, released: released, random: mathrand.New(mathrand.NewPCG(seed, 0))}
+	o := &restoreOracle{agingLedger: newAgingLedger(s), random: mathrand.New(mathrand.NewPCG(seed, 0))}
 	if s.storeURL != "" {
 		o.targets = 2
 	}
@@ -244,14 +243,12 @@ func (o *restoreOracle) finishInto(data string) {
 
 // replaceRunningOriginal lets a finished spare take the backup from a node that is still running.
 // That node must detect the takeover and stop.
-func (o *restoreOracle) replaceRunningOriginal(program, data string) {
+func (o *restoreOracle) replaceRunningOriginal(data string) {
 	original, api := o.data, o.api
-	o.program = program
 	o.serveWithoutBackups()
 	o.lost = append(o.lost, o.perform(3)...)
 	node := o.node
 
-	o.program = o.current
 	o.finishInto(data)
 	o.api = fmt.Sprint("127.0.0.1:", porttest.Free(o.T))
 	o.confirm("--take-backup")

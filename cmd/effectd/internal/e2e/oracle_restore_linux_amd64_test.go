@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/effectd/effectd/events/testkit/porttest"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
@@ -24,9 +22,9 @@ var restoreTargets = []restoreTarget{{}, {isExternal: true, isBootstrap: true}, 
 
 // A restoreMethod is one way to restore the backup.
 type restoreMethod struct {
-	name, program string
-	spare         string // a directory to copy, if any
-	isKilled      bool   // repeatedly, unless the node bootstraps
+	name     string
+	spare    string // a directory to copy, if any
+	isKilled bool   // repeatedly, unless the node bootstraps
 }
 
 func (m restoreMethod) usesSpare() bool { return m.spare != "" && m.spare != divergedSpare }
@@ -35,19 +33,18 @@ func (m restoreMethod) usesSpare() bool { return m.spare != "" && m.spare != div
 // the system tier one.
 func (o *restoreOracle) compareRestores(stage string) {
 	methods := []restoreMethod{
-		{name: "a plain restore", program: o.current},
-		{name: "a finished spare", program: o.current, spare: hourlySpare},
-		{name: "a stale spare", program: o.current, spare: staleSpare, isKilled: true},
+		{name: "a finished spare", spare: hourlySpare},
+		{name: "a stale spare", spare: staleSpare, isKilled: true},
 	}
 	if o.hasForked {
-		methods = append(methods, restoreMethod{name: "a diverged spare", program: o.current, spare: divergedSpare})
+		methods = append(methods, restoreMethod{name: "a diverged spare", spare: divergedSpare})
 	}
 	end := countEntries(o.exportBackup())
 	for range tiertest.Pick(0, 1, len(restoreTargets)) {
 		target := restoreTargets[o.targets%len(restoreTargets)]
 		o.targets++
 		o.Logf("%s, %+v", stage, target)
-		want := o.drill(restoreMethod{name: "version 0.10.0", program: o.released}, target, end)
+		want := o.drill(restoreMethod{name: "a plain restore"}, target, end)
 		o.wantQueueRestored()
 		for _, m := range methods {
 			got := o.drill(m, target, end)
@@ -56,7 +53,7 @@ func (o *restoreOracle) compareRestores(stage string) {
 			}
 			for name := range want {
 				if diff := cmp.Diff(want[name], got[name]); diff != "" {
-					o.Errorf("with %s and %+v, %s differs from version 0.10.0 in %q (-want +got):\n%s", stage, target, m.name, name, diff)
+					o.Errorf("with %s and %+v, %s differs from a plain restore in %q (-want +got):\n%s", stage, target, m.name, name, diff)
 				}
 			}
 		}
@@ -67,8 +64,8 @@ func (o *restoreOracle) compareRestores(stage string) {
 // drill follows the manual's steps without taking the backup. All drills use the same path, so that
 // their outputs are comparable. The backup has the entries up to `end`.
 func (o *restoreOracle) drill(m restoreMethod, target restoreTarget, end uint64) ledgerFacts {
-	defer func(data string) { o.data, o.program = data, o.current }(o.data)
-	o.data, o.program = "drill", m.program
+	defer func(data string) { o.data = data }(o.data)
+	o.data = "drill"
 	defer os.RemoveAll(o.path(o.data))
 	if m.spare != "" {
 		o.copySpare(m.spare, o.data)
@@ -91,7 +88,7 @@ func (o *restoreOracle) drill(m restoreMethod, target restoreTarget, end uint64)
 		o.Errorf("%s: the spare is used = %v, want %v:\n%s", m.name, isUsed, !isUsed, messages)
 	}
 	checkRestoredRows := func() {}
-	if m.program == o.current && !target.isBootstrap {
+	if !target.isBootstrap {
 		checkRestoredRows = o.wantStoresBuilt(end)
 	}
 	o.readQueue()
@@ -137,14 +134,7 @@ func (o *restoreOracle) recoverLog(m restoreMethod, server []string) string {
 
 // startServer starts an empty NATS server on the site's clock, and returns the flags that name it.
 func (o *restoreOracle) startServer() (*backgroundCmd, []string) {
-	config := o.must("nats-config", "--from", o.backup, "--store", o.TempDir()).out
-	port := fmt.Sprint(porttest.Free(o.T))
-	cmd := exec.Command(requireNATSServer(o.T), "-c", o.write("nats.conf", config+longAuthTimeoutConfig), "-a", "127.0.0.1", "-p", port, "-l", "/dev/stdout")
-	nats := startWithLauncher(o.T, cmd, "Server is ready", func(cmd *exec.Cmd) error {
-		o.start(cmd)
-		return nil
-	})
-	return nats, []string{"--nats", "nats://127.0.0.1:" + port, "--nkey", o.path(o.data + "/keys/ledger.nk")}
+	return o.startNATS(o.must("nats-config", "--from", o.backup, "--store", o.TempDir()).out)
 }
 
 func (o *restoreOracle) supplyUserKeys() {

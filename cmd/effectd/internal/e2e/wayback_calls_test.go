@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -17,7 +17,8 @@ import (
 func TestRelease10TakesOverAFusedCall(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	released, dir := release10.build(t), newLedgerDir(t)
+	l := newFormat8Cluster(t)
+	dir := l.dir
 	writeFileInDir(t, filepath.Join(dir, "operations"), "job.yaml", "name: job\nversion: 1\npayload: plain\ntimeout: 1h\nadapter: {kind: caller}\n")
 	connect := func() *client.Client {
 		c, err := client.Open(t.Context(), client.Config{Data: dir, User: "producer"})
@@ -27,7 +28,7 @@ func TestRelease10TakesOverAFusedCall(t *testing.T) {
 		t.Cleanup(c.Close)
 		return c
 	}
-	node := serve(t, dir)
+	node := l.serve(testkit.Effectd(t))
 	effectd(t, "task", "open", "default", "--holder", "producer", "--data", dir).want(t, 0)
 	producer, request := connect(), wire.BeginRequest{Operation: "job", Payload: events.Raw("{}"), Claim: strings.Repeat("a", 64)}
 	// A call that overtakes the dispatcher's consumer is claimed in an entry of its own.
@@ -43,13 +44,9 @@ func TestRelease10TakesOverAFusedCall(t *testing.T) {
 	})
 	stopNode(t, node)
 
-	runChildProgram(t, released, "verify", "--data", dir).want(t, 0)
-	runChildProgram(t, released, "rebuild", "--data", dir).want(t, 0)
-	old, err := child.Serve(t.Context(), released, nil, "--data", dir, "--listen", "127.0.0.1:0", "--console", "off")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(old.Kill)
+	l.runOnServer(l.release, "verify").want(t, 0)
+	l.runOnServer(l.release, "rebuild").want(t, 0)
+	l.serve(l.release)
 	producer = connect()
 	rival := request
 	rival.Claim = strings.Repeat("b", 64)

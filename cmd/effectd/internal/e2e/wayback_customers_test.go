@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -40,8 +39,9 @@ func TestWayBackToRelease10AfterTroubleOfCustomers(t *testing.T) {
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	})
-	dir, release := newLedgerDir(t), release10.build(t)
-	writeFileInDir(t, dir, "effectd.yaml", "limits: {prepared_per_principal: 2}\n")
+	l := newFormat8Cluster(t)
+	dir, release := l.dir, l.release
+	writeFileInDir(t, dir, "effectd.yaml", singleReplicaConfig+"limits: {prepared_per_principal: 2}\n")
 	writeFileInDir(t, dir, "operations/text.yaml", strings.ReplaceAll(customerTextContract, "URL", service.URL))
 	current := func(args ...string) cmdResult { t.Helper(); return effectd(t, append(args, "--data", dir)...) }
 	released := func(args ...string) cmdResult {
@@ -53,7 +53,7 @@ func TestWayBackToRelease10AfterTroubleOfCustomers(t *testing.T) {
 		return []string{"submit", flag, "-t", task, "-o", "text", "--run-id", task, "--step", step, `{"to":"` + step + `"}`}
 	}
 
-	node := serve(t, dir)
+	node := l.serve(testkit.Effectd(t))
 	current("task", "open", "texts", "--holder", "producer").want(t, 0)
 	for task, limit := range map[string]string{"healthy": "100", "failing": "100", "looping": "1"} {
 		current("task", "open", task, "--as", "producer", "--parent", "texts", "--budget", "effects=100", "--limit", "effects="+limit+"/24h").want(t, 0)
@@ -76,13 +76,13 @@ func TestWayBackToRelease10AfterTroubleOfCustomers(t *testing.T) {
 	}
 	stopNode(t, node)
 
-	released("verify").want(t, 0)
-	node = startChildProcess(t, exec.Command(release, serveArgs(dir, nil)...))
+	l.runOnServer(release, "verify").want(t, 0)
+	node = l.serve(release)
 	released("get", "--as", "producer", "--run-id", "looping", "--step", "looping3").want(t, 1).wantStderr(t, "limit_exceeded")
 	released("denials").want(t, 0).wantStdout(t, "looping3")
 	released(submit("healthy", 4, "--wait=terminal")...).want(t, 0)
 	stopNode(t, node)
-	released("verify").want(t, 0)
+	l.runOnServer(release, "verify").want(t, 0)
 	if n := len(service.Sends()); n != 9 {
 		t.Errorf("the service has %d sends, want 9", n)
 	}

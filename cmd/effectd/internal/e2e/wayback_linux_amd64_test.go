@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"os"
 	"testing"
 	"time"
 
@@ -9,26 +10,22 @@ import (
 	"github.com/effectd/effectd/events/testkit/tiertest"
 )
 
-// Version 0.10.0 verifies, serves and restores what this version has written. Add any new behaviour
-// that stores something to [agingLedger.useNewBehaviour].
+// Version 0.10.0 verifies, serves and restores what this version has written to a cluster in log format 8.
+// Add any new behaviour that stores something to [agingLedger.useNewBehaviour].
 func TestWayBackToRelease10(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	current, release := testkit.Effectd(t), release10.build(t)
-	forEachBackup(t, current, func(s *agingSite) {
-		s.payloadBytes = "8MiB"
+	forEachBackup(t, release, func(s *agingSite) {
+		s.payloadBytes, s.settings = "8MiB", singleReplicaConfig
 		l := newAgingLedger(s)
+		s.check(os.Rename(s.path("ledger/nats"), s.path("store")))
+		_, s.server = s.startNATS(s.must("nats-config", "--store", s.path("store")).out)
+		s.program = current
 		l.visitWith(release, l.useNewBehaviour())
 
 		live := l.loseDisk()
-		l.restore(live)
-		l.visitWith(release, live)
-		for _, f := range l.faults {
-			s.Error(f)
-		}
-
-		live = l.loseDisk()
-		s.program, l.faults = release, nil
+		s.program, s.server = release, nil
 		l.restore(live)
 		for _, f := range l.faults {
 			s.Error(f)
@@ -39,7 +36,6 @@ func TestWayBackToRelease10(t *testing.T) {
 // useNewBehaviour leaves a stopped ledger with a pruned backup, small and deleted blocks, and the record
 // of a refused producer. It returns the steps whose results are live.
 func (l *agingLedger) useNewBehaviour() (live []agingStep) {
-	l.settings = "payload_overwrite: false\n"
 	l.age(2, 1)
 	l.serve(time.Hour)
 	producers := l.connect()
@@ -58,7 +54,7 @@ func (l *agingLedger) useNewBehaviour() (live []agingStep) {
 func (l *agingLedger) visitWith(program string, live []agingStep) {
 	defer func(before string) { l.program = before }(l.program)
 	l.program = program
-	l.must("verify")
+	l.must(append([]string{"verify"}, l.server...)...)
 	l.must("verify", "--from", l.backup)
 	l.serve(time.Hour)
 	producers := l.connect()
