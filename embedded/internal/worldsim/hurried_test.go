@@ -123,7 +123,7 @@ func (f hurriedFile) propose(number int) *operation.Contract {
 	return must(operation.Propose("pay.yaml", []byte(text)))
 }
 
-func (f hurriedFile) isRefused() bool { return isRefused(f.propose(1)) }
+func (f hurriedFile) isRefused() bool { return len(f.propose(1).Refusals(events.NewestLogFormat)) > 0 }
 
 // writeFile chooses among the forms that fit the service's query.
 func (w *world) writeFile(ok func(form) bool) (f hurriedFile) {
@@ -232,5 +232,3 @@ func TestUnsafeFormsDoHarmAndAreRefused(t *testing.T) {
 		})
 	}
 }
-
-func isRefused(c *operation.Contract) bool { return len(c.Findings()) > 0 }

@@ -44,7 +44,7 @@ func TestRelease10TakesOverAFusedCall(t *testing.T) {
 	})
 	stopNode(t, node)
 
-	l.runOnServer(l.release, "verify").want(t, 0)
+	l.verifyWithRelease().want(t, 0)
 	l.runOnServer(l.release, "rebuild").want(t, 0)
 	l.serve(l.release)
 	producer = connect()

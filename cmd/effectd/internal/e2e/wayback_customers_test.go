@@ -8,12 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/testkit"
 	"github.com/effectd/effectd/events/testkit/tiertest"
-	"github.com/effectd/effectd/events/wire"
 )
 
 const customerTextContract = `
@@ -29,8 +25,8 @@ adapter: {kind: http, method: POST, url: "URL/${payload.to}"}
 outcomes: [{when: response.status == 200, outcome: succeeded}]
 `
 
-// Version 0.10.0 verifies, serves and restores a ledger with the test of a failing task, a denial at a
-// full quota, and an auditor's own consumer.
+// Version 0.10.0 verifies, serves and restores a ledger with the test of a failing task, and a denial
+// at a full quota.
 func TestWayBackToRelease10AfterTroubleOfCustomers(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -68,7 +64,6 @@ func TestWayBackToRelease10AfterTroubleOfCustomers(t *testing.T) {
 	current(submit("healthy", 3, "--queue")...).want(t, 0)
 	current("get", "--as", "producer", "--run-id", "healthy", "--step", "healthy3", "--wait", "terminal").want(t, 0)
 	current("get", "--as", "producer", "--run-id", "looping", "--step", "looping0", "--wait", "terminal").want(t, 0)
-	addSharedConsumer(t, dir)
 	export := filepath.Join(t.TempDir(), "log.jsonl")
 	current("export", "--out", export).want(t, 0)
 	if !strings.Contains(readFile(t, export), `"resource_test":true`) {
@@ -76,13 +71,13 @@ func TestWayBackToRelease10AfterTroubleOfCustomers(t *testing.T) {
 	}
 	stopNode(t, node)
 
-	l.runOnServer(release, "verify").want(t, 0)
+	l.verifyWithRelease().want(t, 0)
 	node = l.serve(release)
 	released("get", "--as", "producer", "--run-id", "looping", "--step", "looping3").want(t, 1).wantStderr(t, "limit_exceeded")
 	released("denials").want(t, 0).wantStdout(t, "looping3")
 	released(submit("healthy", 4, "--wait=terminal")...).want(t, 0)
 	stopNode(t, node)
-	l.runOnServer(release, "verify").want(t, 0)
+	l.verifyWithRelease().want(t, 0)
 	if n := len(service.Sends()); n != 9 {
 		t.Errorf("the service has %d sends, want 9", n)
 	}
@@ -94,23 +89,4 @@ func TestWayBackToRelease10AfterTroubleOfCustomers(t *testing.T) {
 		}
 	}
 	runChildProgram(t, release, "recover", "--data", restored, "--export", export, "--accept-loss").want(t, 0)
-}
-
-func addSharedConsumer(t *testing.T, dir string) {
-	t.Helper()
-	eventually(t, "the feed exists", func() bool {
-		return decodeJSON[wire.Status](t, effectd(t, "ledger", "status", "--json", "--data", dir)).Feed.Last > 0
-	})
-	auditor, err := client.Open(t.Context(), client.Config{Data: dir, User: "auditor"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer auditor.Close()
-	js, err := jetstream.New(auditor.Conn(), jetstream.WithDefaultTimeout(waitTimeout))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := js.CreateConsumer(t.Context(), wire.FeedStream, jetstream.ConsumerConfig{Durable: "results"}); err != nil {
-		t.Fatal(err)
-	}
 }

@@ -20,7 +20,8 @@ func TestWayBackToRelease10(t *testing.T) {
 		s.payloadBytes, s.settings = "8MiB", singleReplicaConfig
 		l := newAgingLedger(s)
 		s.check(os.Rename(s.path("ledger/nats"), s.path("store")))
-		_, s.server = s.startNATS(s.must("nats-config", "--store", s.path("store")).out)
+		s.env = append(s.env, "SSL_CERT_FILE="+s.path("tls/ca.pem"))
+		_, s.server = s.startNATS(s.must("nats-config", "--store", s.path("store"), "--config", agingRules).out)
 		s.program = current
 		l.visitWith(release, l.useNewBehaviour())
 
@@ -54,7 +55,7 @@ func (l *agingLedger) useNewBehaviour() (live []agingStep) {
 func (l *agingLedger) visitWith(program string, live []agingStep) {
 	defer func(before string) { l.program = before }(l.program)
 	l.program = program
-	l.must(append([]string{"verify"}, l.server...)...)
+	l.must("verify", "--nats", l.server[1])
 	l.must("verify", "--from", l.backup)
 	l.serve(time.Hour)
 	producers := l.connect()

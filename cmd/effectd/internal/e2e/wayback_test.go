@@ -34,6 +34,11 @@ func (l format8Cluster) runOnServer(program string, args ...string) cmdResult {
 	return runChildProgram(l.t, program, append(append(args, "--data", l.dir), l.server...)...)
 }
 
+func (l format8Cluster) verifyWithRelease() cmdResult {
+	l.t.Helper()
+	return runChildProgram(l.t, l.release, "verify", "--data", l.dir, "--nats", l.server[1])
+}
+
 func (l format8Cluster) serve(program string) *backgroundCmd {
 	l.t.Helper()
 	args := append([]string{"serve", "--json", "--data", l.dir, "--console", "off"}, l.server...)
@@ -58,7 +63,7 @@ func TestRelease10StopsAtFormat9(t *testing.T) {
 	}
 	stopNode(t, node)
 
-	l.runOnServer(l.release, "verify").want(t, 4).wantStderr(t, "newer version")
+	l.verifyWithRelease().want(t, 4).wantStderr(t, "newer version")
 	node = startChildProcess(t, exec.Command(l.release, append([]string{"serve", "--json", "--data", l.dir, "--console", "off"}, l.server...)...))
 	do(submitNewWork("late", wire.WaitTerminal)...).want(t, 4).wantStderr(t, "newer version")
 	stopNode(t, node)
