@@ -55,7 +55,7 @@ func (l *agingLedger) useNewBehaviour() (live []agingStep) {
 func (l *agingLedger) visitWith(program string, live []agingStep) {
 	defer func(before string) { l.program = before }(l.program)
 	l.program = program
-	l.must("verify", "--nats", l.server[1])
+	l.must("verify", "--nats", l.server[1], "--nkey", l.path(l.data+"/keys/auditor.nk"), "--as", "auditor")
 	l.must("verify", "--from", l.backup)
 	l.serve(time.Hour)
 	producers := l.connect()

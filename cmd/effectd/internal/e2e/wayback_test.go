@@ -36,7 +36,7 @@ func (l format8Cluster) runOnServer(program string, args ...string) cmdResult {
 
 func (l format8Cluster) verifyWithRelease() cmdResult {
 	l.t.Helper()
-	return runChildProgram(l.t, l.release, "verify", "--data", l.dir, "--nats", l.server[1])
+	return runChildProgram(l.t, l.release, "verify", "--nats", l.server[1], "--nkey", filepath.Join(l.dir, "keys", "auditor.nk"), "--as", "auditor")
 }
 
 func (l format8Cluster) serve(program string) *backgroundCmd {
