@@ -27,7 +27,8 @@
 //	X10 When the faults stop, every requested invoice is paid, refused by a person or a rule,
 //	    unknown, or listed as not done. That list is the one that the world expects.
 //	X11 Producers and operators who only follow the advice get every payable invoice paid, once.
-//	X12 is reserved for a switch of the log format during a run.
+//	X12 A switch of the log format changes no effect, whatever is in flight. The other invariants hold
+//	    before and after it.
 //	X13 A backlog leaves no faster than the newest version's `rate` and `hold_after` allow.
 //	X14 Under `duplicate: refuse`, approvers are never offered two effects for one invoice.
 //	X15 Queued requests are decided in order. However often one is delivered, it creates only its
@@ -88,6 +89,8 @@
 // In another run of every fourth seed, the owner writes the file in a hurry, and changes it until it
 // loads. A router sometimes answers for the service, whose list may ignore its filter.
 // `TestUnsafeFormsDoHarmAndAreRefused` shows that each of the owner's mistakes would do harm.
+//
+// Every third seed begins in the previous log format, and switches at a random point.
 //
 // A new ledger gets its limits from the defaults in `embedded/home`, so a bad default fails the
 // test. Every fifth seed has waits of several minutes: outages, paced backlogs and slow approvers.

@@ -29,9 +29,11 @@ type traits struct {
 	hasFixedNames bool
 	permitTTL     time.Duration // as the owner chose it; zero leaves the product's default
 
-	// isUpgraded is set if the ledger was created in formerFormat, and is upgraded at its first start.
-	isUpgraded   bool
-	formerFormat int
+	// isUpgraded is set if the ledger was created in formerFormat. It is upgraded at its first start,
+	// or after the number of actions in switchesAfter if this version still writes that format.
+	isUpgraded    bool
+	formerFormat  int
+	switchesAfter int
 }
 
 // A theme makes related faults and actions likely in the same run. It does not order them.

@@ -80,8 +80,11 @@ func simulate(t *testing.T, seed uint64, plot func(*world)) result {
 func (w *world) runSends() {
 	w.found()
 	next := w.newActionPicker()
-	for range w.traits.actions {
+	for i := range w.traits.actions {
 		next()(w)
+		if i >= w.traits.switchesAfter {
+			w.switchFormat()
+		}
 		w.pass(w.upTo(w.traits.pace))
 	}
 	if w.traits.theme == slowJobs || w.chance(0.3) { // the last jobs and webhooks arrive overnight
@@ -132,6 +135,9 @@ func (w *world) chooseTraits(seed uint64) {
 	}
 	if seed%4 == 0 {
 		w.traits.formerFormat = pick(w, 5, 6)
+	}
+	if seed%6 == 3 || seed%6 == 4 {
+		w.traits.isUpgraded, w.traits.formerFormat, w.traits.switchesAfter = true, events.OldestWrittenLogFormat, w.random.IntN(w.traits.actions)
 	}
 	if seed%7 == 0 {
 		w.traits.addQueue()
