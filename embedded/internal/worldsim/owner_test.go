@@ -31,7 +31,7 @@ func (w *world) found() {
 	} else {
 		w.rules.permitTTL = w.traits.permitTTL
 	}
-	w.startNode(state, func() { w.openLedger(rehearsal.Fingerprint, w.traits.isUpgraded) })
+	w.startNode(state, func() { w.openLedger(rehearsal.Fingerprint, !state.IsWritable()) })
 	w.hire("pat", events.RoleProducer)
 	w.hire("pia", events.RoleProducer)
 	w.hire("olga", events.RoleOperator)
