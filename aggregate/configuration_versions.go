@@ -104,7 +104,7 @@ func (s *State) CheckNewKey(c *operation.Contract) *wire.Error {
 		next = "run effectd ledger upgrade, and write"
 	}
 	return wire.FieldError(wire.InvalidRequest, "unique.key", fmt.Sprintf("version %d adds or changes the business key, but %s may have happened "+
-		"without it, so a new step could repeat such an action; once no producer can request them again, %s \"since: %[1]d\" under \"unique\"",
+		"without it, so a new step could repeat such an action; once no producer can request them again, %s \"since: %[1]d\" under \"unique\" (unique.since)",
 		c.Version, earlier, next))
 }
 

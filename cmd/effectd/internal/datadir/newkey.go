@@ -13,11 +13,11 @@ import (
 	"github.com/effectd/effectd/projector"
 )
 
-// checkNewKeys is [rulesync.CheckNewKeys] for a data directory. It replays the log only if a new version adds or changes
+// CheckNewKeys is [rulesync.CheckNewKeys] for a data directory. It replays the log only if a new version adds or changes
 // a business key, and finds nothing if the log cannot be read.
-func checkNewKeys(ctx context.Context, h *home.Home, contracts []*operation.Contract) (err error) {
+func CheckNewKeys(ctx context.Context, data string, contracts []*operation.Contract) (err error) {
 	keyed := slices.DeleteFunc(slices.Clone(contracts), func(c *operation.Contract) bool { return c.Unique == nil || c.Unique.Since == c.Version })
-	known, _ := Versions(ctx, h.Dir(), keyed)
+	known, _ := Versions(ctx, data, keyed)
 	hasNewKey := func(c *operation.Contract) bool {
 		return !isListed(c, known) && slices.ContainsFunc(known, func(v Version) bool { return v.Name == c.Name && v.Key != c.Unique.Key })
 	}
@@ -28,7 +28,7 @@ func checkNewKeys(ctx context.Context, h *home.Home, contracts []*operation.Cont
 	defer func() { _ = scratch.Close() }() // a later command removes an abandoned copy
 	fold := replay.New(replay.Point{})
 	fold.Relieve = scratch.Relieve
-	if logsource.ReadDirectory(ctx, h.Dir(), func(e events.Stored) error { return fold.Entry(&e) }) == nil {
+	if logsource.ReadDirectory(ctx, data, func(e events.Stored) error { return fold.Entry(&e) }) == nil {
 		err = rulesync.CheckNewKeys(fold.Cut()[0].State, contracts)
 	}
 	return err

@@ -52,6 +52,7 @@ func TestNewBusinessKeyNeedsSince(t *testing.T) {
 		for _, verb := range []string{"check", "apply"} {
 			b.do("policy", verb).want(t, 1).wantStderr(t, "pay.yaml", "2 earlier effects of pay", `"since: 2"`)
 		}
+		effectd(t, "operation", "check", filepath.Join(b.dir, "operations/pay.yaml")).want(t, 1).wantStdout(t, "2 earlier effects of pay")
 	}
 	wantRefused()
 	node.signalAndWait(t, syscall.SIGTERM)

@@ -2,6 +2,7 @@ package owner
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -14,7 +15,7 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// checkBusinessKeys returns warnings about the business keys of the files being checked, grouped by
+// checkBusinessKeys returns findings about the business keys of the files being checked, grouped by
 // file. It compares each file with earlier versions of the same operation, which it looks for in
 // the other files on the command line, in neighboring files and in the ledger.
 func (c *operationCheckCmd) checkBusinessKeys(e *cli.Env) map[string][]operation.Doubt {
@@ -29,7 +30,13 @@ func (c *operationCheckCmd) checkBusinessKeys(e *cli.Env) map[string][]operation
 		neighbors, _ := filepath.Glob(filepath.Join(dir, "*.y*ml"))
 		contracts = append(contracts, proposeFiles(neighbors)...)
 	}
-	return checkBusinessKeys(e, cmp.Or(data, cli.DefaultDataDir), contracts)
+	data = cmp.Or(data, cli.DefaultDataDir)
+	found := checkBusinessKeys(e, data, contracts)
+	refused, _ := errors.AsType[operation.Faults](datadir.CheckNewKeys(e.Ctx, data, contracts))
+	for _, f := range refused {
+		found[f.File] = append(found[f.File], operation.Doubt{Line: f.Line, Column: f.Column, Key: f.Key, Says: f.Message})
+	}
+	return found
 }
 
 // checkBusinessKeys compares the business key of each contract with the keys that earlier versions
