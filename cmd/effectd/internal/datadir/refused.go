@@ -18,14 +18,14 @@ import (
 // their versions may be registered.
 func CheckRefusals(ctx context.Context, h *home.Home, contracts []*operation.Contract) (warnings []string, err error) {
 	if _, skipped, err := rulesync.CheckRefusals(contracts, rulesync.NothingRegistered, events.NewestLogFormat); err == nil && skipped == nil {
-		return nil, checkNewKeys(ctx, h, contracts) // which seldom reads the log
+		return nil, CheckNewKeys(ctx, h.Dir(), contracts) // which seldom reads the log
 	}
 	known, readErr := readRegisteredVersions(ctx, h)
 	_, warnings, err = rulesync.CheckRefusals(contracts, func(v rulesync.OperationVersion) events.Digest { return known[v] }, readLogFormat(ctx, h))
 	if err != nil && readErr != nil && h.LedgerID() != "" {
 		return append(warnings, "the log cannot be read; unless it has these versions already, the node will refuse them: "+err.Error()), nil
 	}
-	return warnings, errors.Join(err, checkNewKeys(ctx, h, contracts))
+	return warnings, errors.Join(err, CheckNewKeys(ctx, h.Dir(), contracts))
 }
 
 // readLogFormat returns the format of the running node's log, or else the one to which a start upgrades it.
