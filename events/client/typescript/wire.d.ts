@@ -326,6 +326,8 @@ export interface Decided {
   idempotency_key?: string;
   business_key?: string;
   duplicate_of?: string;
+  key_reserved?: boolean;
+  reserved_by?: string;
   tool?: string;
   guarded?: boolean;
   directory?: string;
@@ -478,6 +480,7 @@ export interface Duplicate {
   collected?: boolean;
   unsettled: boolean;
   others?: number;
+  revoked?: boolean;
   approvable: boolean;
   effect?: Effect;
   exposed?: unknown;
@@ -520,6 +523,8 @@ export interface Effect {
   idempotency_key?: string;
   business_key?: string;
   duplicate_of?: string;
+  key_reserved?: boolean;
+  reserved_by?: string;
   tool?: string;
   guarded?: boolean;
   directory?: string;
@@ -981,6 +986,8 @@ export interface Operation {
   retired?: boolean;
   input?: unknown;
   units: string[];
+  closed?: boolean;
+  lacks?: string[];
   exposes?: string[];
   cost?: Record<string, string>;
   outcomes?: boolean;
@@ -1061,6 +1068,8 @@ export interface Pending {
   principal: string;
   subject?: string;
   exposed: unknown;
+  payload?: unknown;
+  payload_error?: string;
   business_key?: string;
   denied?: EarlierDenial;
   duplicate?: Duplicate;
@@ -1313,6 +1322,12 @@ export interface RetryRequest {
   replace?: boolean;
   task_id?: string;
   unchanged_since?: string;
+}
+
+export interface RevokeRequest {
+  effect_id: string;
+  reason?: string;
+  release_key?: boolean;
 }
 
 export type Role = "producer" | "approver" | "operator" | "auditor" | "executor";
@@ -1649,7 +1664,7 @@ export interface Verbs {
   "permit.pending": { request: PendingRequest; reply: PendingList };
   "permit.approve": { request: ApprovalRequest; reply: Effect | Decisions };
   "permit.deny": { request: ApprovalRequest; reply: Effect | Decisions };
-  "permit.revoke": { request: EffectReasonRequest; reply: Effect };
+  "permit.revoke": { request: RevokeRequest; reply: Effect };
   "effect.reconcile": { request: ReconcileRequest; reply: Effect };
   "effect.settle": { request: SettleRequest; reply: Effect };
   "effect.acknowledge": { request: EffectReasonRequest; reply: Effect };
