@@ -266,7 +266,7 @@ func TestTrialReplacesOnlyPolicy(t *testing.T) {
 		t.Errorf("denied: %+v", r)
 	}
 	// For the original policy, the trial reports the same decisions as the log.
-	random := newRandomWorld(tiertest.Seed(t), tiertest.Pick(400, 400, 2000))
+	random := newRandomWorld(tiertest.Seed(t), tiertest.Pick(800, 800, 2000))
 	judged := try(random, rehearsal.DenyAll, replay.Part{})
 	denied := judged.Judged - int64(len(judged.Otherwise))
 	for _, o := range judged.Otherwise {
