@@ -9,7 +9,8 @@ import (
 
 // This file refuses the requests that a contract of log format 1 would send with a wrong amount.
 
-const miscalculated = "was registered in log format 1, whose arithmetic gives this payload a wrong cost or request, as 1998 for int(19.99 * 100.0)"
+// Miscalculated says why a version cannot send a payload.
+const Miscalculated = "was registered in log format 1, whose arithmetic gives this payload a wrong cost or request, as 1998 for int(19.99 * 100.0)"
 
 // checkArithmetic refuses a payload that the contract miscalculates. A queued request waits for the next version, as it
 // would for the end of a pause. If that version exists, the request has named its own, and waiting cannot help.
@@ -23,7 +24,7 @@ func (c Prepare) checkArithmetic(s *State, contract *operation.Contract) *wire.E
 	} else if c.Queued != 0 {
 		code = wire.Paused
 	}
-	return wire.FieldError(code, "operation", fmt.Sprintf("version %d %s; %s", contract.Version, miscalculated, next))
+	return wire.FieldError(code, "operation", fmt.Sprintf("version %d %s; %s", contract.Version, Miscalculated, next))
 }
 
 // arithmeticObstacle explains that a contract would miscalculate another attempt with e's payload, or returns "".
@@ -39,5 +40,5 @@ func arithmeticObstacle(contract *operation.Contract, e *Effect) string {
 	if payload, err := operation.ParsePayload(kept); err != nil || !contract.Miscalculates(payload, e.Prepared.Binding.Precondition) {
 		return ""
 	}
-	return "its version " + miscalculated + "; its producer can replace it under a new version"
+	return "its version " + Miscalculated + "; its producer can replace it under a new version"
 }

@@ -78,8 +78,16 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	send := newSend(e, ready.payload, o.Contract, ready.secrets.Value)
 	send.Claim, ready.nonce = nonce, nonce
 	send.isFromStandby, ready.isHelping = isHelping, isHelping
-	ready.Shot, err = adapter.Render(send)
+	ready.Shot, err = renderExactly(adapter, send)
 	return ready, err
+}
+
+// renderExactly builds a request, unless its contract would give it a wrong amount. An earlier release may have admitted one.
+func renderExactly(a Adapter, s Send) (Shot, error) {
+	if s.Contract.Miscalculates(s.Payload, s.Binding.Precondition) {
+		return nil, errors.New("its version " + aggregate.Miscalculated)
+	}
+	return a.Render(s)
 }
 
 // handleRenderError decides whether an effect that could not be rendered waits or ends.

@@ -18,7 +18,7 @@ import (
 // If no complete response arrives, Again returns an error along with any partial response. Such an
 // error does not prove anything about the outcome of the original request.
 func Again(ctx context.Context, a Adapter, e *aggregate.Effect, p operation.Payload, c *operation.Contract, secret func(name string) (string, bool), deadline time.Time) (operation.Response, error) {
-	shot, err := a.Render(newSend(e, p, c, secret))
+	shot, err := renderExactly(a, newSend(e, p, c, secret))
 	if err != nil {
 		return operation.Response{}, aggregate.NotSent(err.Error())
 	}

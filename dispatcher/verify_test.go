@@ -1,10 +1,13 @@
 package dispatcher
 
 import (
+	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 )
@@ -57,5 +60,30 @@ func TestVerifyAfterRecovery(t *testing.T) {
 	}
 	if err := verifyAdmission(w.State, w.State.Effect(id)); err != nil {
 		t.Error(err)
+	}
+}
+
+// A renderCounter builds no request.
+type renderCounter struct{ calls int }
+
+func (r *renderCounter) Render(Send) (Shot, error) { r.calls++; return nil, errors.New("no request") }
+
+// An earlier release has admitted the effect, for which log format 1 calculates 1998 cents from 19.99.
+func TestMiscalculatedEffectIsNeitherSentNorResubmitted(t *testing.T) {
+	w := rehearsal.NewInFormat1(rehearsal.Price)
+	w.Upgrade()
+	w.Do(aggregate.ChangePolicy{Text: `permit(principal, action, resource);`})
+	e := w.State.Effect(w.Do(rehearsal.Submit(rehearsal.Producer, "price", `{"amount":19.5}`, "run", "1")).EffectID)
+	contract := w.State.Operation("price", 1).Contract
+	for amount, want := range map[string]int{"19.5": 2, "19.99": 0} {
+		e.Prepared.Payload = events.Raw(`{"amount":` + amount + `}`)
+		payload, _ := operation.ParsePayload(e.Prepared.Payload)
+		adapter := new(renderCounter)
+		d := &Dispatcher{cfg: Config{Adapters: map[string]Adapter{contract.Kind: adapter}, Last: func() bool { return true }}.withDefaults()}
+		_, sendErr := d.render(t.Context(), w.State, e, "nonce", false)
+		_, againErr := Again(t.Context(), adapter, e, payload, contract, nil, time.Now())
+		if adapter.calls != want || !errors.As(againErr, new(aggregate.NotSent)) {
+			t.Errorf("%s: the adapter was called %d times (%v; %v), want %d", amount, adapter.calls, sendErr, againErr, want)
+		}
 	}
 }
