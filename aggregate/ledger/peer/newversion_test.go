@@ -47,3 +47,15 @@ func TestLeaderRefusesAStandbysUnsafeVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestLeaderRefusesAStandbysNewKey(t *testing.T) {
+	w := rehearsal.NewIn(8)
+	w.Do(w.Claim(w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", "step")).EffectID))
+	const keyed = "name: charge\nversion: 2\ninput: {type: object, required: [account], properties: {account: {type: string}}}\npayload: plain\n" +
+		"exposes: [account]\nresource: r\nadapter: {kind: nats}\nunique: {key: '${payload.account}'}\n"
+	request := wire.ProposeRequest{V: events.Format, LedgerID: w.State.Head().LedgerID, Contract: keyed}
+	_, refusal := (&server{ledger: worldDecider{w}}).decodeCommand(wire.NodePropose, events.CanonicalOf(request))
+	if refusal == nil || !strings.Contains(refusal.Message, "1 earlier effect") {
+		t.Errorf("refusal = %v, want one that counts the earlier effect", refusal)
+	}
+}

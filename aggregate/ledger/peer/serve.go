@@ -157,7 +157,7 @@ func checkNewVersion(state *aggregate.State, c *operation.Contract) *wire.Error 
 	if faults := c.Refusals(state.Format()); faults != nil {
 		return wire.FieldError(wire.InvalidRequest, "contract", faults.Error())
 	}
-	return nil
+	return state.CheckNewKey(c)
 }
 
 // checkLedger refuses a request that is addressed to a different ledger.
