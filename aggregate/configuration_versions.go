@@ -108,11 +108,13 @@ func (s *State) CheckNewKey(c *operation.Contract) *wire.Error {
 		c.Version, earlier, next))
 }
 
-// countPossibleActions counts the live and collected effects of an operation whose action may stand.
+// countPossibleActions counts the live and collected effects of an operation whose action may stand. A revocation
+// that has reserved a key stands for work that was done by hand.
 func (s *State) countPossibleActions(name events.OperationName) (n int) {
 	s.EachEffect(func(e *Effect) bool {
 		cameToNothing := e.Settled != nil && (e.isUndone() || e.provablyDidNothing())
-		if e.Operation() == name && e.MayHaveBeenSent() && !cameToNothing && !s.isReadOnly(e) {
+		mayStand := e.MayHaveBeenSent() && !cameToNothing
+		if e.Operation() == name && (len(e.ReservedKeys) > 0 || mayStand && !s.isReadOnly(e)) {
 			n++
 		}
 		return true
@@ -120,7 +122,11 @@ func (s *State) countPossibleActions(name events.OperationName) (n int) {
 	// An effect that was collected in an early format has lost the name of its operation.
 	mayBeNameless := slices.ContainsFunc(s.rules.versions[name], func(o *Operation) bool { return o.Contract.Format < formatWithRetainedDisputes })
 	for _, c := range scanMergedRecords(s, s.causal, KindCausal, "") {
-		if isOwn := c.Operation == name || c.Operation == "" && mayBeNameless; c.Collected && isOwn && !s.hasCollectedComeToNothing(step{c}) {
+		isOwn := c.Operation == name || c.Operation == "" && mayBeNameless
+		isReserved := func(key string) bool {
+			return findRecord(s, s.keys, KindBusinessKey, keyRecordID(c.Tenant, name, key)).reservationOf(c.EffectID) != nil
+		}
+		if c.Collected && isOwn && (!s.hasCollectedComeToNothing(step{c}) || slices.ContainsFunc(s.RevocationKeys(c), isReserved)) {
 			n++
 		}
 	}

@@ -205,6 +205,26 @@ func TestNewKeyIsRefusedAfterPossibleActions(t *testing.T) {
 	}
 }
 
+// Invariants A40 and A41.
+func TestNewKeyIsRefusedWhileARevocationHoldsTheOldOne(t *testing.T) {
+	for _, collects := range []string{"never", "before", "afterward"} {
+		t.Run(collects, func(t *testing.T) {
+			w := newInvoiceFixture(t, billHoldsKeyForever)
+			id := w.declineInvoice()
+			if collects == "before" {
+				w.collectEverything(id)
+			}
+			w.revokeStep(id, false)
+			if collects == "afterward" {
+				w.collectEverything(id)
+			}
+			wantRefusal(t, w.Do(keyedBill(7, "other", "")), wire.InvalidRequest)
+			w.revokeStep(id, true)
+			w.mustDo(keyedBill(7, "other", ""))
+		})
+	}
+}
+
 // Invariant A40.
 func TestNewKeyIsRefusedAfterAGap(t *testing.T) {
 	w := newVersionFixture(t, 9)

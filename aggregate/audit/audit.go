@@ -22,6 +22,7 @@ type Audit struct {
 	usages    recordCache[usage]
 	warnings  recordCache[warning]      // keyed by effect ID
 	freeCalls recordCache[effectRecord] // the collected calls that can be replaced
+	stepKeys  recordCache[stepKeys]     // keyed by the ID of a collected effect
 	store     *spillStore
 	isPartial bool // the log does not begin at entry 1
 	want      expectedHead
@@ -46,6 +47,7 @@ func New() *Audit {
 	a.usages = newRecordCache(store, "usage ", func(*usage) bool { return true })
 	a.warnings = newRecordCache(store, "warning ", func(*warning) bool { return true })
 	a.freeCalls = newRecordCache(store, "call ", func(*effectRecord) bool { return true })
+	a.stepKeys = newRecordCache(store, "step keys ", func(*stepKeys) bool { return true })
 	a.effects.compact, a.effects.restore = a.compact, a.restore
 	a.effects.extraWeight, a.freeCalls.extraWeight = (*effectRecord).extraWeight, (*effectRecord).extraWeight
 	a.effects.isPending, a.effects.pending = (*effectRecord).isWaiting, map[string]struct{}{}
@@ -171,6 +173,7 @@ func (a *Audit) evictRecords() {
 	a.usages.evict()
 	a.warnings.evict()
 	a.freeCalls.evict()
+	a.stepKeys.evict()
 }
 
 // checkEvent checks one event and records the facts that later checks need.

@@ -29,7 +29,8 @@ type head struct {
 	Clock       confirmedClock `json:"clock,omitzero"`
 	HasSentKeys bool           `json:"has_sent_keys,omitzero"` // the log has an already-sent event
 
-	// Actions counts the live and collected effects of each operation for which [Audit.isAction] is true.
+	// Actions counts the live and collected effects of each operation for which [Audit.isAction] is true, and
+	// its reserved keys.
 	Actions map[events.OperationName]int64 `json:"actions,omitempty"`
 
 	Pauses pauseState           `json:"pauses"`

@@ -48,6 +48,7 @@ func (a *Audit) checkCollected(d events.Collected) {
 			a.noteUnreadEvidence(&aggregate.Causal{Tenant: e.Tenant, RunID: e.Prepared.Context.RunID, EffectID: id, Retry: e.Prepared.Binding.Retry})
 		}
 		a.keepIfReplaceable(e)
+		a.keepStepKeys(e)
 		a.effects.drop(string(id))
 	}
 }

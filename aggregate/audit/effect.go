@@ -282,7 +282,8 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 	if !a.checkExists(ev, e) {
 		return
 	}
-	defer a.countAction(e, a.isAction(e))
+	wasAction := a.isAction(e)
+	defer func() { a.countAction(e.Prepared.Binding.Operation, wasAction, a.isAction(e)) }()
 	a.checkCommonFields(ev, e)
 	a.checkTransition(ev, e)
 	a.countSendResult(ev, e)

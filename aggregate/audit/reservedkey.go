@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/effectd/effectd/aggregate"
@@ -11,6 +12,32 @@ import (
 
 func isAboutReservation(t events.Type) bool {
 	return t == events.TypeKeyReserved || t == events.TypeKeyReleased
+}
+
+// stepKeys are the business keys that the revocation of a step reserves.
+type stepKeys struct {
+	Keys []string `json:"keys"`
+	// IsPartial is set if the ledger may have dropped some of them when it collected the effect.
+	IsPartial bool `json:"is_partial,omitzero"`
+}
+
+// keepStepKeys remembers the keys of an effect that is being collected.
+func (a *Audit) keepStepKeys(e *effectRecord) {
+	outcome, _ := e.finalOutcome()
+	mayBeDone := e.Stage != stageRefused && outcome != events.OutcomeNoEffect && outcome != events.OutcomeFailed
+	kept := &stepKeys{Keys: a.revocationKeys(e), IsPartial: a.head.Format < 9 || mayBeDone && !e.hasEndedAs(events.ReasonRevoked)}
+	if len(kept.Keys) > 0 {
+		a.stepKeys.set(string(e.ID), kept)
+		a.stepKeys.markChanged(string(e.ID), kept)
+	}
+}
+
+// keysOfStep returns the keys of the event's effect. e is nil if that has been collected.
+func (a *Audit) keysOfStep(ev *events.Event, e *effectRecord) *stepKeys {
+	if e != nil {
+		return &stepKeys{Keys: a.revocationKeys(e)}
+	}
+	return cmp.Or(a.stepKeys.get(string(ev.EffectID)), &stepKeys{})
 }
 
 // checkKeyReserved checks that a revoked step takes only its own keys, and none from another step.
@@ -37,7 +64,9 @@ func (a *Audit) checkKeyReserved(ev *events.Event, d events.KeyReserved) {
 		if k.Reserved == nil {
 			k.Reserved = map[events.EffectID]keyHold{}
 		}
+		_, was := k.Reserved[ev.EffectID]
 		k.Reserved[ev.EffectID] = h
+		a.countAction(ev.Operation, was, true)
 	}
 }
 
@@ -50,7 +79,10 @@ func (a *Audit) checkKeyReleased(ev *events.Event, d events.KeyReleased) {
 		e.ReservedKeys = nil
 	}
 	for _, key := range d.Keys {
-		delete(a.changeKey(ev, key).Reserved, ev.EffectID)
+		k := a.changeKey(ev, key)
+		_, was := k.Reserved[ev.EffectID]
+		delete(k.Reserved, ev.EffectID)
+		a.countAction(ev.Operation, was, false)
 	}
 }
 
@@ -68,16 +100,15 @@ func (a *Audit) checkReservationEvent(ev *events.Event, e *effectRecord, by even
 	}
 	a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator)
 	a.check(ruleAuthority, by == ev.Actor, Unauthorized, `"by" does not match the actor that revoked the step`)
-	var want []string
-	if e == nil { // only the ledger's state still has its keys
-		want = a.before.state.RevocationKeys(a.before.state.Causal(ev.Tenant, ev.RunID, ev.CausalID))
-	} else {
+	if e != nil {
 		a.checkCommonFields(ev, e)
 		a.check(ruleTransitions, e.hasEndedAs(events.ReasonRevoked), IllegalTransition, "only a revoked step can reserve or release a business key")
 		a.effects.markChanged(string(e.ID), e)
-		want = a.revocationKeys(e)
 	}
-	return a.check(ruleUnique, len(keys) > 0 && slices.Equal(keys, want), DuplicateBusinessKey, "the event does not name the business keys of its step")
+	want := a.keysOfStep(ev, e)
+	isPart := !slices.ContainsFunc(keys, func(key string) bool { return !slices.Contains(want.Keys, key) })
+	return a.check(ruleUnique, len(keys) > 0 && (slices.Equal(keys, want.Keys) || want.IsPartial && isPart), DuplicateBusinessKey,
+		"the event does not name the business keys of its step")
 }
 
 // revocationKeys returns the key that a new request for e's work would get, and then the others that e has had.
@@ -130,7 +161,7 @@ func (a *Audit) attemptIDs(ev *events.Event, e *effectRecord) map[events.EffectI
 	return ids
 }
 
-// checkRevokedKey checks that, if the event at index i revokes a live step, the entry reserves or releases its
+// checkRevokedKey checks that, if the event at index i revokes a step, the entry reserves or releases its
 // business key, unless another effect may hold or await it.
 func (a *Audit) checkRevokedKey(entry *events.Stored, i int) {
 	ev := &entry.Events[i]
@@ -139,18 +170,28 @@ func (a *Audit) checkRevokedKey(entry *events.Stored, i int) {
 	}
 	e := a.effects.get(string(ev.EffectID))
 	isDecision := func(next events.Event) bool { return isAboutReservation(next.Type) && next.EffectID == ev.EffectID }
-	if e == nil || len(a.revocationKeys(e)) == 0 || slices.ContainsFunc(entry.Events[i:], isDecision) {
+	own := a.keysOfStep(ev, e)
+	if len(own.Keys) == 0 || own.IsPartial || slices.ContainsFunc(entry.Events[i:], isDecision) {
 		return
 	}
-	keys := a.searchedKeys(e)
-	isWanted := a.mayHaveRemovedRival(e) || slices.ContainsFunc(keys, func(key string) bool { return a.isKeyWanted(ev, e, key) })
-	a.check(ruleUnique, isWanted || a.hasPermittedEffect(e, keys), DuplicateBusinessKey, "the revocation neither reserves nor releases its business key")
+	keys := own.Keys
+	if e != nil {
+		keys = append(keys, a.searchedKeys(e)...)
+	}
+	mayBeWanted := func(key string) bool {
+		name := qualifyKey(ev.Tenant, ev.Operation, key)
+		k := cmp.Or(a.keys.get(name), &keyRecord{})
+		_, isReserved := k.Reserved[ev.EffectID]
+		mayBeUnlisted := k.LastLapsed != nil && a.now < a.holdEnd(*k.LastLapsed)
+		return isReserved || mayBeUnlisted || a.isKeyWanted(ev, e, key) || a.hasPermittedEffect(name)
+	}
+	a.check(ruleUnique, slices.ContainsFunc(keys, mayBeWanted), DuplicateBusinessKey, "the revocation neither reserves nor releases its business key")
 }
 
-// hasPermittedEffect reports whether an effect of e's operation awaits its admission with one of the keys.
-func (a *Audit) hasPermittedEffect(e *effectRecord, keys []string) bool {
+// hasPermittedEffect reports whether an effect awaits its admission with a qualified key.
+func (a *Audit) hasPermittedEffect(name string) bool {
 	for _, other := range a.effects.inMemory { // permitted effects are never evicted
-		if key := other.Prepared.Binding.BusinessKey; other.Stage == stagePermitted && slices.Contains(keys, key) && other.qualify(key) == e.qualify(key) {
+		if other.Stage == stagePermitted && other.qualifiedBusinessKey() == name {
 			return true
 		}
 	}

@@ -53,6 +53,34 @@ func TestAuditDetectsForgedReservations(t *testing.T) {
 	wantFinding(t, runAudit(l.rebuildHashChain()).First, audit.UnknownVersion, at)
 }
 
+func TestAuditDetectsForgedReservationsOfCollectedSteps(t *testing.T) {
+	revokeCollected := func(p *payouts) events.EffectID {
+		id := p.decline(p.submit("a"))
+		p.Tick(30 * 24 * time.Hour)
+		p.do(aggregate.Collect{Limit: 10})
+		if p.State.Effect(id) != nil {
+			p.t.Fatal("the effect is live, want it collected")
+		}
+		if p.State.Format() < events.NewestLogFormat {
+			p.Upgrade()
+		}
+		c := p.State.CausalOf(id)
+		return p.do(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: id, RunID: c.RunID, CausalID: c.CausalID})
+	}
+	otherKey := forgery{"another key", audit.DuplicateBusinessKey, "keys of its step", func(p *payouts) (*tamperedLog, events.Position) {
+		id, l := revokeCollected(p), p.tamper()
+		return l, editEvent(l, id, func(_ *event, d *events.KeyReserved) { d.Keys = []string{"b"} })
+	}}
+	noKey := forgery{"no key", audit.DuplicateBusinessKey, "neither reserves nor releases", func(p *payouts) (*tamperedLog, events.Position) {
+		id, l := revokeCollected(p), p.tamper()
+		i, j := findEvent[events.KeyReserved](l, id, 0)
+		l.log[i].Events = l.log[i].Events[:j]
+		return l, position(findEvent[events.StepEnded](l, id, 0))
+	}}
+	runForgeries(t, 8, uniqueInvoice, []forgery{otherKey})
+	runForgeries(t, events.NewestLogFormat, uniqueInvoice, []forgery{otherKey, noKey})
+}
+
 func TestAuditDetectsWorkThatOutlastsItsToken(t *testing.T) {
 	shorten := func(p *payouts) *tamperedLog {
 		l := p.tamper()

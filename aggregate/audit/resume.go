@@ -16,7 +16,7 @@ import (
 
 // savedAuditVersion is the format version of a saved audit. Increment the version whenever the
 // checks or the saved data change, so that logs are verified again from the beginning.
-const savedAuditVersion = 17
+const savedAuditVersion = 18
 
 // savedAudit contains the part of an audit's progress that is not kept in the [Store].
 type savedAudit struct {
@@ -104,6 +104,7 @@ func Resume(text []byte, in Store, resident int, state *aggregate.State) (*Audit
 	a.usages.resume(nil)
 	a.warnings.resume(nil)
 	a.freeCalls.resume(nil)
+	a.stepKeys.resume(nil)
 	a.resumeSeq, a.report.Before = s.Head.Seq, s.Head.Seq
 	return a, nil
 }

@@ -3,6 +3,7 @@ package audit_test
 import (
 	"math/rand/v2"
 	"reflect"
+	"regexp"
 	"testing"
 
 	"github.com/effectd/effectd/aggregate"
@@ -176,5 +177,25 @@ func TestResumedAuditKeepsEmptyLifts(t *testing.T) {
 	}
 	if f := saveAndResume(t, log[:cut], log[cut-1:]).First; f != nil {
 		t.Errorf("the resumed audit rejects a valid log: %+v", *f)
+	}
+}
+
+// Release 0.10.0 has counted no actions and kept no keys of collected effects, which the rules of log format 9 need.
+func TestProgressOfRelease10IsNotResumed(t *testing.T) {
+	a, store := audit.New(), memStore{}
+	a.Keep(store, 0)
+	a.WillSave()
+	for _, entry := range rehearsal.NewIn(8).Entries {
+		a.Entry(entry)
+	}
+	text, err := a.Save()
+	if err == nil {
+		_, err = audit.Resume(text, store, 0, a.State())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := audit.Resume(regexp.MustCompile(`^{"v":\d+`).ReplaceAll(text, []byte(`{"v":17`)), store, 0, a.State()); err == nil {
+		t.Error("the progress was resumed, want a new audit")
 	}
 }

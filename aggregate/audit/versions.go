@@ -76,17 +76,15 @@ func (a *Audit) isAction(e *effectRecord) bool {
 	return e.Claim != nil && mayStand && e.Corrections == 0 && !a.isReadOnly(e)
 }
 
-// countAction updates [head.Actions] after an event about e.
-func (a *Audit) countAction(e *effectRecord, wasAction bool) {
-	if a.isAction(e) == wasAction {
-		return
-	}
+// countAction updates [head.Actions] after an event about an effect or a reservation.
+func (a *Audit) countAction(o events.OperationName, was, is bool) {
 	if a.head.Actions == nil {
 		a.head.Actions = map[events.OperationName]int64{}
 	}
-	if wasAction {
-		a.head.Actions[e.Prepared.Binding.Operation]--
-	} else {
-		a.head.Actions[e.Prepared.Binding.Operation]++
+	switch {
+	case is && !was:
+		a.head.Actions[o]++
+	case was && !is:
+		a.head.Actions[o]--
 	}
 }

@@ -83,6 +83,20 @@ func TestAuditDetectsANewKeyWithoutSince(t *testing.T) {
 	}
 }
 
+func TestAuditDetectsANewKeyOverAReservation(t *testing.T) {
+	keyed := func(version int64, field string) *operation.Contract {
+		return rehearsal.Contract(rehearsal.Charge(version).Text + "unique: {key: \"${payload." + field + "}\"}\n")
+	}
+	w := rehearsal.New()
+	must := mustDoIn(t, w)
+	must(aggregate.RegisterOperation{Contract: keyed(2, "amount")})
+	id := must(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":5}`, "run", "step"))
+	must(aggregate.Revoke{Caller: rehearsal.Operator, EffectID: id})
+	must(w.RegisterBeside(keyed(3, "account")))
+	l, want := withLastContract(t, w, keyed(3, "account"))
+	wantFinding(t, runAudit(l.rebuildHashChain()).First, audit.RulesInvalid, want)
+}
+
 func TestAuditDetectsAMiscalculatedRequest(t *testing.T) {
 	allow := aggregate.ChangePolicy{Text: `permit(principal, action, resource);`}
 	exact := rehearsal.Recorded("format1/start")
