@@ -2,10 +2,12 @@ package aggregate
 
 import (
 	"bytes"
+	"encoding/json/v2"
 	"slices"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // This file chooses the `arguments_sha256` that the log records for a guarded call. A guard sends a
@@ -77,4 +79,23 @@ func (c Prepare) findRepeatedDigest(s *State, contract *operation.Contract, at e
 		return CallDigestIn(loggedFields(x))
 	}
 	return ""
+}
+
+// checkRepeatedCall refuses the call of another session that repeats the latest attempt of its step, if that has a keyed
+// digest. After a mismatch, a guard of 0.10.0 would compare the digests, and tell the agent of other arguments.
+func (c Prepare) checkRepeatedCall(s *State, attempts step) *wire.Error {
+	e := s.Effect(attempts.latest().EffectID)
+	if e == nil || len(c.Sealing.Calls) == 0 || !s.isGuarded(e) {
+		return nil
+	}
+	var call wire.GuardedCall
+	_ = json.Unmarshal(c.Request.Payload, &call) // another payload leaves the members empty
+	earlier := guardedCallOf(e)
+	isSameTool := call.Server == earlier.Server && call.Tool == earlier.Tool
+	isSamePlace := call.Directory == earlier.Directory && call.URL == earlier.URL && slices.Equal(call.Roots, earlier.Roots)
+	if !isSameTool || !isSamePlace || !slices.Contains(c.Sealing.Calls, earlier.ArgumentsSHA256) {
+		return nil
+	}
+	return wire.FieldError(wire.DuplicateEffect, "causal_id", "this step belongs to an earlier call with the same tool and arguments, the effect "+
+		string(e.ID)+", and a new step could repeat its action; to learn its outcome, restart the MCP client with the current effectd")
 }

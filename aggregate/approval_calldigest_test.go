@@ -140,3 +140,16 @@ func TestCallThatCannotBeComparedNeedsApproval(t *testing.T) {
 		})
 	}
 }
+
+// A guard of 0.10.0 answers binding_mismatch by comparing its plain digest with the logged one.
+func TestRepeatOfAnotherSessionsStepIsNoMismatch(t *testing.T) {
+	w := newKeyedWorld(t, events.NewestLogFormat)
+	w.mustCall("allowed", "plain", "a", "s")
+	w.protect()
+	w.answer(w.mustCall("allowed", "keyed", "b", "s"), 5)
+	w.rotate()
+	wantRefusal(t, w.call("allowed", "keyed", "b", "another"), wire.DuplicateEffect)
+	wantRefusal(t, w.call("asked", "keyed", "b", "another"), wire.DuplicateEffect)
+	wantRefusal(t, w.call("allowed", "keyed", "c", "another"), wire.BindingMismatch)
+	wantRefusal(t, w.call("allowed", "plain", "a", "another"), wire.BindingMismatch)
+}

@@ -211,6 +211,9 @@ func (c Prepare) mismatchError(s *State, attempts step, at events.Instant) *wire
 	if c.isBegin() {
 		return c.callMismatchError(s, attempts, at)
 	}
+	if refusal := c.checkRepeatedCall(s, attempts); refusal != nil {
+		return refusal
+	}
 	refusal := wire.FieldError(wire.BindingMismatch, "causal_id", `this combination of "run_id" and "causal_id" has already been used by a different request`)
 	latest := attempts.latest()
 	if !s.Began(s.Run(c.Tenant, latest.RunID), c.Caller) {

@@ -175,6 +175,8 @@ func TestGuardOfRelease10RunsBesideANewOne(t *testing.T) {
 	s.call("fail", "new", "correct-horse-new", "may have changed something")
 	old.call("fail", "old", "correct-horse-old", "may have changed something")
 	p.wantVersion(t, "old", 2)
+	old.call("fail", "new", "correct-horse-new", "the same tool and arguments", "keep the same step")
+	s.call("fail", "old", "correct-horse-old", "That call returned an error")
 	if err := os.RemoveAll(filepath.Join(p.data, "undelivered")); err != nil { // so that only the ledger recognizes the calls
 		t.Fatal(err)
 	}

@@ -156,6 +156,9 @@ func (l *Ledger) Prepare(ctx context.Context, step string, call wire.GuardedCall
 		l.mu.Unlock()
 		x, err = l.request(ctx, send)
 	}
+	if refusal, ok := errors.AsType[*wire.Error](err); ok && refusal.Code == wire.DuplicateEffect && refusal.Field == "causal_id" {
+		refusal.Code = wire.BindingMismatch // the step is another session's, whose call [Ledger.CallOf] can compare
+	}
 	switch codeOf(err) {
 	case wire.TaskClosed:
 		err = fmt.Errorf("%w; a guard looks for the next task only when the MCP client restarts", err)
