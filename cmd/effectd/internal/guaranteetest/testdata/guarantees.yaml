@@ -524,6 +524,7 @@
         - aggregate.TestRevocationLeavesTheKeyToAnotherStep
         - aggregate.TestRevocationInFormat8ReservesNothing
         - aggregate/audit.TestAuditDetectsForgedReservations
+        - aggregate/audit.TestAuditDetectsForgedReservationsOfCollectedSteps
         - aggregate/internal/explorer.TestEveryPlainHistoryOfAPaymentByHand
         - cmd/effectd/internal/e2e.TestRevokeReservesTheBusinessKey
 
@@ -540,13 +541,15 @@
       tests:
         - aggregate.TestNewKeyIsRefusedAfterPossibleActions
         - aggregate.TestNewKeyIsRefusedAfterAGap
+        - aggregate.TestNewKeyIsRefusedWhileARevocationHoldsTheOldOne
         - aggregate/audit.TestAuditDetectsANewKeyWithoutSince
 
     - guarantee: No attempt is made with a cost or a request that the arithmetic of log format 1 gets wrong
-      code: [aggregate/request_arithmetic.go, aggregate/operation/format1.go]
+      code: [aggregate/request_arithmetic.go, aggregate/operation/format1.go, dispatcher/render.go]
       tests:
         - aggregate.TestMiscalculatedRequestIsRefusedOrWaits
         - aggregate.TestMiscalculatedStepIsNotRetried
+        - dispatcher.TestMiscalculatedEffectIsNeitherSentNorResubmitted
         - aggregate/operation.TestFormat1MiscalculatesCostsAndRequests
 
     - guarantee: A revoked step is not retried, and a retry through an older version cannot avoid a business key
