@@ -3,6 +3,7 @@ package natsserver
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -25,6 +26,7 @@ func (s *Server) DropOldestBlocks(stream string, first, last uint64) (before uin
 		return 0, err
 	}
 	blocks, err := listBlocks(store)
+	blocks = slices.DeleteFunc(blocks, func(b block) bool { return b.messages == 0 })
 	if err != nil || len(blocks) == 0 || blocks[0].first < first {
 		return 0, err
 	}
@@ -68,27 +70,43 @@ func (s *Server) CompactBlocks(stream string) error {
 		return err
 	}
 	blocks, err := listBlocks(store)
-	var previous uint64
 	for _, b := range blocks {
-		hasGap := b.last-previous != b.messages
-		previous = b.last
-		if err != nil || !hasGap || b.isCompact {
-			continue
+		if err == nil && b.hasGap && !b.isCompact {
+			err = b.compact(store, false)
 		}
-		// The server holds the same locks when a deletion leaves a block half empty.
-		withLockedField(store, "lmb", reflect.Pointer, func(open reflect.Value) {
-			found := withLockedField(b.pointer.Interface(), "closed", reflect.Bool, func(isRemoved reflect.Value) {
-				if !isRemoved.Bool() && !open.Equal(b.pointer) {
-					err = compactBlock(b.pointer.UnsafePointer())
-				}
-			})
-			if !found {
-				err = errNoFileStoreSettings
-			}
-		})
 	}
 	return err
 }
+
+// compact rewrites a block without its deleted messages, under the locks that the server holds for that.
+// The server never compacts the block to which it appends, so that one is skipped or first gets a successor.
+func (b block) compact(store server.StreamStore, mayClose bool) error {
+	err := errNoFileStoreSettings
+	withLockedField(store, "lmb", reflect.Pointer, func(open reflect.Value) {
+		if open.Equal(b.pointer) && !mayClose {
+			err = nil
+			return
+		}
+		if open.Equal(b.pointer) {
+			if _, failed := beginBlock(reflect.ValueOf(store).UnsafePointer()); failed != nil {
+				err = failed
+				return
+			}
+		}
+		withLockedField(b.pointer.Interface(), "closed", reflect.Bool, func(isRemoved reflect.Value) {
+			err = nil
+			if !isRemoved.Bool() {
+				err = compactBlock(b.pointer.UnsafePointer())
+			}
+		})
+	})
+	return err
+}
+
+// beginBlock makes a store append to a new block. The store must be locked.
+//
+//go:linkname beginBlock github.com/nats-io/nats-server/v2/server.(*fileStore).newMsgBlockForWrite
+func beginBlock(store unsafe.Pointer) (block unsafe.Pointer, _ error)
 
 // compactBlock replaces a block's file with one that lacks its deleted messages.
 //
@@ -97,16 +115,19 @@ func compactBlock(block unsafe.Pointer) error
 
 // A block is one of a stream's files.
 type block struct {
-	pointer     reflect.Value
-	first, last uint64 // sequence numbers
-	messages    uint64
-	isCompact   bool // nothing has been deleted since this process compacted it
+	pointer   reflect.Value
+	file      string
+	first     uint64 // sequence number
+	messages  uint64
+	hasGap    bool // a message may have been deleted from it
+	isCompact bool // nothing has been deleted since this process compacted it
 }
 
-// listBlocks returns the blocks that have messages, oldest first.
+// listBlocks returns the blocks, oldest first.
 func listBlocks(store server.StreamStore) (blocks []block, _ error) {
 	isReadable := true
 	found := withLockedField(store, "blks", reflect.Slice, func(all reflect.Value) {
+		var previous uint64
 		for _, b := range all.Seq2() {
 			read := func(path ...string) uint64 {
 				v := findField(b, path...)
@@ -116,13 +137,17 @@ func listBlocks(store server.StreamStore) (blocks []block, _ error) {
 				}
 				return v.Uint()
 			}
-			if messages := read("msgs"); messages > 0 {
-				pointer := reflect.ValueOf(b.Interface()) // b is an element of a slice that the server changes
-				blocks = append(blocks, block{pointer, read("first", "seq"), read("last", "seq"), messages, read("cbytes") == read("bytes")})
+			pointer := reflect.ValueOf(b.Interface()) // b is an element of a slice that the server changes
+			file, last, messages := findField(b, "mfn"), read("last", "seq"), read("msgs")
+			isReadable = isReadable && file.Kind() == reflect.String
+			blocks = append(blocks, block{pointer, file.String(), read("first", "seq"), messages,
+				messages == 0 || last-previous != messages, read("cbytes") == read("bytes")})
+			if messages > 0 {
+				previous = last
 			}
 		}
 	})
-	if !found || !isReadable {
+	if !found || !isReadable || len(blocks) == 0 { // a store always has its open block
 		return nil, errNoFileStoreSettings
 	}
 	return blocks, nil

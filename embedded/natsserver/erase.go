@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -35,49 +34,28 @@ func (s *Server) EraseDeleted(stream, subject string) (found bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	dir, blocks, err := listBlocksWithGaps(store)
+	blocks, err := listBlocks(store)
 	if err != nil {
 		return false, err
 	}
-	for name, block := range blocks {
-		contents, err := os.ReadFile(filepath.Join(dir, name))
+	for _, b := range blocks {
+		if !b.hasGap {
+			continue
+		}
+		contents, err := os.ReadFile(b.file)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return found, err
 		}
 		if !hasDeleted(store, contents, subject) {
 			continue
 		}
-		if err := closeAndCompact(store, block); err != nil {
-			return found, fmt.Errorf("rewrite %s: %w", filepath.Join(dir, name), err)
+		if err := b.compact(store, true); err != nil {
+			return found, fmt.Errorf("rewrite %s: %w", b.file, err)
 		}
 		found = true
 	}
+	dir := filepath.Dir(blocks[0].file)
 	return found, errors.Join(removeUnfinishedRewrites(store, dir), atomicfile.Sync(dir))
-}
-
-// listBlocksWithGaps returns the blocks from which a message has been deleted, by their files' names.
-func listBlocksWithGaps(store server.StreamStore) (dir string, blocks map[string]reflect.Value, _ error) {
-	blocks = map[string]reflect.Value{}
-	withLockedField(store, "blks", reflect.Slice, func(all reflect.Value) {
-		var previous uint64
-		for _, b := range all.Seq2() {
-			file, last, messages := findField(b, "mfn"), findField(b, "last", "seq"), findField(b, "msgs")
-			if file.Kind() != reflect.String || !last.CanUint() || !messages.CanUint() {
-				return
-			}
-			dir = filepath.Dir(file.String())
-			if messages.Uint() == 0 || last.Uint()-previous != messages.Uint() {
-				blocks[filepath.Base(file.String())] = reflect.ValueOf(b.Interface()) // the server changes the slice
-			}
-			if messages.Uint() > 0 {
-				previous = last.Uint()
-			}
-		}
-	})
-	if dir == "" {
-		return "", nil, errNoFileStoreSettings
-	}
-	return dir, blocks, nil
 }
 
 // hasDeleted reports whether a block has a subject's record that has a body, and that the store no longer
@@ -100,32 +78,6 @@ func hasDeleted(store server.StreamStore, block []byte, subject string) bool {
 		}
 	}
 }
-
-// closeAndCompact rewrites a block without its deleted messages. The server never does that to the block
-// to which it appends, so that one first gets a successor.
-func closeAndCompact(store server.StreamStore, block reflect.Value) error {
-	err := errNoFileStoreSettings
-	withLockedField(store, "lmb", reflect.Pointer, func(open reflect.Value) {
-		if open.Equal(block) {
-			if _, failed := beginBlock(reflect.ValueOf(store).UnsafePointer()); failed != nil {
-				err = failed
-				return
-			}
-		}
-		withLockedField(block.Interface(), "closed", reflect.Bool, func(isRemoved reflect.Value) {
-			err = nil
-			if !isRemoved.Bool() {
-				err = compactBlock(block.UnsafePointer())
-			}
-		})
-	})
-	return err
-}
-
-// beginBlock makes a store append to a new block. The store must be locked.
-//
-//go:linkname beginBlock github.com/nats-io/nats-server/v2/server.(*fileStore).newMsgBlockForWrite
-func beginBlock(store unsafe.Pointer) (block unsafe.Pointer, _ error)
 
 // removeUnfinishedRewrites removes the copies of blocks that a crash has left. The server holds the store's
 // lock while it has such a file.
