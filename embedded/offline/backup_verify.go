@@ -178,7 +178,7 @@ func checkUnfinishedPayloads(ctx context.Context, store backupstore.Store, end *
 	}
 	// A node before version 0.9.0 appends to a directory's payloads just after it has appended to the log.
 	for attempt := 0; attempt < 2 && len(missing) > 0 && wait.For(ctx, time.Duration(attempt)*time.Second); attempt++ {
-		if err := store.Payloads(ctx, func(m archive.Message) error { delete(missing, m.Subject); return nil }); err != nil {
+		if err := backupstore.AccountedPayloads(ctx, store, func(m archive.Message) error { delete(missing, m.Subject); return nil }); err != nil {
 			return err
 		}
 	}

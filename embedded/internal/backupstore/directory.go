@@ -123,6 +123,16 @@ func (d directory) Payloads(_ context.Context, use func(archive.Message) error) 
 	})
 }
 
+// AccountedPayloads is like [Store.Payloads], but includes the erased ones of an older generation, whose log
+// ends before their shreds.
+func AccountedPayloads(ctx context.Context, s Store, use func(archive.Message) error) error {
+	d, isDirectory := s.(directory)
+	if isDirectory && d.isOlder() {
+		return d.readMessages(PayloadsFile, use)
+	}
+	return s.Payloads(ctx, use)
+}
+
 // IsErased reports whether a line's payload has been overwritten with zeros (invariant B19).
 func IsErased(m archive.Message) bool {
 	return len(m.Data) > 0 && len(bytes.TrimLeft(m.Data, "\x00")) == 0

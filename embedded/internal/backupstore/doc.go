@@ -58,6 +58,7 @@
 //	    this version. Older versions ignore the record.
 //	B18 Once the queue is encrypted, no generation keeps a plain request. Each line is encrypted by
 //	    itself, so that a reader without the key can apply the journal.
-//	B19 A shredded payload leaves every generation. A note precedes the entry that records the shred,
-//	    and upkeep deletes it last. A directory's line keeps its place, with zeros as its data.
+//	B19 A shredded payload leaves every generation, and so does its queued request. A note precedes the
+//	    entry that records the shred, and upkeep deletes it last. A directory's line of a payload keeps
+//	    its place, with zeros as its data.
 package backupstore

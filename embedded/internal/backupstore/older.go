@@ -1,7 +1,9 @@
 package backupstore
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -30,10 +32,10 @@ func ParseShredNote(name string) (seq uint64, subject string) {
 }
 
 // noteShreds must be called before the entry is written. The current generation needs no note, because
-// upkeep compares it with the stream.
-func (w *worker) noteShreds(ctx context.Context, seq uint64, subjects []string) error {
+// upkeep compares it with the stream. Nor does an entry that the backup already has.
+func (w *worker) noteShreds(ctx context.Context, seq uint64, subjects []string, isNew bool) error {
 	for _, subject := range subjects {
-		if w.generation == 0 {
+		if w.generation == 0 || !isNew {
 			break
 		}
 		if err := w.put(ctx, ShredNotes+"/"+ShredNote(seq, subject), []byte("\n")); err != nil {
@@ -66,30 +68,36 @@ func (k *keeper) deleteAll(ctx context.Context, objects []objectstore.Object) er
 	return nil
 }
 
-// encryptOlderQueues leaves each older generation with one revision, which is encrypted and has no parts.
 func (k *keeper) encryptOlderQueues(ctx context.Context) error {
 	if k.generation == 0 || k.queueKey == nil || k.areOlderEncrypted {
 		return nil
 	}
-	older, err := k.listOlder(ctx, "requests")
-	for generation, listed := range older {
-		if err == nil {
-			err = k.encryptOlderQueue(ctx, requestPrefixOf(generation), listed)
-		}
-	}
+	err := k.editOlderQueues(ctx, EncryptRequests(k.queueKey))
 	k.areOlderEncrypted = err == nil && k.undeleted == nil
 	return err
 }
 
-func (k *keeper) encryptOlderQueue(ctx context.Context, prefix string, listed []objectstore.Object) error {
+// editOlderQueues leaves each older generation with one revision.
+func (k *keeper) editOlderQueues(ctx context.Context, edit QueueEdit) error {
+	older, err := k.listOlder(ctx, "requests")
+	for generation, listed := range older {
+		err = cmp.Or(err, k.editOlderQueue(ctx, requestPrefixOf(generation), listed, edit))
+	}
+	return err
+}
+
+func (k *keeper) editOlderQueue(ctx context.Context, prefix string, listed []objectstore.Object, edit QueueEdit) error {
 	revisions := slices.DeleteFunc(slices.Clone(listed), func(o objectstore.Object) bool { return queuePartPattern.MatchString(o.Name) })
 	if len(revisions) == 0 {
 		return k.deleteAll(ctx, listed)
 	}
 	newest := revisions[len(revisions)-1].Name
-	lines, err := encryptStoredQueue(ctx, k.queueKey, func(ctx context.Context, use func(archive.Message) error) error {
+	lines, err := edit.apply(ctx, func(ctx context.Context, use func(archive.Message) error) error {
 		return k.store.readQueueRevision(ctx, newest, use)
 	})
+	if errors.Is(err, objectstore.ErrColdStorage) {
+		return fmt.Errorf("cannot look for plain or shredded requests in an older generation; bring back or delete the objects in %s: %w", k.store.bucket.URL(prefix), err)
+	}
 	if err != nil {
 		return err
 	}
@@ -128,7 +136,7 @@ func (k *keeper) eraseOlderPayloads(ctx context.Context) error {
 		}
 	}
 	if len(due) > 0 {
-		err = k.eraseSubjects(ctx, subjects)
+		err = cmp.Or(k.eraseSubjects(ctx, subjects), k.editOlderQueues(ctx, EraseRequests(k.source.PayloadKey, subjects)))
 	}
 	if err == nil && k.undeleted == nil { // otherwise the next shred or the next leader tries again
 		err = k.deleteAll(ctx, due)

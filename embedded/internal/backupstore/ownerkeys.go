@@ -20,11 +20,16 @@ const (
 // OlderPrefix begins the name of a subdirectory that has an older generation.
 const OlderPrefix = "before-"
 
+func (d directory) isOlder() bool {
+	own, _ := filepath.Abs(string(d))
+	return strings.HasPrefix(filepath.Base(own), OlderPrefix)
+}
+
 // readShared reads a file that all generations share.
 func (d directory) readShared(name string) ([]byte, error) {
 	text, err := os.ReadFile(d.path(name))
-	if own, _ := filepath.Abs(string(d)); errors.Is(err, fs.ErrNotExist) && strings.HasPrefix(filepath.Base(own), OlderPrefix) {
-		return os.ReadFile(filepath.Join(filepath.Dir(own), name))
+	if errors.Is(err, fs.ErrNotExist) && d.isOlder() {
+		return os.ReadFile(filepath.Join(string(d), "..", name))
 	}
 	return text, err
 }

@@ -36,6 +36,8 @@ type Source interface {
 	Shredded(entry []byte) []string
 	// IsShredded reports whether a copy of a payload with such a subject is one that was shredded by entry `last`.
 	IsShredded(ctx context.Context, payload archive.Message, last uint64) (bool, error)
+	// PayloadKey returns the key with which payloads and the copy of the queue are encrypted.
+	PayloadKey() (*sealed.Key, error)
 	// Needs returns what the log shows about payloads that the stream lacks, by subject. A payload
 	// is [Required] if its effect has changed after entry `last`.
 	Needs(ctx context.Context, payloads []archive.Message, last uint64) (map[string]Need, error)

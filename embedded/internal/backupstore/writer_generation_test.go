@@ -139,7 +139,7 @@ func TestOnlyObjectsOfThisLogAreCopied(t *testing.T) {
 			for len(other.log) < fork.last {
 				other.grow("fork")
 			}
-			o, body, err := newWriter(t, b, other).readEntries(t.Context(), uint64(fork.shared+1), uint64(fork.last), 1<<20)
+			o, body, err := newWriter(t, b, other).readEntries(t.Context(), uint64(fork.shared+1), uint64(fork.last), 1<<20, false)
 			check(t, err)
 			b.Set(o.name(), body)
 			foreign = append(foreign, o.name())

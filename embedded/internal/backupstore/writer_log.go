@@ -102,7 +102,7 @@ func (w *worker) copyLog(ctx context.Context, all []logObject, first, last uint6
 	next, newest, hasSkipped := first, "", false
 	for _, following := range append(needed, logObject{first: last + 1}) {
 		for end := min(following.first-1, last); next <= end; {
-			o, body, err := w.readEntries(ctx, next, end, 2*w.fullBytes)
+			o, body, err := w.readEntries(ctx, next, end, 2*w.fullBytes, true)
 			if errors.Is(err, eventlog.ErrArchive) && w.canSkipArchived(ctx, next, isNew) {
 				next, hasSkipped = w.source.FirstUnarchived(), true
 				continue
@@ -170,7 +170,7 @@ func (w *worker) listAfterWriting(ctx context.Context, name string) ([]logObject
 }
 
 // readEntries encodes the log's entries from `first` to `last`, or fewer if they exceed maxBytes.
-func (w *worker) readEntries(ctx context.Context, first, last uint64, maxBytes int64) (logObject, []byte, error) {
+func (w *worker) readEntries(ctx context.Context, first, last uint64, maxBytes int64, areNew bool) (logObject, []byte, error) {
 	o := logObject{first: first, End: End{LedgerID: w.ledger, Generation: w.generation, Seq: first - 1}}
 	var out lineWriter
 	for o.Seq < last && int64(len(out.frames)) < maxBytes {
@@ -184,7 +184,7 @@ func (w *worker) readEntries(ctx context.Context, first, last uint64, maxBytes i
 				return o, nil, fmt.Errorf("entry %d does not continue the log's hash chain", o.Seq+1)
 			}
 			o.Seq, o.Time, o.SHA256 = h.Seq, h.Time, events.DigestBytes(body)
-			if err := w.noteShreds(ctx, h.Seq, w.source.Shredded(body)); err != nil {
+			if err := w.noteShreds(ctx, h.Seq, w.source.Shredded(body), areNew); err != nil {
 				return o, nil, err
 			}
 			if out.add(body); int64(len(out.frames)) >= maxBytes {
@@ -214,7 +214,7 @@ func (w *worker) rewriteLogObject(ctx context.Context, first uint64, last logObj
 	if err := w.checkIsOwn(ctx, last); err != nil {
 		return "", err
 	}
-	o, body, err := w.readEntries(ctx, first, last.Seq, math.MaxInt64)
+	o, body, err := w.readEntries(ctx, first, last.Seq, math.MaxInt64, false)
 	if err != nil {
 		return "", err
 	}

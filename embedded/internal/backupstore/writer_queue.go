@@ -29,8 +29,8 @@ type queueUpdate struct {
 }
 
 // listQueue returns the revisions of the queue. It forgets the writer's copy unless that is intact and the
-// newest. Unused parts are deleted only here, one update after their replacement, so that a deposed writer's
-// last update does not delete its successor's parts.
+// newest. Unused parts that may be another writer's are deleted only here, one update after their replacement,
+// so that a deposed writer's last update does not delete its successor's parts.
 func (w *Writer) listQueue(ctx context.Context) (revisions []objectstore.Object, _ error) {
 	listed, err := w.store.bucket.List(ctx, requestPrefixOf(w.generation), "", 0)
 	if err != nil {
@@ -122,7 +122,14 @@ func (w *Writer) writeQueue(ctx context.Context, u *queueUpdate) (err error) {
 			return err
 		}
 	}
+	previous := w.queue.parts
 	w.queue = u.next
 	w.queue.revision, err = w.writeRevision(ctx, requestPrefixOf(w.generation), u.listed, body)
+	// No other writer has a part of the same name if it is encrypted, so it can go at once (invariant B19).
+	for _, part := range previous {
+		if err == nil && w.queueKey != nil && !slices.ContainsFunc(w.queue.parts, func(p revision) bool { return p.name == part.name }) {
+			_, err = w.delete(ctx, part.name)
+		}
+	}
 	return err
 }

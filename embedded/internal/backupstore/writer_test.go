@@ -17,10 +17,14 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/nats-io/nkeys"
+
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/embedded/internal/queuediff"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/eventlog"
+	"github.com/effectd/effectd/events/objectstore"
 	"github.com/effectd/effectd/events/testkit/s3test"
 	"github.com/effectd/effectd/events/testkit/tiertest"
 )
@@ -707,4 +711,65 @@ func TestLogIsWrittenWhileQueueIsUnreadable(t *testing.T) {
 
 func (m *model) IsShredded(_ context.Context, payload archive.Message, _ uint64) (bool, error) {
 	return !slices.ContainsFunc(m.payloads, func(p archive.Message) bool { return p.Subject == payload.Subject }), nil
+}
+
+func (m *model) PayloadKey() (*sealed.Key, error) { return nil, nil }
+
+// encryptingQueue is a ledger whose copy of the queue has to be encrypted.
+type encryptingQueue struct {
+	*model
+	key *sealed.Key
+}
+
+func (q encryptingQueue) Queue(ctx context.Context, since queuediff.Cursor) (QueueChange, error) {
+	c, err := q.model.Queue(ctx, since)
+	c.Key = q.key
+	return c, err
+}
+
+// An object in cold storage is not lost, because its owner can bring it back.
+func TestOlderQueueInColdStorageIsNotReplaced(t *testing.T) {
+	b, m, w := newBackup(t, 3)
+	pair, err := nkeys.CreateCurveKeys()
+	check(t, err)
+	seed, err := pair.Seed()
+	check(t, err)
+	key, err := sealed.ParseKey(seed)
+	check(t, err)
+	want := b.Objects(requestPrefixOf(0))
+	b.Inject(func(method, name string) s3test.Fault {
+		if method == http.MethodGet && want[name] != nil {
+			return s3test.Cold
+		}
+		return s3test.None
+	})
+	m.grow("first")
+	w.source = encryptingQueue{m, key}
+	if err := w.Write(t.Context(), epoch); !errors.Is(err, objectstore.ErrColdStorage) {
+		t.Errorf("error = %v, want one about cold storage", err)
+	}
+	if got := b.Objects(requestPrefixOf(0)); len(want) == 0 || !maps.EqualFunc(got, want, bytes.Equal) {
+		t.Errorf("the older queue is %q, want %q", got, want)
+	}
+}
+
+// Each note costs a download of all the payloads of the older generations.
+func TestMergeDoesNotNoteAShredAgain(t *testing.T) {
+	b, m, w := newBackup(t, 1)
+	check(t, w.Write(t.Context(), epoch))
+	var notes atomic.Int64
+	b.Inject(func(method, name string) s3test.Fault {
+		if method == http.MethodPut && strings.HasPrefix(name, ShredNotes) {
+			notes.Add(1)
+		}
+		return s3test.None
+	})
+	m.shredded = map[string][]string{"text 0.": {"shredded"}}
+	for i := range 20 {
+		m.grow(fmt.Sprint("text ", i, "."))
+		check(t, w.Write(t.Context(), epoch))
+	}
+	if got := notes.Load(); got != 1 {
+		t.Errorf("%d notes were written, want 1", got)
+	}
 }

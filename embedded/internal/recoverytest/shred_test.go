@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -19,6 +20,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/testnode"
 	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/s3test"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -114,6 +116,95 @@ func TestShreddedPayloadLeavesEveryGenerationAtTheNextUpdate(t *testing.T) {
 			t.Errorf("CheckBackup: %v, want no error", err)
 		}
 	})
+}
+
+// countStoredRequests counts the encrypted requests in the copies of the queue.
+func countStoredRequests(files map[string][]byte) (n int) {
+	for _, contents := range files {
+		n += bytes.Count(contents, []byte(`"subject":"encrypted"`))
+	}
+	return n
+}
+
+// An older generation keeps the requests that were queued at the loss, beside the keyring.
+func TestShredRemovesItsRequestFromAnOlderQueue(t *testing.T) {
+	t.Parallel()
+	forEachBackup(t, func(t *testing.T, location string, read func() map[string][]byte) {
+		original := startProtectedLedger(t, location)
+		pauseAndEnqueue(original.Fixture, "a", "b", "c")
+		original.Stop()
+		older := filepath.Join(location, backupstore.OlderPrefix+"1")
+		if site.PathExists(location) {
+			copyDir(t, copyToTempDir(t, location), older)
+		}
+		l := takeOver(t, original)
+		l.resumeAndEmptyQueue()
+		l.BackUp()
+		l.shred(l.AwaitQueuedOutcome("r", "b"))
+		l.BackUp()
+		if got := countStoredRequests(read()); got != 2 {
+			t.Errorf("the backup has %d requests, want the 2 that were not shredded", got)
+		}
+		if site.PathExists(location) {
+			again := newRestoreTarget(t, original.Fixture, false)
+			again.mustRestore(older)
+			wantRestoredRequests(again.Fixture, 2)
+			if text, _ := os.ReadFile(site.RestoredRequestsFile(again.Dir)); findText(map[string][]byte{"": text}, `"causal_id":"b",`) != nil {
+				t.Error("the shredded request was restored, want the other two")
+			}
+		}
+	})
+}
+
+func TestShreddedRequestLeavesALongQueueAtTheNextUpdate(t *testing.T) {
+	t.Parallel()
+	forEachBackup(t, func(t *testing.T, location string, read func() map[string][]byte) {
+		l := startProtectedLedger(t, location)
+		pauseAndEnqueue(l.Fixture, "a", "b", "c")
+		l.BackUp()
+		if got := countStoredRequests(read()); got != 3 {
+			t.Fatalf("the backup has %d requests, want 3", got)
+		}
+		l.resumeAndEmptyQueue()
+		l.shred(l.AwaitQueuedOutcome("r", "b"))
+		l.BackUp()
+		if got := countStoredRequests(read()); got != 0 {
+			t.Errorf("the backup has %d requests, want none", got)
+		}
+	})
+}
+
+// resumeAndEmptyQueue undoes [pauseAndEnqueue], whose last step must be "c".
+func (l *protectedLedger) resumeAndEmptyQueue() {
+	testnode.MustCall(l.Fixture, func(ctx context.Context) (wire.PauseReply, error) {
+		return l.UserClient("operator").Resume(ctx, wire.PauseRequest{Reason: "test"})
+	})
+	l.AwaitQueuedOutcome("r", "c")
+	l.AwaitEmptyQueue()
+}
+
+func TestOlderGenerationVerifiesAfterAShredOfItsUnfinishedEffect(t *testing.T) {
+	t.Parallel()
+	l := startProtectedLedger(t, t.TempDir())
+	e := testnode.MustCall(l.Fixture, func(ctx context.Context) (wire.Effect, error) {
+		return l.UserClient("producer").Prepare(ctx, testnode.NewProtectedCharge("r", "a"))
+	})
+	l.Stop()
+	older, end := filepath.Join(l.backup, backupstore.OlderPrefix+"1"), testnode.FoldAndCheck(t, l.ReadStoredLog())
+	copyDir(t, copyToTempDir(t, l.backup), older)
+	l.Start()
+	testnode.MustCall(l.Fixture, func(ctx context.Context) (wire.Effect, error) {
+		return l.UserClient("producer").Withdraw(ctx, wire.EffectReasonRequest{EffectID: e.EffectID, Reason: "test"})
+	})
+	l.shred(e)
+	l.BackUp()
+	if _, err := offline.CheckBackup(t.Context(), older, testRootKeys, end); err != nil {
+		t.Errorf("CheckBackup: %v, want no error", err)
+	}
+	// In the current generation, a shred cannot follow the end of the log.
+	if _, err := offline.CheckBackup(t.Context(), copyToTempDir(t, older), testRootKeys, end); !errors.Is(err, backupstore.ErrDamaged) {
+		t.Errorf("CheckBackup of a current generation: %v, want damage", err)
+	}
 }
 
 func copyToTempDir(t *testing.T, dir string) string {

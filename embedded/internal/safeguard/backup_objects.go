@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/effectd/effectd/aggregate/ledger/sealed"
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/internal/leadership"
 	"github.com/effectd/effectd/embedded/internal/marks"
@@ -176,6 +177,8 @@ func (o *objectBackup) Shredded(entry []byte) []string {
 func (o *objectBackup) IsShredded(ctx context.Context, payload archive.Message, last uint64) (bool, error) {
 	return o.backup.isShredded(ctx, payload, last)
 }
+
+func (o *objectBackup) PayloadKey() (*sealed.Key, error) { return o.backup.keys.LoadPayloadKey() }
 
 // Needs judges at the present time, so that expired payloads also leave the backup of an idle ledger.
 func (o *objectBackup) Needs(ctx context.Context, payloads []archive.Message, last uint64) (map[string]backupstore.Need, error) {

@@ -113,7 +113,7 @@ func (b *Backup) encryptOlderQueues(ctx context.Context) error {
 	older, err := b.listOlderGenerations()
 	for _, dir := range older {
 		if !b.encryptedOlder[dir] && err == nil {
-			err = backupstore.EncryptQueue(ctx, dir, key)
+			err = backupstore.EditQueue(ctx, dir, backupstore.EncryptRequests(key))
 			b.encryptedOlder[dir] = err == nil
 		}
 	}
@@ -139,7 +139,7 @@ func (b *Backup) saveRequests(ctx context.Context) error {
 	b.queue.report(err)
 	b.requestStamp = fileStamp{}
 	if err != nil && change.Key != nil {
-		return errors.Join(backupstore.KeepQueue(ctx, b.dir), backupstore.EncryptQueue(ctx, b.dir, change.Key))
+		return errors.Join(backupstore.KeepQueue(ctx, b.dir), backupstore.EditQueue(ctx, b.dir, backupstore.EncryptRequests(change.Key)))
 	}
 	if err != nil {
 		return backupstore.KeepQueue(ctx, b.dir)

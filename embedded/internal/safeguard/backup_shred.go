@@ -109,6 +109,9 @@ func (b *Backup) eraseShredded(ctx context.Context) error {
 		return nil
 	}
 	older, err := b.listOlderGenerations()
+	for _, dir := range older {
+		err = errors.Join(err, backupstore.EditQueue(ctx, dir, backupstore.EraseRequests(b.keys.LoadPayloadKey, subjects)))
+	}
 	for _, dir := range append([]string{b.dir}, older...) {
 		files, unlisted := listByPrefix(dir, backupstore.PayloadsFile, false)
 		err = errors.Join(err, unlisted)
