@@ -1863,6 +1863,8 @@
         - embedded/internal/recoverytest.TestPlainQueueLeavesEveryGeneration
         - embedded/internal/recoverytest.TestEncryptedQueueIsRestoredAcrossRotations
         - embedded/internal/recoverytest.TestShreddedPayloadLeavesEveryGenerationAtTheNextUpdate
+        - embedded/internal/recoverytest.TestShredRemovesItsRequestFromAnOlderQueue
+        - embedded/internal/recoverytest.TestShreddedRequestLeavesALongQueueAtTheNextUpdate
 
     - guarantee: A shred succeeds only if it has erased and recorded, and a repeat finishes it or fails
       code: [aggregate/ledger/shred.go, aggregate/ledger/sealed/erasure.go, embedded/natsserver/erase.go]
