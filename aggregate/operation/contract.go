@@ -133,6 +133,9 @@ type Contract struct {
 	doubts        []Doubt
 	expiresKey    Doubt // the place of `expires`; zero if the file does not set it
 
+	// ExplainsNoKey is set if `because` lifts [UniqueDropped].
+	ExplainsNoKey bool
+
 	alsoAccept []int64          // the earlier versions that stay open
 	exact      func() *Contract // see [compileExact]; only for log format 1
 
@@ -351,6 +354,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 		Secrets:     c.parseNameList(s.get("secrets"), maxListItems, secretNamePattern.MatchString, "a name such as CHARGE_TOKEN"),
 	}
 	c.parseTimes(out, s)
+	out.ExplainsNoKey = isReason(root.get("because").get(string(UniqueDropped)))
 	out.alsoAccept = c.parseAlsoAccept(s.get("also_accept"), out.Version)
 	if c.format < 2 {
 		out.exact = sync.OnceValue(func() *Contract { return compileExact(out) })

@@ -24,10 +24,12 @@ const (
 	repeatedByProxy       Hazard = "repeated_by_proxy"
 	retryOverwrites       Hazard = "retry_overwrites"
 	keyNotSent            Hazard = "key_not_sent"
+	// UniqueDropped depends on the earlier versions, so [Contract.Refusals] does not find it.
+	UniqueDropped Hazard = "unique_dropped"
 )
 
 var hazards = []Hazard{noEffectOnServerError, successOnError, outcomeByDefault, absenceByStatus, listWithoutKey,
-	refusalOfRepeat, repeatedByProxy, retryOverwrites, keyNotSent}
+	refusalOfRepeat, repeatedByProxy, retryOverwrites, keyNotSent, UniqueDropped}
 
 // formatWithReasons is the first log format in which a contract can have `because`.
 const formatWithReasons = 9
@@ -96,18 +98,25 @@ func (x *examiner) applyReasons() {
 		switch {
 		case !slices.Contains(hazards, Hazard(f.name)):
 			x.add(f.value.key, "this entry lifts nothing, because no error has this name", "use the name that the error gives, or remove the entry", true)
-		case !slices.ContainsFunc(x.out.Doubts, isLifted):
+		case !slices.ContainsFunc(x.out.Doubts, isLifted) && (Hazard(f.name) != UniqueDropped || x.Unique != nil):
 			x.add(f.value.key, "this entry lifts nothing, because the file does not have this error", "remove the entry", true)
-		case !strings.ContainsFunc(f.value.text, unicode.IsLetter):
+		case !isReason(f.value):
 			x.add(f.value.key, "this entry lifts nothing, because it gives no reason", "say how you know that the service is safe", true)
 		default:
 			x.out.Doubts = slices.DeleteFunc(x.out.Doubts, isLifted)
 		}
 	}
 	for i := range x.out.Doubts {
-		if d := &x.out.Doubts[i]; d.Hazard != "" {
-			d.Says += " (" + string(d.Hazard) + ")"
-			d.Next += `; only if this cannot happen with your service, say how you know: because: {` + string(d.Hazard) + `: "…"}`
-		}
+		x.out.Doubts[i] = x.out.Doubts[i].withHazardName()
 	}
+}
+
+func isReason(n *node) bool { return n != nil && strings.ContainsFunc(n.text, unicode.IsLetter) }
+
+func (d Doubt) withHazardName() Doubt {
+	if d.Hazard != "" {
+		d.Says += " (" + string(d.Hazard) + ")"
+		d.Next += `; only if this cannot happen with your service, say how you know: because: {` + string(d.Hazard) + `: "…"}`
+	}
+	return d
 }

@@ -40,6 +40,13 @@ func (c *Contract) After(previous *Contract) *Contract {
 	return &next
 }
 
+// RefuseDroppedKey returns the error [UniqueDropped] for c, which lacks the business key of an earlier version.
+func (c *Contract) RefuseDroppedKey(earlier *Contract) Faults {
+	return c.toFaults([]Doubt{Doubt{Line: 1, Column: 1, Key: "unique", Hazard: UniqueDropped,
+		Says: fmt.Sprintf("missing, although version %d has a business key, so a new step could repeat an action", earlier.Version),
+		Next: fmt.Sprintf("keep the section, as in unique: {key: %q}", earlier.Unique.Key)}.withHazardName()})
+}
+
 // SafeguardsMissingFrom names the safeguards of c that a request avoids by naming an earlier version. The business
 // key and the pacing are not among them, because those of the newest version govern every version.
 func (c *Contract) SafeguardsMissingFrom(earlier *Contract) (missing []string) {

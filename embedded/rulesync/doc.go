@@ -30,4 +30,6 @@
 //	    and only while that command runs or, if the node was stopped, at the next start.
 //	S11 A version that [operation.Contract.Refusals] refuses is never registered. One that is registered
 //	    already keeps loading.
+//	S12 No version drops the business key that is in force without the owner's reason, and no retirement
+//	    drops or changes it.
 package rulesync

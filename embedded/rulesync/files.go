@@ -91,6 +91,11 @@ func (s *Syncer) readFiles(sel selection) (p proposal, err error) {
 		p.retired, err = sel.only.Retire, checkRetired(s.cfg.Home, sel.only.Retire, p.contracts, s.registeredDigest)
 	}
 	add(err)
+	if state := s.cfg.Ledger.State(); state.Format() >= FormatWithKeptKeys {
+		if err := CheckDroppedKeys(p.contracts, p.retired, state.Operations()); err != nil {
+			add(refusedFileError{err})
+		}
+	}
 	if sel.withPolicy {
 		p.policy, err = loadPolicy(s.cfg.Home.PolicyFile(), known)
 		add(err)

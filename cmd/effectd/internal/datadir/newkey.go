@@ -33,3 +33,17 @@ func CheckNewKeys(ctx context.Context, data string, contracts []*operation.Contr
 	}
 	return err
 }
+
+// CheckDroppedKeys is [rulesync.CheckDroppedKeys] for a data directory, or for the files alone if that has no ledger. It
+// finds nothing if the log cannot be read. A running node lists one key for all versions, so only that node refuses a retirement.
+func CheckDroppedKeys(ctx context.Context, data string, contracts []*operation.Contract, retired []home.Retired) error {
+	if len(retired) == 0 && !slices.ContainsFunc(contracts, func(c *operation.Contract) bool { return c.Version > 1 && c.Unique == nil && !c.ExplainsNoKey }) {
+		return nil
+	}
+	registered, unread := readOperations(ctx, data)
+	_, noLedger := home.Open(data, "")
+	if isUnknown := unread != nil && noLedger == nil; isUnknown {
+		return nil
+	}
+	return rulesync.CheckDroppedKeys(contracts, retired, registered)
+}

@@ -17,15 +17,20 @@ import (
 // each file that it would skip. If the ledger's log cannot be read, the errors are warnings too, because
 // their versions may be registered.
 func CheckRefusals(ctx context.Context, h *home.Home, contracts []*operation.Contract) (warnings []string, err error) {
+	retired, _ := h.Retired() // a load reports the error
+	dropped := CheckDroppedKeys(ctx, h.Dir(), contracts, retired)
+	if dropped != nil && readLogFormat(ctx, h) < rulesync.FormatWithKeptKeys {
+		dropped = nil // [KeyWarnings] reports it
+	}
 	if _, skipped, err := rulesync.CheckRefusals(contracts, rulesync.NothingRegistered, events.NewestLogFormat); err == nil && skipped == nil {
-		return nil, CheckNewKeys(ctx, h.Dir(), contracts) // which seldom reads the log
+		return nil, errors.Join(dropped, CheckNewKeys(ctx, h.Dir(), contracts)) // which seldom reads the log
 	}
 	known, readErr := readRegisteredVersions(ctx, h)
 	_, warnings, err = rulesync.CheckRefusals(contracts, func(v rulesync.OperationVersion) events.Digest { return known[v] }, readLogFormat(ctx, h))
 	if err != nil && readErr != nil && h.LedgerID() != "" {
 		return append(warnings, "the log cannot be read; unless it has these versions already, the node will refuse them: "+err.Error()), nil
 	}
-	return warnings, errors.Join(err, CheckNewKeys(ctx, h.Dir(), contracts))
+	return warnings, errors.Join(err, dropped, CheckNewKeys(ctx, h.Dir(), contracts))
 }
 
 // readLogFormat returns the format of the running node's log, or else the one to which a start upgrades it.

@@ -126,7 +126,7 @@ func KeyWarnings(c *operation.Contract, others []Version) []operation.Doubt {
 		}
 	}
 	switch {
-	case previous.Number == 0 || previous.Key == this.Key:
+	case previous.Number == 0 || previous.Key == this.Key, this.Key == "" && c.ExplainsNoKey:
 	case slices.ContainsFunc(others, this.isSupersededBy): // the newer version has its own warnings
 	case previous.Key == "":
 		warn(fmt.Sprintf("version %d has no key, so its unsent effects end, and its unknown effects cannot be resubmitted", previous.Number),

@@ -22,7 +22,7 @@ func CompareVersions(ctx context.Context, h *home.Home, contracts []*operation.C
 	if !h.HoldsRules() {
 		return nil, nil
 	}
-	registered, err := readOperations(ctx, h)
+	registered, err := readOperations(ctx, h.Dir())
 	if err != nil {
 		return nil, nil
 	}
@@ -54,8 +54,8 @@ func IsRegistered(ctx context.Context, h *home.Home, v rulesync.OperationVersion
 
 // readOperations returns the registered versions from the running node, or else from the log. A
 // node's contracts have only the members that its list shows, which omits whether a payload is protected.
-func readOperations(ctx context.Context, h *home.Home) (registered []*aggregate.Operation, err error) {
-	target := connect.Target{Data: h.Dir()}
+func readOperations(ctx context.Context, data string) (registered []*aggregate.Operation, err error) {
+	target := connect.Target{Data: data}
 	listed, err := listOperations(ctx, target)
 	if errors.Is(err, connect.ErrNotRunning) {
 		return readOperationsFromLog(ctx, target)
@@ -76,7 +76,7 @@ func readOperations(ctx context.Context, h *home.Home) (registered []*aggregate.
 // ActiveVersions returns the registered versions of an operation that neither the ledger nor retired.yaml has retired.
 func ActiveVersions(ctx context.Context, h *home.Home, name events.OperationName) (active []int64, err error) {
 	retired, _ := h.Retired() // a load reports the error
-	registered, err := readOperations(ctx, h)
+	registered, err := readOperations(ctx, h.Dir())
 	for _, o := range registered {
 		if c := o.Contract; c.Name == name && !o.Retired && !slices.Contains(retired, home.Retired{Operation: name, Version: c.Version}) {
 			active = append(active, c.Version)

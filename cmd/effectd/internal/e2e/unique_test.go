@@ -120,7 +120,7 @@ func TestWarnsWhenBusinessKeyChanges(t *testing.T) {
 	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, "warning: unique.key: the business key expression changed")
 	effectd(t, "policy", "apply", "--data", dir).want(t, 0).wantStderr(t, "unique.key: the business key expression changed")
 	write("5", "")
-	effectd(t, "operation", "check", file).want(t, 0).wantStdout(t, "this version has no key")
+	effectd(t, "operation", "check", file).want(t, 1).wantStdout(t, "unique_dropped")
 
 	// The key of the newest version makes a version unusable if it does not expose the key's fields.
 	writeFileInDir(t, dir, "operations/charge.yaml", strings.NewReplacer("URL", "http://127.0.0.1:9", "version: 1", "version: 5\nalso_accept: [4]",

@@ -12,6 +12,7 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/datadir"
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -35,6 +36,14 @@ func (c *operationCheckCmd) checkBusinessKeys(e *cli.Env) map[string][]operation
 	refused, _ := errors.AsType[operation.Faults](datadir.CheckNewKeys(e.Ctx, data, contracts))
 	for _, f := range refused {
 		found[f.File] = append(found[f.File], operation.Doubt{Line: f.Line, Column: f.Column, Key: f.Key, Says: f.Message})
+	}
+	var retired []home.Retired
+	if h, err := home.Open(data, ""); err == nil {
+		retired, _ = h.Retired() // a load reports the error
+	}
+	dropped, _ := errors.AsType[operation.Faults](datadir.CheckDroppedKeys(e.Ctx, data, contracts, retired))
+	for _, f := range dropped { // the error replaces the warning
+		found[f.File] = []operation.Doubt{{Line: f.Line, Column: f.Column, Key: f.Key, Says: f.Message, Hazard: operation.UniqueDropped}}
 	}
 	return found
 }

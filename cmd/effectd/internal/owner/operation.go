@@ -205,7 +205,8 @@ func (c *operationRetireCmd) applyRetirement(e *cli.Env, h *home.Home, retired h
 	}
 	hasFile := slices.ContainsFunc(contracts, func(k *operation.Contract) bool { return k.Name == retired.Operation && k.Version == retired.Version })
 	if hasFile || datadir.IsRegistered(e.Ctx, h, rulesync.OperationVersion{Name: retired.Operation, Number: retired.Version}) {
-		return false, nil
+		all, _ := h.Retired() // it has just been written
+		return false, datadir.CheckDroppedKeys(e.Ctx, h.Dir(), slices.DeleteFunc(contracts, func(k *operation.Contract) bool { return k.Name != retired.Operation }), all)
 	}
 	return false, errors.New("no node is running, and no file in " + h.OperationsDir() + " defines this version")
 }
