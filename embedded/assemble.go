@@ -146,7 +146,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 
 // checkSettings refuses settings with which the node must not start.
 func (n *Node) checkSettings(c home.Config) error {
-	return n.dir.Options.RootKeys.CheckBackup(c.Backup)
+	return errors.Join(n.dir.Options.RootKeys.CheckBackup(c.Backup), n.dir.Home.CheckRetention())
 }
 
 // connect starts the embedded NATS server or connects to an external one. It fails if the ledger

@@ -53,8 +53,8 @@ type Basis struct {
 	// Inherited contains the digests of files that were written for an earlier version of effectd
 	// and contain ambiguous values. It is nil until [Home.Inherit] has checked the directory.
 	Inherited *[]events.Digest `json:"inherited,omitzero"`
-	// Minutes has the retention settings in minutes with which the node last started. It is nil until a
-	// start has recorded them.
+	// Minutes has the retention settings in minutes with which the node last started. It is empty in a
+	// new ledger, and otherwise nil until a start has recorded them.
 	Minutes *[]string `json:"minutes,omitzero"`
 }
 

@@ -214,6 +214,9 @@ func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() er
 		steps = append(steps, func() error { return writeIfMissing(h.PolicyFile(), o.Policy) })
 	}
 	steps = append(steps, func() error { return h.Rebase(func(b *Basis) { b.Inherited = &[]events.Digest{} }) })
+	if o.Joins == "" {
+		steps = append(steps, func() error { return h.Rebase(func(b *Basis) { b.Minutes = &[]string{} }) })
+	}
 	if ownsConfig {
 		// Write effectd.yaml after the other files, because OpenBegun treats its presence as proof
 		// that all keys exist.

@@ -169,6 +169,10 @@ func readFirstPolicy(h *home.Home) (string, error) {
 		_, _, err = rulesync.CheckRefusals(contracts, rulesync.NothingRegistered, events.NewestLogFormat)
 	}
 	if err == nil {
+		retired, _ := h.Retired() // the first load reports the error
+		err = errors.Join(rulesync.CheckDroppedKeys(contracts, retired, nil), h.CheckFirstRetention())
+	}
+	if err == nil {
 		_, err = h.Users()
 	}
 	switch {

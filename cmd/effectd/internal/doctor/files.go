@@ -62,7 +62,7 @@ func checkConfig(h *home.Home) (home.Config, Diagnosis) {
 	}
 	if warnings := datadir.SettingsWarnings(h); len(warnings) > 0 {
 		d := newWarningDiagnosis("configuration", strings.Join(warnings, "; "), "")
-		if slices.ContainsFunc(datadir.DoubtfulRetentions(h), func(r datadir.Retention) bool { return r.Deletes }) {
+		if slices.ContainsFunc(h.DoubtfulRetentions(), func(r home.DoubtfulRetention) bool { return r.Deletes }) {
 			d.Verdict = Fault
 		}
 		return cfg, d

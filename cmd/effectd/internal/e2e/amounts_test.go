@@ -43,6 +43,7 @@ func TestDeclaredCurrencyIsUsedWithAndWithoutANode(t *testing.T) {
 	editFile(t, filepath.Join(dir, "effectd.yaml"), func(text string) string {
 		return text + "\nunits: {eur_cents: {currency: EUR, exponent: 4}}\nfeed_age: 30d\npayload_keep: 6m\n"
 	})
+	forgetRetention(t, dir)
 	node := serve(t, dir)
 	effectd(t, "task", "open", "t", "-b", "EUR=1.5", "--data", dir).want(t, 0).wantStdout(t, "EUR 1.5000")
 	effectd(t, "task", "get", "t", "--json", "--data", dir).want(t, 0).wantStdout(t, `"max":15000`)

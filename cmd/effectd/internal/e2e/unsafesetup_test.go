@@ -6,6 +6,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/effectd/effectd/embedded/home"
 )
 
 func TestPolicyWithIneffectiveRuleIsRefused(t *testing.T) {
@@ -35,6 +37,11 @@ func TestNewRetentionInMinutesIsRefused(t *testing.T) {
 	dir := newLedgerDir(t)
 	setKeep := func(keep string) { writeFileInDir(t, dir, "effectd.yaml", "payload_keep: "+keep+"\n") }
 	setKeep("6m")
+	effectd(t, serveArgs(dir, nil)...).want(t, 1).wantStderr(t, "write 180d", "write 360s")
+	fresh, config := t.TempDir(), t.TempDir()
+	writeFileInDir(t, config, "effectd.yaml", "response_keep: 6m\n")
+	effectd(t, append(serveArgs(fresh, nil), "--config", config, "--bootstrap=create")...).want(t, 1).wantStderr(t, "no ledger was created", "write 180d")
+	forgetRetention(t, dir)
 	for range 2 {
 		node := serve(t, dir)
 		effectd(t, "doctor", "--data", dir).want(t, 1).wantStdout(t, "write 180d")
@@ -46,6 +53,18 @@ func TestNewRetentionInMinutesIsRefused(t *testing.T) {
 	setKeep("180s")
 	serve(t, dir)
 	effectd(t, "doctor", "--data", dir).want(t, 0)
+}
+
+// forgetRetention makes a directory look like an earlier release's, which may have run with any retention.
+func forgetRetention(t *testing.T, dir string) {
+	t.Helper()
+	h, err := home.Open(dir, "")
+	if err == nil {
+		err = h.Rebase(func(b *home.Basis) { b.Minutes = nil })
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestAuditorOfAnotherTenantNeedsAGrant(t *testing.T) {

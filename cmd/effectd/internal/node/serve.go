@@ -105,9 +105,6 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 		return err
 	}
 	if h, err := home.Open(c.Data, c.Config); err == nil { // the node reports any error
-		if err := datadir.CheckRetention(h); err != nil {
-			return err
-		}
 		for _, w := range datadir.SettingsWarnings(h) {
 			log.Warn("possible mistake in the settings", "warning", w)
 		}
@@ -174,7 +171,7 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 		}
 		if first {
 			if h, err := home.Open(c.Data, c.Config); err == nil {
-				_ = datadir.RecordRetention(h) // a full disk must not stop the node, and the next start tries again
+				_ = h.RecordRetention() // a full disk must not stop the node, and the next start tries again
 			}
 			onReady(node.Ready())
 		} else if node.Ready().Trusted {

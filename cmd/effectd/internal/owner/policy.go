@@ -244,7 +244,7 @@ func (c *policyApplyCmd) Run(e *cli.Env) error {
 	if err != nil {
 		return fmt.Errorf("read policy: %w", err)
 	}
-	if err := datadir.CheckRetention(h); err != nil {
+	if err := h.CheckRetention(); err != nil {
 		return err
 	}
 	digest := events.DigestBytes(text)

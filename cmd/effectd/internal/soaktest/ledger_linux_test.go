@@ -28,7 +28,7 @@ import (
 const settings = `limits: {profile: service, log_bytes: 8GiB}
 backup: %[1]s/backup
 archive: {dir: %[1]s/archive, keep: 1m}
-payload_keep: 1m
+payload_keep: 60s
 `
 
 const contract = `name: %s
