@@ -60,6 +60,8 @@ func (s subject) adviceForRefusal(refusal *wire.Error) string {
 		return s.adviceForCode(wire.PermitRequired)
 	case code == wire.EffectContextMismatch && x.State == wire.StateRefused:
 		return e.EffectHint(x) + "\n  → to admit an effect, " + s.adviceForCode(code)
+	case IsStoredRefusal(refusal) && x.KeyReserved && strings.Contains(refusal.Message, wire.DescribeReservedKey(x.ReservedBy)):
+		return strings.Replace(e.EffectHint(x), "; "+wire.DescribeReservedKey(x.ReservedBy), "", 1)
 	case EffectStateCodes[code], IsStoredRefusal(refusal):
 		return e.EffectHint(x)
 	}

@@ -52,7 +52,11 @@ func TestRevokeReservesTheBusinessKey(t *testing.T) {
 	revoked := k.decline("a", 700)
 	release := revoked + " --release-key"
 	k.do("revoke", revoked).want(t, 0).wantStderr(t, "the business key is reserved", release)
-	k.submitAmount("again", "a", 800, "--wait", "terminal").want(t, 1).wantStderr(t, "duplicate_effect", release)
+	for range 2 { // the second refusal is the stored one
+		if r := k.submitAmount("again", "a", 800, "--wait", "terminal").want(t, 1).wantStderr(t, "duplicate_effect"); strings.Count(r.err, release) != 1 {
+			t.Errorf("the refusal names %q %d times, want once:\n%s", release, strings.Count(r.err, release), r.err)
+		}
+	}
 	k.do("attention").wantStdout(t, "a revoked step held the business key", release)
 	k.do("list", "--attention", "--cause", "key_reserved").want(t, 0).wantStdout(t, "again")
 	k.do("revoke", revoked, "--release-key", "--reason", "the check bounced").want(t, 0)
