@@ -1,7 +1,9 @@
 package aggregate
 
 import (
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/aggregate/policy"
 	"github.com/effectd/effectd/events"
@@ -21,6 +23,43 @@ func (s *State) ClaimedWithKey(c *Causal) (claimed []events.EffectID) {
 		}
 	}
 	return claimed
+}
+
+// ReferenceConcealer returns the function that gives a provider reference the form in which it is logged once e's payload is
+// gone, and its hidden values cannot be scrubbed. A reference that the step has keeps its logged form. Any other becomes a keyed
+// digest, so that it still differs from the rest. `digests` returns one for each key, the current one first.
+func (s *State) ReferenceConcealer(e *Effect, digests func(reference string) []string) func(string) string {
+	var known []string
+	for a := e; a != nil; a = s.previousAttempt(a) {
+		known = append(known, a.ProviderRef(), a.corroboratedRef())
+		if a.Completion != nil {
+			known = append(known, a.Completion.ProviderRef)
+		}
+		for _, c := range a.Contradicted {
+			known = append(known, c.ProviderRef)
+		}
+	}
+	return func(reference string) string {
+		forms := []string{reference}
+		for _, digest := range digests(reference) {
+			forms = append(forms, "[shredded "+digest+"]")
+		}
+		i := slices.IndexFunc(known, func(k string) bool { return slices.Contains(forms, k) })
+		if i < 0 {
+			i = slices.IndexFunc(known, func(k string) bool { return mayBeScrubbedFrom(k, reference) })
+		}
+		if i < 0 {
+			return forms[1]
+		}
+		return known[i]
+	}
+}
+
+// mayBeScrubbedFrom reports whether two texts differ only where the first has been scrubbed.
+func mayBeScrubbedFrom(scrubbed, text string) bool {
+	pattern := strings.ReplaceAll(regexp.QuoteMeta(scrubbed), regexp.QuoteMeta(secretPlaceholder), ".+")
+	matches, _ := regexp.MatchString("(?s)^"+pattern+"$", text) // a quoted pattern is valid
+	return matches
 }
 
 // KeyOwner returns the attempt that the idempotency key of the attempt c identifies: the latest claimed

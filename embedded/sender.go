@@ -80,7 +80,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 	s.reconciler = reconciler.New(reconciler.Config{
 		WallClock: func() events.Instant { return n.dir.Options.Private.Clock().Wall },
 		Self:      n.self, Now: time.Now, Secret: secret, CredentialKey: key, Payload: n.payloads.Open,
-		ResultSealer: n.payloads.ResultSealer, KeepResponse: n.payloads.Responses().Keep,
+		ResultSealer: n.payloads.ResultSealer, ReferenceConcealer: n.payloads.ReferenceConcealer, KeepResponse: n.payloads.Responses().Keep,
 		Asker: outside, Pacer: s.effects, HasRoomForRetry: n.ledger.HasRoomForRetry, Logger: n.logger, Tracer: tracer(d.Options),
 	}, n.ledger, n.store)
 	s.held = &holdreason.Annotator{Dispatcher: s.effects, State: n.store.NewestState, HasWriter: n.ledger.HasWriter, Conn: n.connections.Ledger,

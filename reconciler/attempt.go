@@ -65,11 +65,15 @@ func (r *Reconciler) loadInput(ctx context.Context, q *runningAttempt) error {
 	e, b := q.effect, &q.effect.Prepared.Binding
 	payload, err := r.cfg.Payload(ctx, e)
 	// A job's result can still be queried if neither the query nor the matching rule reads the payload.
-	shredded := errors.Is(err, sealed.ErrGone) && e.Accepted()
-	if err != nil && !shredded {
+	shredded := errors.Is(err, sealed.ErrGone) && e.Accepted() && r.cfg.ReferenceConcealer != nil
+	var conceal func(string) string
+	if shredded {
+		conceal, err = r.cfg.ReferenceConcealer(ctx, r.ledger.State(), e)
+	}
+	if err != nil {
 		return aggregate.NotSent(err.Error())
 	}
-	q.input = operation.Input{Shredded: shredded, Payload: payload.WithReferences(b.References), Precondition: b.Precondition, Resource: b.Resource,
+	q.input = operation.Input{Shredded: shredded, ConcealReference: conceal, Payload: payload.WithReferences(b.References), Precondition: b.Precondition, Resource: b.Resource,
 		EffectID: e.SentID(), IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: q.clock.WallTime(e.SentAt()).Time(), Secret: q.secrets.Value}
 	// A response that was cut, or that the rules could not read, might have matched one of them.
 	if u := e.Unknown; u != nil && u.Evidence != nil && u.Evidence.Detail == (operation.Verdict{}).NoMatch() {

@@ -44,6 +44,9 @@ type Config struct {
 	// ResultSealer returns a function that encrypts the result of an effect with a protected
 	// payload. If ResultSealer is nil, the results of such effects are dropped.
 	ResultSealer func(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
+	// ReferenceConcealer returns the [operation.Input.ConcealReference] of an effect whose payload is gone. If
+	// ReferenceConcealer is nil, such an effect is not queried.
+	ReferenceConcealer func(context.Context, *aggregate.State, *aggregate.Effect) (func(string) string, error)
 	// KeepResponse stores the response to a resubmission. It is called before the attempt ends, and
 	// only if the contract retains responses. If KeepResponse is nil, responses are not stored.
 	//

@@ -3,7 +3,6 @@ package operation
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
@@ -130,6 +129,10 @@ func (c *Contract) applyRules(rules []rule, v *scope) (Verdict, bool) {
 		if ok && rules[i].inconclusive {
 			return Verdict{Incomplete: "according to " + rules[i].name + ", the response proves nothing"}, false
 		}
+		if ok && rules[i].mistakesEmptyResult(verdict, v) {
+			return Verdict{Incomplete: "the response is an empty result, and " + rules[i].name + " does not read the body, so it proves nothing; " +
+				"check the service's records, and let the next version's rule find the effect in the body"}, false
+		}
 		rules[i].markRecord(&verdict, v)
 		if ok && rules[i].needsReadableResponse(verdict, v) && (nameless != "" || v.response.garbled) {
 			// The service may have a record that the rules could not read (invariant O9).
@@ -172,8 +175,7 @@ func (r *rule) needsReadableResponse(verdict Verdict, v *scope) bool {
 // retriesOnStatusAlone reports whether the rule would send a request again only because no earlier rule has found
 // it in a query's successful response.
 func (r *rule) retriesOnStatusAlone(v *scope) bool {
-	readsBody := r.when.readsPath("response", "json") || r.when.readsPath("response", "xml") || r.when.readsPath("response", "text")
-	return r.kind == ruleQuery && r.retry && v.response.isSuccess() && !readsBody
+	return r.kind == ruleQuery && r.retry && v.response.isSuccess() && !r.when.readsBody()
 }
 
 // evaluate evaluates the rule against a response. It returns false if the rule does not match or
@@ -206,8 +208,8 @@ func (r *rule) evaluate(v *scope, scrubber func(limit int) *Scrubber) (Verdict, 
 
 // extract returns the verdict of a rule whose condition is true.
 //
-// Without the payload, its hidden values cannot be scrubbed from the response. Only the provider
-// reference and valid costs are then recorded.
+// Without the payload, its hidden values cannot be scrubbed from the response. Only valid costs
+// and the concealed provider reference are then recorded.
 func (r *rule) extract(v *scope, scrubber func(limit int) *Scrubber) (Verdict, bool) {
 	scrub := func(s string) string { return scrubber(len(s)).Text(s) }
 	out := Verdict{Rule: r.name, Outcome: r.outcome, Means: r.means, NotFound: r.notFound, Retry: r.retry}
@@ -220,8 +222,8 @@ func (r *rule) extract(v *scope, scrubber func(limit int) *Scrubber) (Verdict, b
 		if err != nil {
 			return Verdict{Nameless: r.name, Lacks: "provider_ref does not evaluate to a valid provider reference"}, false
 		}
-		if v.Shredded && strings.Contains(v.ProviderRef, "[secret]") {
-			out.ProviderRef = v.ProviderRef // this service's references contain hidden values
+		if v.Shredded {
+			out.ProviderRef = v.ConcealReference(out.ProviderRef)
 		}
 		named.ProviderRef = out.ProviderRef
 	}

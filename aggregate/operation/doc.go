@@ -44,8 +44,8 @@
 //	O12 Provider references, audit values and results are scrubbed before their size is
 //	    checked. A result that is missing or too large never changes the outcome.
 //	O13 A query proves that an effect is absent only if it reached the last page and every
-//	    page proved its absence. A failure that identifies no record is an absence. Pages are
-//	    never fetched from a different origin.
+//	    page proved its absence. A failure that identifies no record is an absence, and an
+//	    empty result shows no action. Pages are never fetched from a different origin.
 //	O14 Credentials are sent only to the origin for which they were declared. A fingerprint
 //	    covers every secret that is used to send the effect, but not the tokens that are
 //	    derived from those secrets. It covers a credential identity or a role in place of the

@@ -30,6 +30,8 @@ type Input struct {
 	SentStatus int64
 	// Shredded is set if the payload no longer exists. Only rules that do not read it can then match.
 	Shredded bool
+	// ConcealReference is required with Shredded. It returns the form of a provider reference that may be logged.
+	ConcealReference func(string) string
 	// FindsEarlierAttempts is set if a query can also find the record of an earlier attempt with the same key.
 	FindsEarlierAttempts bool
 	// IsAboutJob is set if a query asks for the result of a job that the service has accepted.

@@ -1,6 +1,7 @@
 package effecttest
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -66,6 +67,40 @@ func TestWebhookAfterShreddingIsAppliedOrReported(t *testing.T) {
 		t.Errorf("want one open contradiction and a charge of 5: %s", testnode.FormatEffect(e))
 	}
 	r.Stop()
+	testnode.CheckProjection(t, r)
+}
+
+func TestReferenceAfterShreddingIsComparedButNotLogged(t *testing.T) {
+	t.Parallel()
+	s := testnode.NewService(t)
+	s.SetHandler(testnode.DropConnection)
+	r := newWebhookFixture(t, s, "key", slices.Clone(testnode.ProtectedPayloadEdits)...)
+	r.Start()
+	r.OpenTask("shop", 10_000)
+	e, _ := r.SubmitProtectedCharge("run", "lost") // its outcome is unknown
+	deliver := func(reference, want string) {
+		t.Helper()
+		deliverBody(r, webhookSecret, fmt.Sprintf(`{"type":"paid","about":%q,"id":%q}`, e.IdempotencyKey, reference), 200, want)
+	}
+	const echo = testnode.ProtectedNote
+	known, late := []string{"ch_1", "ch_2", "ch_3 " + echo}, []string{"ch_4", echo, "ch_5 " + echo}
+	for _, reference := range known {
+		deliver(reference, "recorded")
+	}
+	_, err := r.UserClient("operator").Shred(t.Context(), wire.EffectReasonRequest{EffectID: e.EffectID})
+	testnode.Must(t, err)
+	for _, reference := range late {
+		deliver(reference, "recorded")
+	}
+	for _, reference := range slices.Concat(known, late) {
+		deliver(reference, "ignored")
+	}
+	r.Stop()
+	for _, entry := range r.ReadStoredLog() {
+		if text := string(entry.Body); strings.Contains(text, echo) || strings.Contains(text, string(events.DigestBytes([]byte(echo))[:16])) {
+			t.Errorf("entry %d has the hidden value or its plain digest: %s", entry.Seq, text)
+		}
+	}
 	testnode.CheckProjection(t, r)
 }
 

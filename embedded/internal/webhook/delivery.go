@@ -183,13 +183,17 @@ func (h *Handler) classify(ctx context.Context, d *delivery, e *aggregate.Effect
 		seal, err = h.cfg.Payloads.ResultSealer(ctx, e)
 	}
 	shredded := errors.Is(err, sealed.ErrGone)
-	if err != nil && !shredded {
+	var conceal func(string) string
+	if shredded {
+		conceal, err = h.cfg.Payloads.ReferenceConcealer(ctx, h.cfg.Ledger.State(), e)
+	}
+	if err != nil {
 		return r, v, err
 	}
 	b, secrets := &e.Prepared.Binding, c.Hold(h.cfg.Secret)
 	payload = e.WithReferences(payload)
-	v, _ = c.ClassifyWebhook(d.request, operation.Input{Shredded: shredded, Payload: payload, Precondition: b.Precondition, Resource: b.Resource, EffectID: e.SentID(),
-		IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: h.cfg.Ledger.State().Head().Clock.WallTime(e.SentAt()).Time(), Secret: secrets.Value})
+	v, _ = c.ClassifyWebhook(d.request, operation.Input{Shredded: shredded, ConcealReference: conceal, Payload: payload, Precondition: b.Precondition, Resource: b.Resource,
+		EffectID: e.SentID(), IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: h.cfg.Ledger.State().Head().Clock.WallTime(e.SentAt()).Time(), Secret: secrets.Value})
 	r = aggregate.Result{Outcome: v.Outcome, Means: v.Means, Reason: events.ReasonReconciled, Cost: v.Cost, CostInvalid: v.CostInvalid, ProviderRef: v.ProviderRef,
 		Evidence: events.Evidence{Source: aggregate.SourceWebhook, At: events.InstantOf(h.cfg.Now()), SHA256: d.digest, Rule: v.Rule, Named: v.Named,
 			Result: v.Result, Detail: v.ResultError}}

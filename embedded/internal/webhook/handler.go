@@ -63,6 +63,7 @@ type Config struct {
 	Payloads interface {
 		Open(context.Context, *aggregate.Effect) (operation.Payload, error)
 		ResultSealer(context.Context, *aggregate.Effect) (func(events.Raw) string, error)
+		ReferenceConcealer(context.Context, *aggregate.State, *aggregate.Effect) (func(string) string, error)
 	}
 	Secret  func(name string) (string, bool)
 	Now     func() time.Time

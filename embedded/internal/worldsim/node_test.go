@@ -68,7 +68,7 @@ func (w *world) startNode(state *aggregate.State, first func()) {
 
 	gated, credentialKey := gatedLedger{n.ledger, n}, []byte("credential key")
 	r := reconciler.New(reconciler.Config{Self: n.self, Now: w.now, Secret: w.site.secret, CredentialKey: credentialKey,
-		WallClock: w.wall, Asker: n, Payload: w.site.Open}, gated, slowAnchor{n})
+		WallClock: w.wall, Asker: n, Payload: w.site.Open, ReferenceConcealer: w.site.ReferenceConcealer}, gated, slowAnchor{n})
 	n.endpoints = ledger.NewEndpoints(directLedger{n.ledger, w}, impatientWatcher{n}, r, w.site, n.self)
 	n.direct = n.endpoints.Serve()
 	gatedEndpoints := ledger.NewEndpoints(gated, nil, r, w.site, n.self)

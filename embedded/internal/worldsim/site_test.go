@@ -107,6 +107,10 @@ func (s *site) IsGone(ctx context.Context, e *aggregate.Effect) bool {
 	return errors.Is(err, sealed.ErrGone)
 }
 
+func (*site) ReferenceConcealer(_ context.Context, s *aggregate.State, e *aggregate.Effect) (func(string) string, error) {
+	return s.ReferenceConcealer(e, func(reference string) []string { return []string{string(events.DigestOf(reference))} }), nil
+}
+
 func (*site) ResultSealer(context.Context, *aggregate.Effect) (func(events.Raw) string, error) {
 	return func(events.Raw) string { panic("the simulated contracts have no result") }, nil
 }
