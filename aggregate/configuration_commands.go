@@ -219,6 +219,8 @@ type RecordStop struct{ events.Dispatcher }
 type RecordShred struct {
 	Caller
 	Effects []events.EffectID
+	// AlreadyDeleted is [events.PayloadShredded.AlreadyDeleted].
+	AlreadyDeleted bool
 }
 
 func (c RecordStop) decide(tx *draft) *wire.Error {
@@ -233,9 +235,13 @@ func (c RecordShred) decide(tx *draft) *wire.Error {
 	if _, refusal := tx.requireUser(c.Caller, events.RoleOperator); refusal != nil {
 		return refusal
 	}
+	if c.AlreadyDeleted && tx.s.Format() < formatWithDeletedPayloads {
+		return wire.NewError(wire.Unsupported, "the payload had already been deleted, so its ciphertext may remain in the NATS server's files, "+
+			"which this log format cannot record; run effectd ledger upgrade, and repeat this command")
+	}
 	for _, id := range c.Effects {
 		if e := tx.s.Effect(id); e != nil && e.Tenant == c.Tenant {
-			tx.emitEffectEvent(e, c.Actor(), events.PayloadShredded{By: c.Actor(), ResponsesOnly: e.Prepared.PayloadRef == ""})
+			tx.emitEffectEvent(e, c.Actor(), events.PayloadShredded{By: c.Actor(), ResponsesOnly: e.Prepared.PayloadRef == "", AlreadyDeleted: c.AlreadyDeleted})
 		}
 	}
 	return nil

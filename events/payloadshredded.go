@@ -6,6 +6,9 @@ type PayloadShredded struct {
 	By Actor `json:"by"`
 	// ResponsesOnly is set if the payload is not protected, and therefore remains in the log.
 	ResponsesOnly bool `json:"responses_only,omitzero"`
+	// AlreadyDeleted is set if the payload had left an external server's stream without an erasure, as it does when it
+	// expires. Its ciphertext may remain in that server's files. Added in log format 9.
+	AlreadyDeleted bool `json:"already_deleted,omitzero"`
 }
 
 // Type implements [Data].

@@ -20,6 +20,7 @@ func (a *Audit) checkNodeStopped(ev *events.Event, d events.NodeStopped) {
 
 // checkPayloadShredded checks that an operator of the effect's tenant erased its data.
 func (a *Audit) checkPayloadShredded(ev *events.Event, d events.PayloadShredded) {
+	a.check(ruleLedger, !d.AlreadyDeleted || a.head.Format >= 9, UnknownVersion, `"already_deleted" is not allowed before log format 9`)
 	a.checkRole(ev.Actor, ev.Tenant, events.RoleOperator)
 	e := a.effects.get(string(ev.EffectID))
 	if a.check(ruleTransitions, e != nil, IllegalTransition, "the event refers to an effect that does not exist") {
@@ -32,4 +33,5 @@ func (a *Audit) checkShreddedEffect(ev *events.Event, e *effectRecord, d events.
 	a.checkCommonFields(ev, e)
 	a.check(ruleAuthority, d.By == ev.Actor, Unauthorized, `"by" is not the event's actor`)
 	a.check(rulePairs, d.ResponsesOnly == (e.Prepared.PayloadRef == ""), EnvelopeMismatch, `"responses_only" does not match the effect's payload`)
+	a.check(rulePairs, !d.AlreadyDeleted || !d.ResponsesOnly, EnvelopeMismatch, `"already_deleted" is set for a payload that is in the log`)
 }

@@ -41,6 +41,9 @@ func TestAuditDetectsForgedTrail(t *testing.T) {
 		{"a reason without an author", audit.RulesInvalid, `"by"`, changeLimits(events.Attribution{Reason: "why"})},
 		{"a long reason", audit.RulesInvalid, `"reason"`, changeLimits(events.Attribution{By: "ana", Reason: strings.Repeat("x", 1025)})},
 	})
+	deleted := shred(operator, events.PayloadShredded{By: operator, ResponsesOnly: true, AlreadyDeleted: true})
+	runForgeries(t, 8, "", []forgery{{"already deleted", audit.UnknownVersion, "before log format 9", deleted}})
+	runForgeries(t, 9, "", []forgery{{"deleted from the log", audit.EnvelopeMismatch, "already_deleted", deleted}})
 	runForgeries(t, 6, "", []forgery{
 		{"shredded", audit.UnknownVersion, "before log format 7", shred(operator, events.PayloadShredded{By: operator, ResponsesOnly: true})},
 		{"stopped", audit.UnknownVersion, "before log format 7", byLedger(stop)},

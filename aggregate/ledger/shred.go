@@ -58,11 +58,15 @@ func (e *Endpoints) shred(ctx context.Context, c aggregate.Caller, r wire.Effect
 func (e *Endpoints) erase(ctx context.Context, c aggregate.Caller, attempts []*aggregate.Effect, reason string, last events.Position) (found bool, _ *wire.Error) {
 	var ids []events.EffectID
 	var failure, doubt error
+	isOnlyDeleted := false
 	for _, attempt := range attempts {
 		shredded, err := e.payloads.Shred(ctx, attempt, c.Actor(), reason)
-		if errors.Is(err, sealed.ErrUnproven) {
+		switch {
+		case errors.Is(err, sealed.ErrUnproven):
 			doubt = err
-		} else {
+		case errors.Is(err, sealed.ErrAlreadyDeleted):
+			isOnlyDeleted = true
+		default:
 			failure = cmp.Or(failure, err)
 		}
 		found, ids = found || shredded, append(ids, attempt.ID)
@@ -78,10 +82,10 @@ func (e *Endpoints) erase(ctx context.Context, c aggregate.Caller, attempts []*a
 	case failure != nil:
 		return found, wire.NewError(wire.LedgerUnavailable, "the erasure is not finished, so repeat it later: "+failure.Error())
 	case found:
-		return true, e.recordShred(ctx, aggregate.RecordShred{Caller: c, Effects: ids})
+		return true, e.recordShred(ctx, aggregate.RecordShred{Caller: c, Effects: ids, AlreadyDeleted: isOnlyDeleted})
 	case len(unrecorded) > 0 && attempts[0].Prepared.PayloadRef != "":
 		// A backup may still have a payload that is gone here, and a restore trusts only the log.
-		return false, e.recordShred(ctx, aggregate.RecordShred{Caller: c, Effects: unrecorded})
+		return false, e.recordShred(ctx, aggregate.RecordShred{Caller: c, Effects: unrecorded, AlreadyDeleted: isOnlyDeleted})
 	}
 	return false, nil
 }
@@ -89,6 +93,9 @@ func (e *Endpoints) erase(ctx context.Context, c aggregate.Caller, attempts []*a
 // recordShred records an erasure that has already happened, and waits until the history shows it.
 func (e *Endpoints) recordShred(ctx context.Context, c aggregate.RecordShred) *wire.Error {
 	o, refusal := e.do(ctx, c.Caller, c)
+	if refusal != nil && c.AlreadyDeleted {
+		return wire.NewError(refusal.Code, "the log has not recorded the shred, so a backup can bring the payload back: "+refusal.Message)
+	}
 	if refusal != nil {
 		return wire.NewError(refusal.Code, "the data is erased, but the log has not recorded the erasure, so a backup can bring the payload back; "+
 			"repeat this command once the ledger writes: "+refusal.Message)

@@ -73,6 +73,39 @@ func TestShredSucceedsOnlyIfItHasErasedAndRecorded(t *testing.T) {
 	}
 }
 
+func TestShredOfADeletedPayloadIsNotRecordedAsItsErasure(t *testing.T) {
+	for _, format := range []int{8, 9} {
+		w := rehearsal.NewIn(format)
+		id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a1","amount":5}`, "run", "pay")).EffectID
+		w.Do(w.Abandon(id))
+		var recorded events.Data
+		l := runWriter(t, newWriterWithFrozenClock(rehearsal.Start.Add(time.Minute), newMemoryLog(t, w), w.State))
+		e := NewEndpoints(recording{l, &recorded}, nil, nil, failingStore{err: sealed.ErrAlreadyDeleted}, events.Dispatcher{})
+		_, refusal := e.shred(t.Context(), rehearsal.Operator, wire.EffectReasonRequest{EffectID: id})
+		d, isRecorded := recorded.(events.PayloadShredded)
+		if format == 8 && (isRecorded || refusal == nil || !strings.Contains(refusal.Message, "ledger upgrade")) {
+			t.Errorf("format 8: refusal = %v and event = %v, want only a refusal that names the upgrade", refusal, recorded)
+		}
+		if format == 9 && (refusal != nil || !d.AlreadyDeleted) {
+			t.Errorf("format 9: refusal = %v and event = %+v, want already_deleted", refusal, recorded)
+		}
+	}
+}
+
+// recording is a writer that keeps the last event of its commands.
+type recording struct {
+	*Ledger
+	last *events.Data
+}
+
+func (r recording) Do(ctx context.Context, who events.Actor, c aggregate.Command) (Outcome, error) {
+	o, err := r.Ledger.Do(ctx, who, c)
+	for _, ev := range o.Events {
+		*r.last = ev.Data
+	}
+	return o, err
+}
+
 // A caller can learn from the projection that an effect has finished before the writer has
 // published the entry that says so.
 func TestShredSeesWhatTheCallerWasTold(t *testing.T) {

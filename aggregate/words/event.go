@@ -85,6 +85,9 @@ func (u Units) Event(ev *events.Event) string {
 		if d.ResponsesOnly {
 			return "responses erased by " + string(d.By)
 		}
+		if d.AlreadyDeleted {
+			return "responses erased by " + string(d.By) + "; the payload had already been deleted, and may remain in the NATS server's files"
+		}
 		return "payload and responses erased by " + string(d.By)
 	case events.Dismissed:
 		return joinNonEmpty(d.Cause, "given up by "+string(ev.Actor), d.Reason)

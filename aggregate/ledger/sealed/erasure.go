@@ -24,12 +24,16 @@ var (
 	ErrInterrupted = errors.New("an earlier erasure was interrupted after the NATS server had deleted the data")
 	// ErrUnproven is also returned for a payload that an older version has erased, or a restore has left out.
 	ErrUnproven = errors.New("the payload has left its stream, but nothing shows that it was erased")
+	// ErrAlreadyDeleted means that all else is erased, but the payload has expired or was never stored. Its block may remain.
+	ErrAlreadyDeleted = errors.New("the payload had already been deleted")
 )
 
 // An erasureNote names the message that is about to be erased. The zero value means that all are erased.
 type erasureNote struct {
 	Stream string `json:"stream,omitzero"`
 	Seq    uint64 `json:"seq,omitzero"`
+	// ResponsesOnly is set instead if the erasure has ended with [ErrAlreadyDeleted].
+	ResponsesOnly bool `json:"responses_only,omitzero"`
 }
 
 // erasureNoteTTL is how long a repeat can rely on a note.
@@ -58,8 +62,8 @@ func (s *Store) beginErasure(ctx context.Context, e *aggregate.Effect) (*erasure
 	if err == nil {
 		err = json.Unmarshal(m.Data, &note)
 	}
-	x.wasFinished = note.Seq == 0
-	if err != nil || x.wasFinished {
+	x.wasFinished = note == erasureNote{}
+	if err != nil || note.Seq == 0 {
 		return x, err
 	}
 	_, err = beside.AtLeader(ctx, s.js, note.Stream, beside.Request{Seq: note.Seq})
@@ -81,7 +85,7 @@ func (x *erasure) note(ctx context.Context, n erasureNote) {
 
 // erase is a [deleter].
 func (x *erasure) erase(stream jetstream.Stream, ctx context.Context, seq uint64) error {
-	x.note(ctx, erasureNote{stream.CachedInfo().Config.Name, seq})
+	x.note(ctx, erasureNote{Stream: stream.CachedInfo().Config.Name, Seq: seq})
 	return stream.SecureDeleteMsg(ctx, seq)
 }
 
@@ -107,8 +111,12 @@ func (x *erasure) finish(ctx context.Context, hadPayload bool) (found bool, err 
 			return false, cmp.Or(err, ErrUnproven)
 		}
 	}
+	isOnlyDeleted := isPayloadGone && !x.wasFinished
 	if x.hasNoted {
-		x.note(ctx, erasureNote{})
+		x.note(ctx, erasureNote{ResponsesOnly: isOnlyDeleted})
+	}
+	if isOnlyDeleted {
+		return false, ErrAlreadyDeleted
 	}
 	return false, nil
 }

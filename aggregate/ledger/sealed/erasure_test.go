@@ -35,7 +35,7 @@ func TestRepeatOnExternalServerFinishesOrFails(t *testing.T) {
 			t.Fatal(err, unread)
 		}
 		if c.isNoted {
-			x.note(t.Context(), erasureNote{at.stream.CachedInfo().Config.Name, m.Sequence})
+			x.note(t.Context(), erasureNote{Stream: at.stream.CachedInfo().Config.Name, Seq: m.Sequence})
 		}
 		if err := c.remove(at.stream, t.Context(), m.Sequence); err != nil {
 			t.Fatal(err)
@@ -44,6 +44,22 @@ func TestRepeatOnExternalServerFinishesOrFails(t *testing.T) {
 			if _, err := f.Shred(t.Context(), e, "main/operator", ""); !errors.Is(err, c.want) || f.isOnDisk(m.Data) != (err != nil) {
 				t.Errorf("after a crash %s: error = %v, on disk = %v; want %v, and an error only while it is on disk", name, err, f.isOnDisk(m.Data), c.want)
 			}
+		}
+	}
+}
+
+// The erasure of a response must not make a repeat take the expired payload for erased.
+func TestExpiredPayloadNeverCountsAsErasedOnExternalServer(t *testing.T) {
+	t.Parallel()
+	f := newPresentFixture(t, Config{})
+	e := f.submitLetter("expired")
+	f.storeResponse(e, true, events.OutcomeSucceeded, "sent")
+	f.readStoredResponse(e)
+	f.revoke(e)
+	f.wantTidy("as the payload expires", 0, 1, 20)
+	for _, hasResponse := range []bool{true, false} {
+		if found, err := f.Shred(t.Context(), e, "main/operator", ""); found != hasResponse || !errors.Is(err, ErrAlreadyDeleted) {
+			t.Errorf("Shred = %v, %v, want %v and %v", found, err, hasResponse, ErrAlreadyDeleted)
 		}
 	}
 }

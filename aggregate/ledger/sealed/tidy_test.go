@@ -3,6 +3,7 @@ package sealed
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -232,8 +233,8 @@ func TestOnlyExpiredPayloadStaysUntilItsBlockIsClosed(t *testing.T) {
 				t.Errorf("Overwrite = %v: the %s is on disk = %v, want %v", overwrite, name, got, want)
 			}
 		}
-		if found, err := f.Shred(t.Context(), expired, "main/operator", ""); found || err != nil {
-			t.Errorf("Shred of an expired payload = %v, %v, want false", found, err)
+		if found, err := f.Shred(t.Context(), expired, "main/operator", ""); found || !errors.Is(err, ErrAlreadyDeleted) {
+			t.Errorf("Shred of an expired payload = %v, %v, want false and %v", found, err, ErrAlreadyDeleted)
 		}
 		f.At = f.At.Add(minBlockSpan)
 		f.wantTidy("as the block is closed", 0, 0, 10)

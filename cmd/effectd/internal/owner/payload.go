@@ -18,7 +18,8 @@ type PayloadCmd struct {
 
 // remainingCopiesNotice names the places that an erasure does not reach.
 const remainingCopiesNotice = "The disk's sectors are not overwritten, so use an encrypted disk. Copies can remain in freed sectors, in snapshots and " +
-	"replication logs, on a replica that was down, in files under JetStream's encryption, in backups, and in the object versions that a bucket keeps."
+	"replication logs, on a replica that was down, in files under JetStream's encryption, in backups, and in the object versions that a bucket keeps. " +
+	"A payload that had already expired on an external NATS server was only deleted, and its ciphertext may remain in that server's files."
 
 // payloadShredCmd erases an effect's protected payload and stored responses. The name of a step
 // selects all of its attempts.
@@ -67,9 +68,8 @@ func (c *payloadShredCmd) shred(ctx context.Context, e *cli.Env, l *client.Clien
 	e.Show(x, func(p *cli.Page) {
 		if x.Repeat {
 			p.Line("The payload of " + string(x.EffectID) + " has already been erased or deleted, so nothing was erased now.")
-			p.Line("If it expired on an external NATS server, its ciphertext may remain in that server's files until they are removed.")
 		} else {
-			p.Line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and its protected payload, if it had one.")
+			p.Line("Shredded the data stored outside the log for " + string(x.EffectID) + ": its responses and its protected payload, if it still had one.")
 			p.Line("If the payload was not protected, it remains in the log. The log can still be verified.")
 		}
 		p.Line(remainingCopiesNotice)
