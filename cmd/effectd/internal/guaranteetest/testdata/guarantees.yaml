@@ -1700,6 +1700,18 @@
         - aggregate/operation.TestSchemaDeterminesNumberType
         - aggregate/operation.TestNumbersWithAndWithoutFraction
 
+    - guarantee: A version that can act twice, record a false outcome or leak is not registered without its owner's reason
+      code: [aggregate/operation/hazard.go, embedded/rulesync/gate.go, embedded/rulesync/droppedkey.go]
+      tests:
+        - aggregate/operation.TestBecauseLiftsOnlyItsErrorAndOnlyWithAReason
+        - aggregate/ledger/peer.TestLeaderRefusesAStandbysUnsafeVersion
+        - embedded/rulesync.TestGateAcrossTheSwitchOfTheFormat
+        - embedded/rulesync.TestKeyInForceIsNotDroppedWithoutAReason
+
+    - guarantee: An empty result proves no success to a query's rule that ignores the body
+      code: [aggregate/operation/emptyresult.go]
+      tests: [aggregate/operation.TestEmptyResultShowsNoAction]
+
     - guarantee: The whole schema is enforced, including `format`. A keyword that would check nothing is an error
       code: [aggregate/operation/schema.go, aggregate/operation/keywordcheck.go]
       tests:
@@ -1871,6 +1883,7 @@
       tests:
         - aggregate/ledger.TestShredSucceedsOnlyIfItHasErasedAndRecorded
         - aggregate/ledger/sealed.TestRepeatOnExternalServerFinishesOrFails
+        - aggregate/ledger/sealed.TestExpiredPayloadNeverCountsAsErasedOnExternalServer
         - embedded/internal/recoverytest.TestRepeatFinishesShredAfterKill (system)
 
     - guarantee: A restored queue does not revive a denied request
@@ -2105,6 +2118,16 @@
     - guarantee: Erased data leaves the server's files, but not the disk
       code: [aggregate/ledger/sealed/shred.go]
       tests: [aggregate/ledger/sealed.TestShredReplacesTheFileWithoutOverwritingIt]
+
+    - guarantee: An expired payload leaves the embedded server's files at once, and an external server's with its block
+      code: [aggregate/ledger/sealed/tidy.go, aggregate/ledger/sealed/tidyremove.go, aggregate/ledger/sealed/filler.go]
+      tests:
+        - aggregate/ledger/sealed.TestOnlyExpiredPayloadStaysUntilItsBlockIsClosed
+        - cmd/effectd/internal/bench.TestExpiryOnEmbeddedServerWritesLittleAndLeavesNothing
+
+    - guarantee: Evidence that arrives after a payload is gone logs no new reference, but can still contradict
+      code: [aggregate/evidence_step.go, aggregate/ledger/sealed/reference.go]
+      tests: [embedded/internal/effecttest.TestReferenceAfterShreddingIsComparedButNotLogged]
 
     - guarantee: A secret is scrubbed from a response even if it is escaped
       code: [aggregate/operation/scrub.go]

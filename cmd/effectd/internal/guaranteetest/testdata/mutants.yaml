@@ -2512,3 +2512,89 @@ once takes a failed response for a success:
   old: status/100 != 2
   new: status/100 == 1
   test: events/client.TestReturnedResponseMustBeASuccess
+
+# Unsafe set-ups
+
+gate loads a refused file:
+  guarantee: A version that can act twice
+  file: embedded/rulesync/gate.go
+  old: "errs = append(errs, refusedFileError{faults})"
+  new: "_ = faults"
+  test: embedded/rulesync.TestGateAcrossTheSwitchOfTheFormat
+
+an empty reason lifts an error:
+  guarantee: A version that can act twice
+  file: aggregate/operation/hazard.go
+  old: "case !isReason(f.value):"
+  new: "case f.value == nil:"
+  test: aggregate/operation.TestBecauseLiftsOnlyItsErrorAndOnlyWithAReason
+
+retirement drops the business key:
+  guarantee: A version that can act twice
+  file: embedded/rulesync/droppedkey.go
+  old: "after.Unique == nil && after.ExplainsNoKey"
+  new: "after.Unique == nil"
+  test: embedded/rulesync.TestKeyInForceIsNotDroppedWithoutAReason
+
+empty result is a success:
+  guarantee: An empty result proves no success
+  file: aggregate/operation/classify.go
+  old: "ok && rules[i].mistakesEmptyResult(verdict, v)"
+  new: "false"
+  test: aggregate/operation.TestEmptyResultShowsNoAction
+
+backup is written without its keys:
+  guarantee: A node writes no backup whose keys
+  file: embedded/home/rootkey.go
+  old: "k.Current != \"\" || k.OwnerSavesKeys"
+  new: "true"
+  test: embedded/internal/recoverytest.TestBackupNeedsRootKeyOrOwnersWord
+
+older generation keeps its plain queue:
+  guarantee: No generation of a backup keeps
+  file: embedded/internal/safeguard/backup_upkeep.go
+  old: "b.encryptOlderQueues(ctx), "
+  new: ""
+  test: embedded/internal/recoverytest.TestPlainQueueLeavesEveryGeneration
+
+directory keeps a shredded payload:
+  guarantee: No generation of a backup keeps
+  file: embedded/internal/safeguard/backup_upkeep.go
+  old: "b.eraseShredded(ctx), "
+  new: ""
+  test: embedded/internal/recoverytest.TestShreddedPayloadLeavesEveryGenerationAtTheNextUpdate
+
+shred ignores a failed erasure:
+  guarantee: A shred succeeds only if
+  file: aggregate/ledger/shred.go
+  old: "case failure != nil:"
+  new: "case false:"
+  test: aggregate/ledger.TestShredSucceedsOnlyIfItHasErasedAndRecorded
+
+repeat takes an expired payload for erased:
+  guarantee: A shred succeeds only if
+  file: aggregate/ledger/sealed/erasure.go
+  old: "x.wasFinished = note == erasureNote{}"
+  new: "x.wasFinished = note.Seq == 0"
+  test: aggregate/ledger/sealed.TestExpiredPayloadNeverCountsAsErasedOnExternalServer
+
+open block is never closed:
+  guarantee: An expired payload leaves
+  file: aggregate/ledger/sealed/filler.go
+  old: "t.began < p.closeDue || lastSeq == p.closedThrough"
+  new: "true"
+  test: aggregate/ledger/sealed.TestOnlyExpiredPayloadStaysUntilItsBlockIsClosed
+
+blocks keep their expired payloads:
+  guarantee: An expired payload leaves
+  file: aggregate/ledger/sealed/tidy.go
+  old: "errors.Join(err, s.config.Embedded.CompactBlocks(wire.PayloadStream))"
+  new: "errors.Join(err)"
+  test: cmd/effectd/internal/bench.TestExpiryOnEmbeddedServerWritesLittleAndLeavesNothing
+
+late reference is logged as it is:
+  guarantee: Evidence that arrives after a payload is gone
+  file: aggregate/evidence_step.go
+  old: "return forms[1]"
+  new: "return forms[0]"
+  test: embedded/internal/effecttest.TestReferenceAfterShreddingIsComparedButNotLogged
