@@ -42,7 +42,7 @@ func TestEmptyResultShowsNoAction(t *testing.T) {
 	}
 	for _, rule := range []string{
 		"when: response.status == 200, not_found: true",
-		"when: response.json == [], outcome: succeeded",
+		"when: 'response.json == []', outcome: succeeded",
 		"when: response.headers.key == idempotency_key, outcome: succeeded",
 	} {
 		if f := query(rule, "[]"); !f.Matched {

@@ -213,10 +213,14 @@ func (h *Home) initSteps(o InitOptions, establish func(*Home) error) []func() er
 	if o.Joins == "" && ownsConfig {
 		steps = append(steps, func() error { return writeIfMissing(h.PolicyFile(), o.Policy) })
 	}
-	steps = append(steps, func() error { return h.Rebase(func(b *Basis) { b.Inherited = &[]events.Digest{} }) })
-	if o.Joins == "" {
-		steps = append(steps, func() error { return h.Rebase(func(b *Basis) { b.Minutes = &[]string{} }) })
-	}
+	steps = append(steps, func() error {
+		return h.Rebase(func(b *Basis) {
+			b.Inherited = &[]events.Digest{}
+			if o.Joins == "" {
+				b.Minutes = &[]string{}
+			}
+		})
+	})
 	if ownsConfig {
 		// Write effectd.yaml after the other files, because OpenBegun treats its presence as proof
 		// that all keys exist.
