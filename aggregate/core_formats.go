@@ -28,6 +28,7 @@ const (
 	formatWithExactArithmetic  = 2 // a contract calculates in decimal
 	formatWithLimitChanges     = 2 // the ledger's limits change only by an event of their own
 	formatWithHiddenOperations = 2 // a producer is shown only the operations that the policy may allow it
+	formatWithDeletedPayloads  = 9 // `payload-shredded` records that the payload was only deleted
 	formatWithHandovers        = 8 // `ledger-opened` records that the previous leader handed over
 	formatWithClosedVersions   = 9 // a version closes earlier ones, and can have `also_accept` and `unique.since`
 
