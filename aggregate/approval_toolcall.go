@@ -238,7 +238,9 @@ func (tx *draft) checkUnreviewedCall(e *Effect, sealing Sealing) *wire.Error {
 	if earlier := tx.s.openSameCalls(e, tx.in.At); len(earlier) > 0 {
 		return wire.NewError(wire.DuplicateEffect, "the same call is waiting, running or unknown as the effect "+string(earlier[0])+", so this one needs approval")
 	}
-	hidesDigest := func(x *Effect) bool { return x.Prepared.PayloadRef != "" && CallDigestIn(x.Prepared.Exposed) == "" }
+	hidesDigest := func(x *Effect) bool {
+		return x.Prepared.PayloadRef != "" && CallDigestIn(x.Prepared.Exposed) == "" && tx.s.isGuarded(x)
+	}
 	isBlind := hidesDigest(e) || sealing.lacksKey(tx.s.head.Keys)
 	if earlier := tx.s.openCalls(e, tx.in.At, func(x *Effect) bool { return isBlind || hidesDigest(x) }); len(earlier) > 0 {
 		return wire.NewError(wire.DuplicateEffect, "the arguments cannot be compared with those of the open effect "+string(earlier[0])+", so this call needs approval")
