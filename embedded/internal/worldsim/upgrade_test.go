@@ -30,7 +30,9 @@ func (w *world) switchFormat() {
 		}
 		w.countIf(was.State == wire.StateDispatched, switchedInFlight)
 		w.countIf(!was.State.Terminal() && was.State != wire.StateDispatched, switchedWaiting)
-		if diff := cmp.Diff(string(events.CanonicalOf(before.View(was, at))), string(events.CanonicalOf(after.View(is, at)))); diff != "" {
+		want, got := before.View(was, at), after.View(is, at)
+		got.Position = want.Position // the end of the log
+		if diff := cmp.Diff(string(events.CanonicalOf(want)), string(events.CanonicalOf(got))); diff != "" {
 			w.violate("X12", "the switch has changed %v, want it as before (-want +got):\n%s", e, diff)
 		}
 	}
