@@ -205,6 +205,8 @@ var sampleDataWithNewerFields = map[string]Data{
 		Context: Context{V: 1, Auth: Auth{Source: AuthToken, Strength: "bearer", TokenID: "0123456789abcdef", UserID: sampleUserKey}}},
 	"prepared.retried-by": Prepared{Payload: samplePayload, OnPermit: OnPermitAdmit, RequestedExpiry: mustParseInstant("2026-04-13T09:26:53Z"), Context: Context{V: 1},
 		Binding: Binding{V: 1, Retry: &Retry{By: "main/operator", ByUserID: sampleUserKey, DelayMS: 2000, Number: 2, Previous: sampleEffectID}}},
+	"payload-shredded.deleted": PayloadShredded{By: "main/operator", AlreadyDeleted: true},
+
 	"prepared.queued": Prepared{Payload: samplePayload, OnPermit: OnPermitAdmit, QueuedAt: mustParseInstant("2026-04-13T09:26:53Z"), Context: Context{V: 1}, Binding: Binding{V: 1}},
 	"settled.stated":  Settled{Outcome: OutcomeFailed, Reason: ReasonClassified, Cost: Amounts{"usd_cents": 0}, StatedCost: Amounts{"usd_cents": 0}, Evidence: sampleEvidence},
 	"completed.released": Completed{Outcome: OutcomeFailed, Reason: ReasonReconciled, Cost: Amounts{}, Released: Amounts{"usd_cents": 1999},
