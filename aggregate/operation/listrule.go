@@ -3,6 +3,7 @@ package operation
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
@@ -17,8 +18,8 @@ func (x *examiner) checkListRule(r *rule) {
 	if r.notFound || r.testsOnlyForLack { // an unrelated item only keeps such a rule from matching
 		return
 	}
-	const next = "select the list item that belongs to this effect, as in response.json.data.filter(item, item.key == " +
-		"idempotency_key)[0]"
+	const inCondition = "search for this effect's item, and test its state in the same call, as in response.json.data.exists(item, item.key == idempotency_key)"
+	const inValue = "select the list item that belongs to this effect, as in response.json.data.filter(item, item.key == idempotency_key)[0]."
 	providerRef := x.find(r.name + ".provider_ref")
 	when := analyzeListUse(x.find(r.name+".when"), providerRef)
 	for _, key := range slices.Sorted(maps.Keys(r.expressionsByKey())) {
@@ -29,20 +30,24 @@ func (x *examiner) checkListRule(r *rule) {
 		}
 		when.any = when.any || use.any && !identifiesEffect(r.expressionsByKey()[key])
 		if len(use.indexed) > 0 && len(when.searched) > 0 && len(when.indexed) == 0 && identifiesEffect(r.when) {
+			member := "id"
+			if strings.HasPrefix(key, "cost.") {
+				member = "amount"
+			}
 			x.addHazard(listWithoutKey, r.name+"."+key, "the expression selects a list item by index, so it may not select the item that matched "+
-				"the \"when\" condition", next)
+				"the \"when\" condition", inValue+member)
 		}
 	}
 	if slices.ContainsFunc(when.indexed, func(list string) bool { return slices.Contains(when.searched, list) }) && identifiesEffect(r.when) {
 		x.addHazard(listWithoutKey, r.name+".when", "the condition searches a list, but also selects an item by index, which may "+
-			"belong to another effect", next)
+			"belong to another effect", inCondition)
 	}
 	// The rule is safe if the `provider_ref` expression selects this effect's item. That expression acts
 	// as an additional condition, because the rule matches only if it produces a provider reference
 	// (invariant O9).
 	if when.any && !identifiesEffect(r.when) && !identifiesEffect(r.providerRef) {
 		x.addHazard(listWithoutKey, r.name+".when", "the rule reads the outcome from a list without checking idempotency_key, effect_id or "+
-			"provider_ref; if the service ignores the query's filter, the rule can record the outcome of another effect's item", next)
+			"provider_ref; if the service ignores the query's filter, the rule can record the outcome of another effect's item", inCondition)
 	}
 }
 
