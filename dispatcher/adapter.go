@@ -38,6 +38,8 @@ type Send struct {
 	Secret func(name string) (string, bool)
 
 	isFromStandby bool
+	// isClosed returns [operation.Input.IsClosed], which can change while the request is in flight. It may be nil.
+	isClosed func() bool
 }
 
 // connectsAhead reports whether the adapter must reach the service before the effect is claimed.
@@ -76,5 +78,5 @@ func (s Send) sentEffectID() events.EffectID {
 // input returns the values that the contract's expressions can read.
 func (s Send) input() operation.Input {
 	return operation.Input{Payload: s.Payload, Precondition: s.Binding.Precondition, Resource: s.Binding.Resource,
-		EffectID: s.sentEffectID(), IdempotencyKey: s.IdempotencyKey, Secret: s.Secret}
+		EffectID: s.sentEffectID(), IdempotencyKey: s.IdempotencyKey, Secret: s.Secret, IsClosed: s.isClosed != nil && s.isClosed()}
 }

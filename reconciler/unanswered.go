@@ -11,7 +11,7 @@ import (
 // service had not answered the query. That is the case if the status is not 2xx, or if the rules
 // expect JSON and the body is not JSON.
 func isUnanswered(status int64, v operation.Verdict) bool {
-	return status < 200 || status > 299 || v.Garbled
+	return !v.Distrusted && (status < 200 || status > 299 || v.Garbled)
 }
 
 // describeUnanswered explains why a query was not answered, and suggests the next step.

@@ -59,5 +59,6 @@ func (c *Contract) classifySend(rules []rule, r Response, in Input) (Verdict, bo
 	if c.actsByGet() && r.isCached() {
 		return Verdict{Incomplete: "the response came from a cache, so it proves nothing about this request"}, false
 	}
-	return c.match(rules, c.newResponseScope(r, in))
+	verdict, ok := c.match(rules, c.newResponseScope(r, in))
+	return c.distrust(verdict, ok, in)
 }

@@ -1,10 +1,13 @@
 package operation
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"net/url"
+	"regexp"
+	"slices"
 	"strings"
 
 	"cel.dev/cel-go/common/types"
@@ -65,6 +68,8 @@ func (c *Contract) readPages(in Input, send func(Call) (Response, error)) (Findi
 		if f.Verdict.isFailure() && isBadPage {
 			isFound = false
 		}
+		// What an unsafe rule has found may be the effect, so no other page can show that it is absent.
+		f.Verdict, f.Matched = c.distrust(f.Verdict, f.Matched, in)
 		if isFound && v.mayShowEarlierAttempt(f.Verdict) {
 			failure = f.orWeightier(failure)
 		} else if isFound || f.Verdict.Aborted {
@@ -152,6 +157,7 @@ func (c *Contract) wouldProveAbsenceIfLastPage(page Response, last *scope) bool 
 		}
 	}
 	verdict, ok := c.matchQuery(v)
+	verdict, ok = c.distrust(verdict, ok, last.Input)
 	return ok && verdict.claimsAbsence()
 }
 
@@ -211,8 +217,9 @@ var errPagesRemain = errors.New("the effect is not on this page of the results, 
 func (c *Contract) nextPage(current string, v *scope) (string, error) {
 	q := c.Reconcile.query
 	if q.next == nil {
-		if _, more := parseLinks(v.response.Headers["link"])["next"]; more {
-			return "", fmt.Errorf(`%w (the response has a Link header with rel="next"); set reconcile.query.next in a new version of the operation`, errPagesRemain)
+		if marker := v.response.findPageMarker(); marker != "" {
+			return "", fmt.Errorf("%w (the response has %s); set reconcile.query.next in a new version of the operation, and "+
+				"settle this effect from the service's records", errPagesRemain, marker)
 		}
 		return "", nil
 	}
@@ -239,6 +246,38 @@ func (c *Contract) nextPage(current string, v *scope) (string, error) {
 	}
 	next.Host, next.Fragment, next.RawFragment = q.host, "", ""
 	return next.String(), nil
+}
+
+// The usual names of the members by which a response says that more pages remain, if they are true or not empty.
+var (
+	pageFlagPattern   = regexp.MustCompile(`(?i)^(has_?(more|next(_?page)?)|(is_?)?truncated)$`)
+	pageCursorPattern = regexp.MustCompile(`(?i)^(@odata\.)?next_?(page|cursor|link|token|ur[il]|page_?(token|ur[il]))?$`)
+)
+
+// findPageMarker describes the part of a response which says that more pages remain, or returns "".
+func (r *responseVars) findPageMarker() string {
+	if _, more := parseLinks(r.Headers["link"])["next"]; more {
+		return `a Link header with rel="next"`
+	}
+	body, _ := decodeLenient(r.Body)
+	return cmp.Or(findPageMember(body), findPageMember(r.xml.value))
+}
+
+// findPageMember searches an object and the objects in it, but no item of a list, whose own lists may have pages.
+func findPageMember(value any) string {
+	object, _ := value.(map[string]any)
+	for _, name := range slices.Sorted(maps.Keys(object)) {
+		text, _ := object[name].(string)
+		number, _ := object[name].(int64)
+		isTrue, isCursor := object[name] == true || text == "true", text != "" || number > 0
+		if isTrue && pageFlagPattern.MatchString(name) || isCursor && pageCursorPattern.MatchString(name) {
+			return "the member " + name
+		}
+		if marker := findPageMember(object[name]); marker != "" {
+			return marker
+		}
+	}
+	return ""
 }
 
 // parseLinks returns the targets of a Link header (RFC 8288), keyed by lower-case relation type. If

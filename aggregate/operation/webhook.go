@@ -158,7 +158,8 @@ func (c *Contract) ClassifyWebhook(r *WebhookRequest, in Input) (Verdict, bool) 
 	}
 	v := c.newScope(in)
 	v.response = &r.vars
-	return c.match(c.Webhook.rules, v)
+	verdict, ok := c.match(c.Webhook.rules, v)
+	return c.distrust(verdict, ok, in)
 }
 
 // MayMatch reports whether a rule could match the request for some effect.
