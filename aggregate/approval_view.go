@@ -44,12 +44,14 @@ func (s *State) Pending(c Caller, e *Effect, at events.Instant) *wire.Pending {
 	if p.Guarded {
 		byPolicy = joinReasons(guardedCallOf(e).DescribeUnmatchedAsk(), byPolicy)
 	}
-	p.Reason = joinReasons(describeDenial(p), describeDuplicate(p), describeOtherRequests(p), changes, formatExceededLimits(p), describeEarlierCalls(p), byPolicy)
+	var revocation string
+	revocation, p.Revoked = s.describeRevocation(e)
+	p.Reason = joinReasons(describeDenial(p), revocation, describeDuplicate(p), describeOtherRequests(p), changes, formatExceededLimits(p), describeEarlierCalls(p), byPolicy)
 	if p.Reason == "" {
 		byPolicy = "the current policy allows this effect without approval"
 		p.Reason = byPolicy
 	}
-	p.ShortReason = new(joinReasons(changes, byPolicy))
+	p.ShortReason = new(joinReasons(revocation, changes, byPolicy))
 	return p
 }
 

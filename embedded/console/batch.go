@@ -48,7 +48,7 @@ func (v *userRequest) concernAbout(a *approval) concern {
 		return x.StepInDoubt || x.Undone || x.Unapplied != nil || len(x.Contradicted) > 0
 	}
 	switch {
-	case a.Denied != nil, p.Duplicate != nil, len(p.Earlier) > 0, p.Replaces != nil, len(p.Rivals) > 0,
+	case a.Denied != nil, p.Revoked != "", p.Duplicate != nil, len(p.Earlier) > 0, p.Replaces != nil, len(p.Rivals) > 0,
 		a.Lookalikes() != nil, p.Previewed != nil && p.Previewed.Failed != "":
 		return concernWarning
 	case isDoubted(a.EffectID), slices.ContainsFunc(p.References, func(r wire.Referenced) bool { return isDoubted(r.EffectID) }):

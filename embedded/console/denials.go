@@ -54,14 +54,14 @@ func (a *approval) IsRepeat() bool {
 
 // IsExcludedFromAll reports whether the effect has to be selected individually.
 func (a *approval) IsExcludedFromAll() bool {
-	return a.Denied != nil || a.IsRepeat() || a.hasDifferentRival()
+	return a.Denied != nil || a.IsRepeat() || a.hasConflict()
 }
 
 // AllLabel returns the label of the checkbox that selects the page's effects.
 func (in inbox) AllLabel() string {
 	n := len(slices.DeleteFunc(slices.Clone(in.Items), (*approval).IsExcludedFromAll))
 	switch label := "All " + strconv.Itoa(n); {
-	case slices.ContainsFunc(in.Items, (*approval).hasDifferentRival):
+	case slices.ContainsFunc(in.Items, (*approval).hasConflict):
 		return label + " without a conflict"
 	case slices.ContainsFunc(in.Items, (*approval).IsRepeat):
 		return label + " not requested before"

@@ -40,7 +40,8 @@ func (v *userRequest) compareRequest(a *approval, x *wire.OtherRequest) *otherRe
 	return compared
 }
 
-// hasDifferentRival reports whether another request for the same work is waiting with other values.
-func (a *approval) hasDifferentRival() bool {
-	return slices.ContainsFunc(a.Rivals, func(x *otherRequest) bool { return len(x.Changes) > 0 })
+// hasConflict reports whether another request for the same work is waiting with other values, or was revoked meanwhile.
+func (a *approval) hasConflict() bool {
+	isRevoked := a.Pending != nil && a.Pending.Revoked != ""
+	return isRevoked || slices.ContainsFunc(a.Rivals, func(x *otherRequest) bool { return len(x.Changes) > 0 })
 }

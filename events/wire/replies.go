@@ -495,6 +495,9 @@ type Pending struct {
 	// Denied describes the latest denial of another effect with the same business key. Show it first,
 	// and do not approve the effect unless the approver has selected it individually.
 	Denied *EarlierDenial `json:"denied,omitzero"`
+	// Revoked is an effect with the same business key that an operator revoked, perhaps after doing its work by hand,
+	// while this step was open. Do not approve the effect unless the approver has selected it individually.
+	Revoked events.EffectID `json:"revoked,omitzero"`
 	// Duplicate describes the earlier effect that holds the same business key, if there is one.
 	Duplicate *Duplicate `json:"duplicate,omitzero"`
 	// Replaces describes the attempt that the step's current request has replaced.

@@ -24,6 +24,9 @@ func describeReplaced(p *cli.Page, x *wire.Pending) string {
 }
 
 func rivalWarnings(p *cli.Page, x *wire.Pending) (warnings []string) {
+	if x.Revoked != "" {
+		warnings = append(warnings, describeRevoked(x))
+	}
 	for _, rival := range x.Rivals {
 		age := "an older"
 		if rival.Newer {
@@ -33,6 +36,10 @@ func rivalWarnings(p *cli.Page, x *wire.Pending) (warnings []string) {
 			age, rival.EffectID, rival.Principal, describeChanges(p, x, &rival, "%s is %s there, and %s here")))
 	}
 	return warnings
+}
+
+func describeRevoked(x *wire.Pending) string {
+	return "an operator has revoked effect " + string(x.Revoked) + " with the same business key, and may have done the work by hand"
 }
 
 // describeChanges formats the name, the other value and x's value of each field that differs.
@@ -59,6 +66,10 @@ func describeChanges(p *cli.Page, x *wire.Pending, other *wire.OtherRequest, for
 
 // checkBulkApproval refuses to approve x among other effects while it is unclear which request is right.
 func checkBulkApproval(x *wire.Pending) error {
+	if x.Revoked != "" {
+		return clierr.Hint(fmt.Errorf("effect %s was skipped, because %s", x.EffectID, describeRevoked(x)),
+			"ask that operator, and then deny it or approve it on its own")
+	}
 	i := slices.IndexFunc(x.Rivals, func(r wire.OtherRequest) bool { return len(r.Changes) > 0 })
 	if i < 0 {
 		return nil

@@ -49,7 +49,8 @@ func (c *RevokeCmd) explainFreeKey() string {
 	case format < formatWithReservedKeys:
 		return keyStaysFree
 	}
-	return "the business key was not reserved, because another effect holds or awaits it; if the work was done by hand, revoke that effect too"
+	return "the business key was not reserved, because another effect holds or awaits it; if the work was done by hand, stop that effect too, " +
+		"or it can still be sent: " + hint.New("revoke", "EFFECT").String()
 }
 
 // Validate checks that the user specified a single effect, `--dropped` or `--state`. It is called by kong.
