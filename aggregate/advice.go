@@ -410,6 +410,6 @@ func (s *State) describeOtherWay(reader Caller, e *Effect, reservedBy events.Eff
 	if e.IsCall() {
 		name = "a new key"
 	}
-	return "if the work is still needed, and has not been done in another way, its producer can request it under " + name +
+	return "if the work is still needed, and has not been done in another way, an operator can ask its producer to request it under " + name +
 		", to which the policy and any approvals apply again" + release
 }

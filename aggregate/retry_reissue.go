@@ -167,7 +167,8 @@ func describeOtherTerms(from destination, to *operation.Contract, e *Effect) str
 	case to.ReadOnly != own.ReadOnly:
 		return `differs in "read_only"`
 	case (to.Payload == operation.PayloadProtected) != (e.Prepared.PayloadRef != ""):
-		return "stores the payload in another way"
+		return fmt.Sprintf("stores the payload in another way, so only the producer can move the step, by submitting its request "+
+			"with --replace --version %d", to.Version)
 	case len(to.Withholds(from.require)) > 0:
 		return "lacks a required guarantee"
 	case to.CheckPrecondition(e.Prepared.Binding.Precondition) != nil:

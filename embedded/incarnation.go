@@ -44,11 +44,14 @@ func (inc *incarnation) open(ctx context.Context, l *ledger.Ledger, c aggregate.
 	if err != nil {
 		return err
 	}
-	id := inc.home.LedgerID()
+	id, before := inc.home.LedgerID(), l.State()
 	open := aggregate.OpenLedger{LedgerID: id, Writer: inc.self.Incarnation, Node: inc.self.Node, Program: site.Program,
 		Limits: c.Limits, Fingerprint: status.Fingerprint(id), Store: inc.describe(status), Upgrade: c.Upgrade, HandedOverBy: c.HandedOverBy}
 	if err := leadership.AsError(l.Do(ctx, events.SystemActor, open)); err != nil {
 		return err
+	}
+	if format := l.State().Format(); before.Seq() > 0 && format > before.Format() {
+		inc.logger.Info("switched the log to a new format, which earlier releases cannot open; this cannot be undone", "from", before.Format(), "to", format)
 	}
 	if err := inc.recordConfirmation(ctx, l); errors.Is(err, errKeysRefused) {
 		inc.logger.Error("nothing was allowed; raise limits.log_bytes, and run effectd ledger confirm-place again", "error", err)

@@ -31,7 +31,8 @@ func (c *compiler) checkExposed(n *node, p *program, exposes []string) {
 	}
 	for _, name := range p.fields {
 		if !slices.Contains(exposes, name) {
-			c.errorf(n, "payload.%s is used here, so it must be listed in \"exposes\"", name)
+			c.errorf(n, "payload.%s is used here, so it must be listed in \"exposes\", which keeps its value in the log for good; "+
+				"if it must stay hidden, use another field here", name)
 		}
 	}
 }

@@ -19,7 +19,7 @@ payload: `
 		isValid bool
 	}{{9, PayloadProtected, true}, {9, PayloadPlain, false}, {8, PayloadProtected, false}} {
 		_, err := CompileIn(c.format, "reset.yaml", []byte(file+c.payload))
-		if (err == nil) != c.isValid || err != nil && !strings.Contains(err.Error(), `must be listed in "exposes"`) {
+		if (err == nil) != c.isValid || err != nil && !strings.Contains(err.Error(), `must be listed in "exposes", which keeps its value in the log for good`) {
 			t.Errorf("%+v: error = %v, want one only if the field must be exposed", c, err)
 		}
 	}

@@ -75,7 +75,8 @@ var risks = map[wire.Risk]string{
 	wire.RiskAcknowledged: "an operator acknowledged it while it was unknown, and may have done the work in another way; effectd get shows the reason",
 	wire.RiskOverwrite:    "the request is an unconditional write, which may overwrite a newer one",
 	wire.RiskNewApproval:  "the new attempt needs new approvals",
-	wire.RiskOlderVersion: "the new attempt keeps its version of the operation, although a newer one exists",
+	wire.RiskOlderVersion: "the new attempt keeps its version of the operation, although a newer one exists; the producer can move " +
+		"the step by submitting its request with --replace and that --version",
 }
 
 // Risk describes a risk in a sentence that starts in lower case.

@@ -69,6 +69,8 @@ func (e *Env) describeAdvice(x *wire.Effect) string {
 		text = e.describeAdmission(x)
 	case x.ByCaller && advice == wire.AdviceStop:
 		return addressProducer(x) + x.Next() + e.stopDetail(x)
+	case advice == wire.AdviceStop && x.Verdict != nil && x.Verdict.Instead != "":
+		text = addressProducer(x) + advice.Meaning() + ", unless an operator asks for it" + e.stopDetail(x)
 	case advice == wire.AdviceStop:
 		text = addressProducer(x) + advice.Meaning() + e.stopDetail(x)
 	case advice == wire.AdviceWait && !x.ByCaller:

@@ -43,7 +43,7 @@ func TestImportedFileKeepsOnlyItsResourceInTheLog(t *testing.T) {
 	})
 	dir := newLedgerDir(t)
 	effectd(t, "operation", "import", "--openapi", writeFileInDir(t, t.TempDir(), "mail.yaml", mailAPI), "--base-url", service.URL,
-		"--out", filepath.Join(dir, "operations")).want(t, 0).wantStdout(t, "protected", "160 bits")
+		"--out", filepath.Join(dir, "operations")).want(t, 0).wantStdout(t, "protected", "160 bits", "stay in the log for good: box")
 	serve(t, dir)
 	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", dir)...) }
 	do("task", "open", "mail", "--holder", "producer").want(t, 0)

@@ -55,6 +55,9 @@ func checkRelease10Ledger(t *testing.T, dir string) {
 		}
 	}
 	stopNode(t, node)
+	if log := node.errs.String(); strings.Count(log, "switched the log to a new format") != 1 {
+		t.Errorf("the node has not reported the switch of the format once:\n%s", log)
+	}
 	l.do("verify").want(t, 0)
 	l.do("verify", "--export", "backup/log.jsonl").want(t, 0)
 }

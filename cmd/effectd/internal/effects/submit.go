@@ -185,6 +185,9 @@ func (c *SubmitCmd) submit(e *cli.Env) error {
 func (c *SubmitCmd) submitAndWait(ctx context.Context, e *cli.Env, l *client.Client, r wire.SubmitRequest) (wire.Effect, error) {
 	x, err := c.submitOnce(ctx, e, l, r)
 	c.hasSubmitted = !isRefusedByStop(err)
+	if err == nil {
+		c.noteKeptVersion(ctx, e, l, &x)
+	}
 	if err != nil || wire.Awaited(c.Wait)(&x) {
 		return x, err
 	}

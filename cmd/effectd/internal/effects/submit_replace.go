@@ -83,6 +83,23 @@ func (c *SubmitCmd) buildSubmission(ctx context.Context, e *cli.Env, l *client.C
 	return request, nil
 }
 
+// noteKeptVersion warns if a replacement was a mere repeat, and has left its step on an older version.
+func (c *SubmitCmd) noteKeptVersion(ctx context.Context, e *cli.Env, l *client.Client, x *wire.Effect) {
+	if !c.isReplacing() || c.Version != 0 || !x.Repeat || !x.Replaceable {
+		return
+	}
+	operations, _ := l.Operations(ctx) // the request has succeeded, so an error only costs the warning
+	newest := x.Version
+	for _, o := range operations.Items {
+		if o.Name == x.Operation && o.TakesNewSteps() {
+			newest = max(newest, o.Version)
+		}
+	}
+	if newest > x.Version {
+		e.Note("warning: the request is unchanged, so the step keeps version %d; to move it, repeat this command with --version %d", x.Version, newest)
+	}
+}
+
 // checkStepName refuses a correction that has no request of its own to correct, if another step has its
 // business key or is spelled similarly. That step would keep its old values, and a respelling would be sent too.
 func (c *SubmitCmd) checkStepName(ctx context.Context, e *cli.Env, l *client.Client, r wire.PrepareRequest) error {

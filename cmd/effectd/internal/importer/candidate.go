@@ -60,6 +60,7 @@ type File struct {
 	Text    []byte
 	Secrets []string // the secrets that the owner must provide
 	Origin  string   // the scheme and host that requests are sent to (OpenAPI endpoints only)
+	Exposes []string // the payload fields that stay in the log
 	// notes about what was left out of the file, which may quote text from the imported definition
 	Notes []string
 }
@@ -83,7 +84,7 @@ func (c *Candidate) File() (File, error) {
 		if s.loosened > 0 {
 			d.notes = append(d.notes, "the generated input schema is less strict than the original schema")
 		}
-		return File{Text: text, Secrets: d.secrets, Origin: d.origin, Notes: d.notes}, c.verify(text, d)
+		return File{Text: text, Secrets: d.secrets, Origin: d.origin, Exposes: d.exposes, Notes: d.notes}, c.verify(text, d)
 	}
 	return File{}, errors.New("the definition is too large for an operation file, even without its nested schemas")
 }

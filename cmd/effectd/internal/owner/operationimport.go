@@ -46,6 +46,7 @@ type ImportReport struct {
 	Skipped  []skippedItem  `json:"skipped"`
 	Secrets  []string       `json:"secrets,omitempty"`
 	Origins  []string       `json:"origins,omitempty"`
+	Exposes  []string       `json:"exposes,omitempty"`
 }
 
 type importedFile struct {
@@ -105,6 +106,7 @@ func (c *operationImportCmd) Run(e *cli.Env) error {
 		report.Imported = append(report.Imported, importedFile{candidate.Source, candidate.Name, path, candidate.ReadOnly,
 			candidate.LooksReadOnly && !candidate.ReadOnly, file.Notes})
 		report.Secrets, report.Origins = appendUnique(report.Secrets, file.Secrets...), appendUnique(report.Origins, file.Origin)
+		report.Exposes = appendUnique(report.Exposes, file.Exposes...)
 	}
 	e.Show(report, func(p *cli.Page) { report.show(p, c.Out) })
 	if failed || len(report.Imported) == 0 {
@@ -238,6 +240,9 @@ func (r ImportReport) show(p *cli.Page, dir string) {
 	}
 	if len(r.Imported) > 0 {
 		p.Line("The payloads are protected. The log keeps, and the policy can read, only the fields that each file lists in \"exposes\".")
+	}
+	if len(r.Exposes) > 0 {
+		p.Line("These path parameters are exposed, so their values stay in the log for good: " + strings.Join(r.Exposes, ", "))
 	}
 	if hasHints {
 		p.Line("Operations marked \"suggested\" are read-only according to the service. Once you have verified this for an operation, set " +
