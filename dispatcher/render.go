@@ -77,6 +77,7 @@ func (d *Dispatcher) render(ctx context.Context, s *aggregate.State, e *aggregat
 	}
 	send := newSend(e, ready.payload, o.Contract, ready.secrets.Value)
 	send.Claim, ready.nonce = nonce, nonce
+	send.isClosed = func() bool { return d.ledger.State().DistrustsUnsafeRules(e) }
 	send.isFromStandby, ready.isHelping = isHelping, isHelping
 	ready.Shot, err = renderExactly(adapter, send)
 	return ready, err

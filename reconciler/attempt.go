@@ -40,6 +40,7 @@ func (r *Reconciler) performAttempt(ctx context.Context, e *aggregate.Effect, a 
 		hasTurn: hasTurn, clock: r.ledger.State().Head().Clock}
 	var found operation.Finding
 	err := r.loadInput(ctx, q)
+	q.input.IsClosed = r.ledger.State().DistrustsUnsafeRules(e)
 	if err == nil && isQuery {
 		found, err = r.query(ctx, q)
 	} else if err == nil {

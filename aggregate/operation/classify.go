@@ -72,6 +72,9 @@ type Verdict struct {
 	// Aborted is true if a rule that may match could not read the response (invariant O17).
 	// Incomplete then describes the reason.
 	Aborted bool
+	// Distrusted is true if an unsafe rule has matched although [Input.IsClosed] is set. Incomplete then
+	// describes the reason.
+	Distrusted bool
 
 	retryAfter ref.Val // the value of the rule's `retry_after`, or nil
 	// delaysIfForbidden is true if the Retry-After header of a 403 response counts too.

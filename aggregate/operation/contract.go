@@ -139,6 +139,8 @@ type Contract struct {
 	alsoAccept []int64          // the earlier versions that stay open
 	exact      func() *Contract // see [compileExact]; only for log format 1
 
+	unsafe *unsafeRules // see [Contract.dangerOf]
+
 	exchangesToken bool // a request exchanges a web identity token
 
 	guarantees    []events.Guarantee
@@ -353,6 +355,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 		Exposes:     c.parseNameList(s.get("exposes"), maxListItems, func(string) bool { return true }, ""),
 		Secrets:     c.parseNameList(s.get("secrets"), maxListItems, secretNamePattern.MatchString, "a name such as CHARGE_TOKEN"),
 	}
+	out.unsafe = new(unsafeRules)
 	c.parseTimes(out, s)
 	out.ExplainsNoKey = isReason(root.get("because").get(string(UniqueDropped)))
 	out.alsoAccept = c.parseAlsoAccept(s.get("also_accept"), out.Version)

@@ -61,4 +61,5 @@
 //	    marked proves neither an absence nor the outcome of such an action.
 //	O19 A new version is refused if it has a plain mistake, leaves open where its hidden fields go,
 //	    or has a hazard for which `because` gives no reason. A registered version always compiles.
+//	    Once it no longer takes new steps, a rule with such an error settles nothing.
 package operation

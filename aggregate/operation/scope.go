@@ -36,6 +36,8 @@ type Input struct {
 	FindsEarlierAttempts bool
 	// IsAboutJob is set if a query asks for the result of a job that the service has accepted.
 	IsAboutJob bool
+	// IsClosed is set if the effect's version no longer takes new steps. Its unsafe rules then prove nothing.
+	IsClosed bool
 }
 
 // A scope supplies the values of variables while an expression is being evaluated. The compiler has

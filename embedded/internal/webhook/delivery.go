@@ -74,6 +74,9 @@ func (h *Handler) recordFor(ctx context.Context, d *delivery, m match) (Result, 
 		return h.warn(ctx, d, c, aggregate.ReportUnapplied{Tenant: e.Tenant, RunID: step.RunID, CausalID: step.CausalID})
 	case verdict.Aborted:
 		return "", fmt.Errorf("%w: %s", errUnreadable, verdict.NoMatch())
+	case verdict.Distrusted:
+		h.cfg.Logger.Warn("a webhook was not applied", "operation", d.name, "effect_id", e.ID, "error", verdict.NoMatch())
+		return Unmatched, nil
 	case verdict.Rule == "":
 		return Unmatched, nil
 	case m.mayBeAboutEarlierJob(result.Outcome):
@@ -193,7 +196,8 @@ func (h *Handler) classify(ctx context.Context, d *delivery, e *aggregate.Effect
 	b, secrets := &e.Prepared.Binding, c.Hold(h.cfg.Secret)
 	payload = e.WithReferences(payload)
 	v, _ = c.ClassifyWebhook(d.request, operation.Input{Shredded: shredded, ConcealReference: conceal, Payload: payload, Precondition: b.Precondition, Resource: b.Resource,
-		EffectID: e.SentID(), IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: h.cfg.Ledger.State().Head().Clock.WallTime(e.SentAt()).Time(), Secret: secrets.Value})
+		EffectID: e.SentID(), IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: h.cfg.Ledger.State().Head().Clock.WallTime(e.SentAt()).Time(), Secret: secrets.Value,
+		IsClosed: h.cfg.Ledger.State().DistrustsUnsafeRules(e)})
 	r = aggregate.Result{Outcome: v.Outcome, Means: v.Means, Reason: events.ReasonReconciled, Cost: v.Cost, CostInvalid: v.CostInvalid, ProviderRef: v.ProviderRef,
 		Evidence: events.Evidence{Source: aggregate.SourceWebhook, At: events.InstantOf(h.cfg.Now()), SHA256: d.digest, Rule: v.Rule, Named: v.Named,
 			Result: v.Result, Detail: v.ResultError}}
