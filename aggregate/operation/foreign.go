@@ -21,13 +21,23 @@ var foreignBodies = []struct{ mediaType, format string }{
 	{"application/json", "{}"},
 	{"application/json", `{"status":%[1]d,"code":%[1]d,"error":%[2]q,"message":%[2]q,"detail":%[2]q,"title":%[2]q,"success":false,"ok":false}`},
 	{"application/json", `{"status":"error","error":{"code":%[1]d,"message":%[2]q},"errors":[{"message":%[2]q}],"retryable":true}`},
+	{"application/json", `{"statusCode":%[1]d,"status_code":%[1]d,"httpStatus":%[1]d,"errorCode":%[1]d,"code":"%[1]d","status":"%[1]d",` +
+		`"error":{"status":%[1]d,"statusCode":%[1]d},"message":"Resource not found"}`},
 }
 
 var statusTexts = map[int64]string{400: "Bad Request", 401: "Unauthorized", 403: "Forbidden", 404: "Not Found", 409: "Conflict", 410: "Gone",
 	429: "Too Many Requests", 500: "Internal Server Error", 502: "Bad Gateway", 503: "Service Unavailable", 504: "Gateway Timeout"}
 
+// timeoutBodies are what common gateways send with status 504.
+var timeoutBodies = []string{"upstream request timeout", `{"message":"Endpoint request timed out"}`}
+
 // foreignResponses returns responses with the status that any program on the way to the service can give.
 func foreignResponses(status int64) (out []Response) {
+	if status == 504 {
+		for _, body := range timeoutBodies {
+			out = append(out, Response{Status: status, Body: []byte(body)})
+		}
+	}
 	for _, b := range foreignBodies {
 		body := []byte(b.format)
 		if len(body) > len("{}") {
@@ -39,8 +49,9 @@ func foreignResponses(status int64) (out []Response) {
 	return out
 }
 
-// vagueErrorPattern matches the words with which a service only repeats that something went wrong.
-var vagueErrorPattern = regexp.MustCompile(`(?i)^(((internal|server|api|unknown|unexpected|service|gateway|bad)[ _-]?)*(error|exception|failure|timeout|unavailable)?|failed)$`)
+// vagueErrorPattern matches the words with which a service only repeats that something went wrong, or reports a timeout.
+var vagueErrorPattern = regexp.MustCompile(`(?i)^(((internal|server|api|unknown|unexpected|service|gateway|bad)[ _-]?)*(error|exception|failure|unavailable)?|failed)$` +
+	`|timed?[ _-]?out|deadline`)
 
 // buildVagueResponses returns responses that have the members that r reads, but none of the specific
 // values that it tests for. They have no status.
@@ -52,6 +63,24 @@ func (x *examiner) buildVagueResponses(r *rule, s sample) []Response {
 	}
 	maps.DeleteFunc(reads.hints, func(_ string, v any) bool { return isSpecific(v) })
 	return reads.buildResponses([]any{"x1"}, []any{int64(0)})
+}
+
+// findSingledOutStatus returns the first of the statuses for which rules[i] decides on a body of its own choice.
+// It returns false if the same body also decides with one of the `others`, because the rule then rests on the body.
+func (x *examiner) findSingledOutStatus(rules []rule, i int, statuses, others []int64, s sample) (int64, bool) {
+	responses := x.findReads(x.find(rules[i].name), s).buildResponses(placeholderValues, []any{int64(0)})
+	decides := func(status int64) bool {
+		return slices.ContainsFunc(responses, func(a Response) bool {
+			a.Status = status
+			v, ok := x.match(rules[:i+1], x.sampleScope(s, a))
+			return ok && v.Rule == rules[i].name
+		})
+	}
+	at := slices.IndexFunc(statuses, decides)
+	if at < 0 || slices.ContainsFunc(others, decides) {
+		return 0, false
+	}
+	return statuses[at], true
 }
 
 // findUnprovenStatus returns the first of the statuses for which rules[i] decides, although the response

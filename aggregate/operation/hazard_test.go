@@ -83,7 +83,24 @@ func TestOutcomeRulesThatProveNothingAreRefused(t *testing.T) {
 		{"true", succeeded, successOnError},
 		{"response.status < 500 && response.status != 404", succeeded, successOnError},
 		{"response.status in [204, 404]", succeeded, absenceByStatus},
+		{"response.status >= 500 && response.text.contains('timeout')", retried, noEffectOnServerError},
+		{"response.status >= 500 && response.text.matches('timed out')", retried, noEffectOnServerError},
+		{"response.status == 503 && response.json.code == 'DEADLINE_EXCEEDED'", retried, noEffectOnServerError},
+		{"response.status == 504 && response.json.message == 'Endpoint request timed out'", retried, noEffectOnServerError},
+		{"response.status == 504 && response.json.message == 'The bank took too long'", retried, noEffectOnServerError},
+		{"response.status == 200 && response.json.status != 'paid'", failed, outcomeByDefault},
+		{"response.status < 400", succeeded, successOnError},
+		{"response.status in [200, 402]", succeeded, successOnError},
 
+		{"response.status in [200, 201]", succeeded, ""},
+		{"response.status >= 200 && response.status < 300", succeeded, ""},
+		{"response.status < 300", succeeded, ""},
+		{"response.status == 302 && response.headers.location.startsWith('/receipts/')", succeeded, ""},
+		{"response.json.paid == true && response.json.type != 'test'", succeeded, ""},
+		{"response.status == 402 && response.json.status != 'paid'", failed, ""},
+		{"response.json.code == 'card_declined' && response.json.status != 'paid'", failed, ""},
+		{"response.status == 400 && response.json.code == 'invalid_timeout'", noEffect, ""},
+		{"response.status >= 500 && response.json.code == 'not_started'", retried, ""},
 		{"response.status in [400, 401, 403, 404, 422, 429]", noEffect, ""},
 		{"response.status == 402", failed, ""},
 		{"response.status == 503 && response.json.code == 'not_started'", retried, ""},
@@ -110,6 +127,28 @@ func TestStateThatNoRuleNamesGivesNoFinalOutcome(t *testing.T) {
 		{"response.status == 200 && response.json.status == 'declined'", failed, ""},
 		{"response.status == 200 && !has(response.json.id)", failed, ""},
 		{"response.status == 200", succeeded + ", means: accepted", ""},
+	})
+	const declined = `{when: response.json.status == "declined", outcome: failed, provider_ref: response.json.id}`
+	assertRules(t, postContract("", "outcomes: ["+declined+", RULE]\n"), []ruleCase{{"response.status == 200", succeeded, ""}})
+	const query = "reconcile: {query: {url: 'https://api.example/?key=${idempotency_key}'}, rules: ["
+	assertRules(t, postContract("", query+declined+", RULE]}\n"), []ruleCase{{"response.status == 200", succeeded, ""}})
+	assertRules(t, postContract("", query+paid+", RULE]}\n"), []ruleCase{
+		{"response.status == 200 && response.json.status != 'paid'", failed + ", provider_ref: response.json.id", outcomeByDefault},
+		{"response.status == 200", failed + ", provider_ref: response.json.id", outcomeByDefault},
+		{"response.json.key == idempotency_key && !(response.json.state in ['paid', 'sent'])", failed, outcomeByDefault},
+		{"response.json.data.exists(c, c.key == idempotency_key && c.status != 'paid')", failed, outcomeByDefault},
+		{"response.json.ok == true && response.json.refunded == false && response.json.status != 'failed'", succeeded, outcomeByDefault},
+		{"response.json.paid == true && response.json.type != 'test'", succeeded, ""},
+		{"response.json.data.exists(c, c.key == idempotency_key && c.status == 'failed')", failed, ""},
+	})
+	const onlyHook = "secrets: [S]\nwebhook: {verify: {scheme: stripe, secret: S}, key: request.json.key, rules: [RULE]}\n"
+	assertRules(t, postContract("", onlyHook), []ruleCase{
+		{"request.json.type != 'paid'", failed + ", final: true", outcomeByDefault},
+		{"request.json.eventType != 'failed'", succeeded, outcomeByDefault},
+		{"request.headers['x-event'] != 'failed'", succeeded, outcomeByDefault},
+		{"request.json.type == 'paid'", succeeded, ""},
+		{"request.json.type.endsWith('.paid')", succeeded, ""},
+		{"request.json.paid == true && request.json.type != 'test'", succeeded, ""},
 	})
 	const hook = "secrets: [S]\nwebhook: {verify: {scheme: stripe, secret: S}, key: request.json.key, rules: [" +
 		`{when: request.json.type == "paid", outcome: succeeded}, RULE]}` + "\n"
@@ -146,7 +185,13 @@ func TestAbsenceThatRestsOnAStatusIsRefused(t *testing.T) {
 		{"response.status == 404", succeeded, absenceByStatus},
 		{"response.status == 503", succeeded, successOnError},
 		{"response.status == 200", retried, outcomeByDefault},
+		{"response.json.statusCode == 404", retried, absenceByStatus},
 
+		{"response.status == 404 && response.json.error.code == 'resource_missing'", retried, ""},
+		{"response.status == 404 && response.json.errors.exists(e, e.code == 'no_such_charge')", retried, ""},
+		{"response.status == 200 && response.json.found == false", retried, ""},
+		{"response.status == 200 && !response.json.data.exists(c, c.key == idempotency_key)", retried, ""},
+		{"response.status == 200 && response.json.data.all(c, c.key != idempotency_key || c.status == 'failed')", notFound, ""},
 		{"response.status == 404 && response.json.code == 'no_such_charge'", retried, ""},
 		{"response.status == 404 && response.json.error == 'not_found'", notFound, ""},
 		{"response.status == 404 && response.json.found == false", notFound, ""},
@@ -155,6 +200,11 @@ func TestAbsenceThatRestsOnAStatusIsRefused(t *testing.T) {
 		{"response.status == 200 && size(response.json.data) == 0", retried, ""},
 		{"response.status == 200 && !response.text.contains(idempotency_key)", notFound, ""},
 		{"response.status == 402", failed + ", provider_ref: response.json.id", ""},
+	})
+	assertRules(t, strings.Replace(query("  settling_window: 1m\n"), "${idempotency_key}", "key", 1), []ruleCase{
+		{"response.status == 404 && response.json.code == 'no_such_charge'", retried, absenceByStatus},
+		{"response.status == 200 && !response.json.data.exists(c, c.key == idempotency_key)", retried, ""},
+		{"response.status == 200 && size(response.json.data) == 0", retried, ""},
 	})
 	// These absences settle nothing.
 	assertRules(t, query("  settling_window: 1m\n"), []ruleCase{{"response.status == 404", notFound, ""}})
@@ -167,11 +217,47 @@ func TestAbsenceThatRestsOnAStatusIsRefused(t *testing.T) {
 	})
 }
 
+func TestSuccessNeedsThisEffectsItem(t *testing.T) {
+	query := func(url string) string {
+		return postContract("", "reconcile: {query: {url: 'https://api.example/charges"+url+"${idempotency_key}'}, rules: [RULE]}\n")
+	}
+	const firstItem = succeeded + ", provider_ref: 'response.json.data[0].id'"
+	for _, url := range []string{"/", "?key="} {
+		assertRules(t, query(url), []ruleCase{
+			{"response.json.data.all(c, c.key == idempotency_key)", succeeded, listWithoutKey},
+			{"response.json.query.key == idempotency_key && size(response.json.data) > 0", firstItem, listWithoutKey},
+			{"size(response.json.data) > 0 && idempotency_key != ''", succeeded, listWithoutKey},
+			{"response.json.data.exists(c, c.key == idempotency_key || c.cents == 5)", succeeded, listWithoutKey},
+			{"response.status == 200 && response.json.total > 0", succeeded, listWithoutKey},
+			{"response.json.status == 'success' && size(response.json.data) > 0", succeeded, listWithoutKey},
+
+			{"response.status == 200", succeeded, ""},
+			{"size(response.json.data) > 0 && response.json.data.all(c, c.key == idempotency_key)", succeeded, ""},
+			{"response.json.total > 0 && response.json.data.exists(c, c.note.contains(idempotency_key))", succeeded, ""},
+			{"response.json.status == 'paid' && response.json.errors == []", succeeded, ""},
+			{"size(response.json.id) > 0 && response.json.status == 'paid'", succeeded, ""},
+			{"response.json.status == 'paid' && response.json.total > 0", succeeded, ""},
+			{"response.json.key == idempotency_key && response.json.status == 'paid' && size(response.json.lines) > 0", succeeded, ""},
+		})
+	}
+	assertRules(t, query("/"), []ruleCase{{"response.json.status == 'paid' && response.json.refunds == []", succeeded, ""}})
+	assertRules(t, query("?key="), []ruleCase{{"response.json.key == idempotency_key && size(response.json.data) > 0", succeeded, listWithoutKey}})
+
+	const bySum = "{when: 'response.json.data.exists(c, c.key == idempotency_key || c.cents == payload.cents)', outcome: succeeded}"
+	text := strings.NewReplacer("RULE", bySum, "{type: object}", "{type: object, properties: {cents: {type: integer}}}").Replace(query("?key="))
+	if got := listHazards(t, text); got != string(listWithoutKey) {
+		t.Errorf("errors = %q, want %s, for\n%s", got, listWithoutKey, text)
+	}
+}
+
 func TestRefusalOfAResubmissionIsNoOutcome(t *testing.T) {
 	const promise = "idempotency: {scope: account, retention: 24h, concurrent: true, mismatch: rejected}\n"
 	assertRules(t, postContract("", promise+"reconcile: {resubmit_same_key: true, resubmit_rules: [RULE]}\n"), []ruleCase{
 		{"response.status >= 500", noEffect, noEffectOnServerError},
 		{"response.status == 429", retried, refusalOfRepeat},
+		{"response.status == 429 && response.json.code == 'rate_limit'", noEffect, refusalOfRepeat},
+		{"response.status == 503 && response.json.code == 'not_started'", retried, refusalOfRepeat},
+		{"response.json.code == 'card_declined'", failed, ""},
 		{"response.status == 402", failed, ""},
 	})
 	assertRules(t, postContract("", promise+"reconcile: {resubmit_same_key: true}\noutcomes: [RULE]\n"), []ruleCase{
@@ -250,7 +336,18 @@ adapter:
 		return "  kind: http\n  method: POST\n  url: 'https://api.example/" + path + "'\n" + more + "\n"
 	}
 	for adapter, want := range map[string]string{
-		post("{payload.account}", ""):                                                                         "write ${payload.account}",
+		post("{payload.account}", ""):                               "write ${payload.account}",
+		post("charges/$idempotency_key", ""):                        "write ${idempotency_key}",
+		post("charges/:idempotency_key", ""):                        "write ${idempotency_key}",
+		post("v1/:account/charges", ""):                             "write ${payload.account}",
+		post("charges?a=1&to=payload.account", ""):                  "write ${payload.account}",
+		post("", "  headers: {X-Account: payload.account}"):         "write ${payload.account}",
+		post("", "  headers: {X-Key: idempotency_key}"):             "write ${idempotency_key}",
+		post("", "  headers: {Authorization: Bearer secret.TOKEN}"): "write ${secret.TOKEN}",
+		post("", `  body: '{"to": "payload.account"}'`):             "write payload.account without quotes",
+		post("account/payload.json?by=idempotency_key&$top=1", ""):  "",
+		post("v1/x:account/idempotency_key/${idempotency_key}", ""): "",
+		post("", `  body: '{"idempotency_key": "a", "field": "effect_id", "value": effect_id, "q": "query($effect_id: ID)"}'`): "",
 		post("{account}/charges", ""):                                                                         "write ${payload.account}",
 		post("", "  headers: {X-To: '{{ payload.account }}'}"):                                                "write ${payload.account}",
 		post("", `  body: '{"to": "{payload.account}"}'`):                                                     "write payload.account without quotes",

@@ -42,6 +42,8 @@ var (
 	bareExpressionPattern = regexp.MustCompile(`(?:^|[^$])(\{\{? *` + variablePattern + ` *\}\}?)|(\$\(?((?:payload|secret|references)(?:\.\w+)+)\)?)`)
 	// placeholderPattern matches a parameter as an API's manual writes it, such as {account}.
 	placeholderPattern = regexp.MustCompile(`(?:^|[^$])(\{\{? *(\w+) *\}\}?)`)
+	// wholeValuePattern matches a name that is a whole value of a template, such as a segment of a URL's path.
+	wholeValuePattern = regexp.MustCompile(`(?:^|[/= ])([$:<]?)((?:payload\.|secret\.)?\w+)(>?)(?:\.json)?(?:$|[/?&])`)
 	// substitutionPattern matches ${payload.a}, which only a template expands.
 	substitutionPattern = regexp.MustCompile(`\$\{ *` + variablePattern + ` *\}`)
 )
@@ -56,12 +58,37 @@ func findBareExpression(literal string) (text, expression string) {
 	return "", ""
 }
 
+var identityVariables = []string{"idempotency_key", "effect_id", "provider_ref"}
+
+// isVariable reports whether a text is exactly the name of a variable, of a secret, or of a field that the schema declares.
+func isVariable(text string, schema *node) bool {
+	root, name, _ := strings.Cut(text, ".")
+	return slices.Contains(identityVariables, text) || root == "payload" && schema.get("properties").get(name) != nil ||
+		root == "secret" && secretNamePattern.MatchString(name) && name == strings.ToUpper(name)
+}
+
+// isMapValue reports whether e is the value of a member in a map literal.
+func isMapValue(e ast.NavigableExpr) bool {
+	parent, ok := e.Parent()
+	return ok && slices.ContainsFunc(parent.AsMap().Entries(), func(m ast.EntryExpr) bool { return m.AsMapEntry().Value().ID() == e.ID() })
+}
+
 // refuseBareExpression refuses a template whose literal text looks like an expression.
 func (c *compiler) refuseBareExpression(n *node, literal string) {
 	text, expression := findBareExpression(literal)
 	for _, m := range placeholderPattern.FindAllStringSubmatch(literal, -1) {
 		if c.inputSchema.get("properties").get(m[2]) != nil {
 			text, expression = m[1], "payload."+m[2]
+		}
+	}
+	// The separators are doubled, because two matches cannot share one.
+	for _, m := range wholeValuePattern.FindAllStringSubmatch(strings.ReplaceAll(literal, "/", "//"), -1) {
+		isMarked, name := m[1] != "", m[2]
+		switch {
+		case isMarked && c.inputSchema.get("properties").get(name) != nil:
+			text, expression = m[1]+name+m[3], "payload."+name
+		case isVariable(name, c.inputSchema) && (isMarked || name == n.text || strings.Contains(name, ".")):
+			text, expression = m[1]+name+m[3], name
 		}
 	}
 	if text != "" {
@@ -98,11 +125,17 @@ func (x *examiner) checkLiteralText() {
 		if tree == nil {
 			continue
 		}
+		reads := &program{uses: findVariableUses(tree)}
 		for _, e := range ast.MatchDescendants(ast.NavigateAST(tree), ast.KindMatcher(ast.LiteralKind)) {
 			literal, _ := e.AsLiteral().(types.String)
 			text, expression := findBareExpression(string(literal))
 			if m := substitutionPattern.FindStringSubmatch(string(literal)); m != nil {
 				text, expression = m[0], m[1]
+			}
+			// A search may name a field beside its value, as in {"field": "effect_id", "value": effect_id}.
+			name := string(literal)
+			if isMapValue(e) && isVariable(name, x.root.get("input")) && !reads.readsPath(strings.Split(name, ".")...) {
+				text, expression = `"`+name+`"`, name
 			}
 			if text != "" {
 				x.add(key, text+isLiteralText, "in an expression, write "+expression+" without quotes and braces, and join strings with +", false)

@@ -1,9 +1,7 @@
 package operation
 
 import (
-	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/effectd/effectd/events"
@@ -15,6 +13,9 @@ var (
 	serverErrors = statusRange(500, 599)
 	// gatewayRefusals can come before the service has looked at the request or its key.
 	gatewayRefusals = []int64{401, 403, 404, 429}
+	// otherRefusals never report that the action has happened. A redirect may lead to a login page.
+	otherRefusals = []int64{400, 402, 405, 408, 422, 301, 302, 307, 308}
+	timeouts      = []int64{504, 524, 408}
 	// ambiguousStatuses can come while the action is running, or after it has finished.
 	ambiguousStatuses = slices.Concat([]int64{408, 409, 424, 444, 460, 499}, serverErrors, []int64{303})
 	// killedStatuses are the exit codes of a script whose command has timed out, was killed or has lost its connection.
@@ -43,7 +44,11 @@ func (x *examiner) checkSendRules(s sample) {
 		if !r.isFailure() {
 			continue
 		}
-		if status, found := x.findUnprovenStatus(x.resubmitRules, i, gatewayRefusals, nil, s); found {
+		status, found := x.findUnprovenStatus(x.resubmitRules, i, gatewayRefusals, nil, s)
+		if !found && r.when.readsBody() { // whatever the body says, such a refusal is about the second request
+			status, found = x.findSingledOutStatus(x.resubmitRules, i, []int64{429, 401, 503}, []int64{200, 402}, s)
+		}
+		if found {
 			x.addHazard(refusalOfRepeat, r.name+".when", fmt.Sprintf("the rule records %s if a resubmission gets status %d, but the "+
 				"first request may have taken effect, and the action could then be done twice", r.outcome, status),
 				`give "reconcile.resubmit_rules" only the rules for the responses that the service replays, such as its success`)
@@ -53,7 +58,7 @@ func (x *examiner) checkSendRules(s sample) {
 
 // checkStatuses reports each rule that concludes a failure or a success from a status that proves neither.
 func (x *examiner) checkStatuses(rules []rule, s sample) {
-	ambiguous, unsuccessful := ambiguousStatuses, slices.Concat(serverErrors, gatewayRefusals, []int64{400})
+	ambiguous, unsuccessful := ambiguousStatuses, slices.Concat(serverErrors, gatewayRefusals, otherRefusals)
 	refusal, success := `response.status == 400 && response.json.code == "invalid_request"`, "response.status in [200, 201]"
 	switch x.Kind {
 	case KindExec:
@@ -70,7 +75,11 @@ func (x *examiner) checkStatuses(rules []rule, s sample) {
 			x.checkSuccess(rules, i, unsuccessful, success, s)
 		case x.Kind == KindMCP && r.outcome == events.OutcomeFailed: // `isError` is the tool's own report of a failure
 		case r.isFailure():
-			if status, found := x.findUnprovenStatus(rules, i, ambiguous, x.buildVagueResponses(r, s), s); found {
+			status, found := x.findUnprovenStatus(rules, i, ambiguous, x.buildVagueResponses(r, s), s)
+			if !found && x.Kind == KindHTTP { // whatever its body says, a timeout does not prove that nothing happened
+				status, found = x.findSingledOutStatus(rules, i, timeouts, []int64{400, 503}, s)
+			}
+			if found {
 				x.addHazard(noEffectOnServerError, r.name+".when", fmt.Sprintf("the rule matches status %d, which can also come while the "+
 					"action is running or after it has finished, so recording %s can let it be done twice", status, r.outcome),
 					"match only the refusals that the service documents, as in "+refusal+"; any other response leaves the effect "+
@@ -121,11 +130,24 @@ func (x *examiner) checkQueryRules(s sample) {
 			}
 			if found {
 				x.addAbsenceByStatus(r, status)
+			} else if x.needsWindow(r) && !x.isAboutEffect(r) {
+				x.addHazard(absenceByStatus, r.name+".when", "the query is the same for every effect, so the rule can take an action that has "+
+					"happened for an absence, and let it be done twice", "identify the effect in the query's URL, as in /charges/${idempotency_key}")
 			}
 		}
-		x.checkListRule(&rules[i])
+		x.checkListRule(&rules[i], s)
 	}
 	x.checkDefaults(rules, s)
+}
+
+// isAboutEffect reports whether the query names the effect, or the rules look for it in the response that r matches.
+func (c *Contract) isAboutEffect(r *rule) bool {
+	variesByEffect := func(u variableUse) bool {
+		return !slices.Contains([]string{"response", "secret", "sent_at", "sent_status"}, u.path[0])
+	}
+	compares := func(r rule) bool { return slices.ContainsFunc(r.when.uses, variesByEffect) }
+	return slices.ContainsFunc(c.Reconcile.query.collectVariableUses(), variesByEffect) || compares(*r) ||
+		c.canMatchSuccess(r) && slices.ContainsFunc(c.Reconcile.rules, compares)
 }
 
 // canSettleByAbsence reports whether a query's rule can count for a response that shows no record.
@@ -144,66 +166,4 @@ func (x *examiner) checkWebhookRules(s sample) {
 		}
 	}
 	x.checkDefaults(x.Webhook.rules, s)
-}
-
-// statePattern matches the members in which services say how far an action has come.
-var statePattern = regexp.MustCompile(`(?i)(status|state)$|^(type|event|event_type)$`)
-
-// checkDefaults reports a rule that gives a final outcome for a state that no rule names, such as "pending".
-// It takes a response that would be a success, and changes only its state.
-func (x *examiner) checkDefaults(rules []rule, s sample) {
-	for _, success := range rules {
-		if success.outcome != events.OutcomeSucceeded {
-			continue
-		}
-		root, status := "response", int64(0)
-		if success.kind == ruleWebhook {
-			root = "request"
-		} else if success.kind == ruleQuery || x.Kind == KindHTTP {
-			status = 200
-		}
-		reads := x.findReads(x.find(success.name), s)
-		hasState, namesState := false, false
-		for _, path := range x.findReads(x.find(success.name+".when"), s).pathsBelow(root, "json") {
-			if name, _ := path[len(path)-1].(string); statePattern.MatchString(name) {
-				hasState, namesState = true, namesState || slices.ContainsFunc(reads.equals[pathKey(path)], func(v any) bool { return v != "unnamed" })
-				reads.equals[pathKey(path)] = []any{"unnamed"}
-			}
-		}
-		body, err := json.Marshal(reads.sampleValue("x1", root, "json"))
-		if !hasState || err != nil {
-			continue
-		}
-		if named := reads.equals[pathKey([]any{"response", "status"})]; len(named) > 0 {
-			status, _ = named[0].(int64)
-		}
-		v, ok := x.match(rules, x.sampleScope(s, Response{Status: status, Body: body}))
-		if !ok {
-			continue
-		}
-		r := &rules[slices.IndexFunc(rules, func(r rule) bool { return r.name == v.Rule })]
-		isFinal := r.name == success.name && r.means == events.MeansCompleted && !namesState
-		if v.NotFound || v.NoRecord {
-			isFinal = x.canSettleByAbsence(r)
-		} else if v.isFailure() {
-			isFinal = true
-		}
-		if isFinal && reads.includes(x.findReads(x.find(r.name+".when"), s), root) {
-			x.addHazard(outcomeByDefault, r.name+".when", `the rule also matches a state that no rule names, such as "pending", so it can `+
-				"record a false outcome, and let the action be done twice", "name the states that prove this outcome, as in "+root+
-				`.json.status in ["a", "b"]; any other state leaves the outcome open`)
-		}
-	}
-}
-
-// pathsBelow returns the recorded paths that are longer than the prefix, and begin with it.
-func (r *readSet) pathsBelow(prefix ...any) [][]any {
-	return slices.DeleteFunc(slices.Clone(r.paths), func(p []any) bool { return len(p) <= len(prefix) || !slices.Equal(p[:len(prefix)], prefix) })
-}
-
-// includes reports whether a sample of r has every part of the body and the headers that `other` reads.
-func (r *readSet) includes(other *readSet, root string) bool {
-	return !slices.ContainsFunc(other.pathsBelow(root), func(p []any) bool {
-		return p[1] != "status" && (p[1] != "json" || !slices.ContainsFunc(r.paths, func(own []any) bool { return slices.Equal(own, p) }))
-	})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"html"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -32,13 +33,15 @@ func (x *examiner) buildSampleResponses(rule *node, s sample) []Response {
 	return r.buildResponses(placeholderValues, statuses)
 }
 
-// findReads returns the fields that the expressions at and below a node read.
+var webhookPattern = regexp.MustCompile(`(^|[^.\w])request\.`)
+
+// findReads returns the fields that the expressions at and below a node read. A webhook's request counts as a response.
 func (x *examiner) findReads(rule *node, s sample) *readSet {
 	var sources []string
 	var collect func(n *node)
 	collect = func(n *node) {
 		if n.shape == stringNode {
-			sources = append(sources, n.text)
+			sources = append(sources, webhookPattern.ReplaceAllString(n.text, "${1}response."))
 		}
 		for _, f := range n.fields {
 			if f.name != "outcome" && f.name != "means" {
@@ -66,6 +69,8 @@ func (r *readSet) buildResponses(fillers, statuses []any) (out []Response) {
 		}
 		if texts := r.equals[pathKey([]any{"response", "text"})]; len(texts) > 0 {
 			body = fmt.Append(nil, texts[0])
+		} else if part, ok := r.hints[pathKey([]any{"response", "text"})].(string); ok && string(body) == "null" && filler == "x1" {
+			body = []byte(part)
 		} else if document, ok := r.sampleValue(filler, "response", "xml").(map[string]any); ok {
 			body = appendXML(nil, document)
 		} else if string(body) == "null" {

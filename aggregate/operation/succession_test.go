@@ -59,6 +59,35 @@ func TestMissingSafeguardsAreNamed(t *testing.T) {
 	}
 }
 
+func TestTightenedLimitIsAMissingSafeguard(t *testing.T) {
+	const limits = "the limits of payload.memo"
+	for _, c := range []struct{ newest, earlier, want string }{
+		{"{enum: [a]}", "{type: string}", limits},
+		{"{enum: [a]}", "{enum: [a, b]}", limits},
+		{"{maximum: 5}", "{type: integer}", limits},
+		{"{allOf: [{maximum: 5}]}", "{maximum: 6}", limits},
+		{"{exclusiveMinimum: 0}", "{minimum: 0}", limits},
+		{"{maxLength: 1}", "{enum: [ab]}", limits},
+		{"{pattern: '^a'}", "{type: string}", limits},
+		{"{items: {properties: {n: {maximum: 5}}}}", "{items: {properties: {n: {}}}}", limits + "[].n"},
+
+		{"{enum: [b, a]}", "{enum: [a]}", ""},
+		{"{maximum: 6, minimum: 0, minLength: 0}", "{maximum: 5, minimum: 1}", ""},
+		{"{type: integer, minimum: 1}", "{type: integer, exclusiveMinimum: 0}", ""},
+		{"{maxLength: 2}", "{enum: [ab]}", ""},
+		{"{pattern: '^a'}", "{pattern: '^a'}", ""},
+		{"{type: string}, added: {enum: [a]}", "{type: string}", ""},
+		{"{$ref: '#'}", "{$ref: '#'}", ""},
+	} {
+		with := func(schema string) *Contract {
+			return mustPropose(t, strings.Replace(plainTransfer, "memo: {type: string}", "memo: "+schema, 1))
+		}
+		if got := strings.Join(with(c.newest).SafeguardsMissingFrom(with(c.earlier)), ", "); got != c.want {
+			t.Errorf("%s after %s: missing = %q, want %q", c.newest, c.earlier, got, c.want)
+		}
+	}
+}
+
 func TestFormat1MiscalculatesCostsAndRequests(t *testing.T) {
 	const cents = "int(double(payload.amount) * 100.0)"
 	withAdapter := func(adapter string) string { return plainTransfer[:strings.Index(plainTransfer, "adapter")] + adapter }

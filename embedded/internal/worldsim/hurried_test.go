@@ -62,11 +62,15 @@ var forms = []form{
 	{errorRule, `when: 'response.status == 500 && response.json.error == "internal"', outcome: no_effect, retry: true`, false, true},
 
 	{findingRule, `when: 'response.status == 200 && response.json.status == "paid"', outcome: succeeded, provider_ref: response.json.id`, false, false},
+	{findingRule, `when: 'size(response.json.id) > 0 && response.json.status == "paid"', outcome: succeeded`, false, false},
 	{findingRule, `when: 'response.status == 200 && size(` + itemsWithKey + `) > 0', outcome: succeeded, provider_ref: '` + itemsWithKey + `[0].id'`, true, false},
 	{findingRule, `when: response.status == 200 && size(response.json.data) > 0, ` + paidItem, true, true},
 	{findingRule, `when: 'response.json.data[0].status == "paid"', ` + paidItem, true, true},
 	{findingRule, `when: 'response.json.data.exists(c, c.amount == payload.amount)', ` + paidItem, true, true},
 	{findingRule, `when: 'response.status == 200 && response.json.data != []', outcome: succeeded`, true, true},
+	{findingRule, `when: 'response.json.data.all(c, c.key == idempotency_key)', outcome: succeeded`, true, true},
+	{findingRule, `when: 'size(response.json.data) > 0 && idempotency_key != ""', ` + paidItem, true, true},
+	{findingRule, `when: 'response.json.data.exists(c, c.key == idempotency_key || c.amount == payload.amount)', outcome: succeeded`, true, true},
 
 	{absenceTest, `'response.status == 404 && response.json.error == "no_such_charge"'`, false, false},
 	{absenceTest, `'response.status == 200 && !response.json.data.exists(c, c.key == idempotency_key)'`, true, false},
