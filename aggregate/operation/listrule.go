@@ -14,7 +14,7 @@ import (
 
 // checkListRule reports a query rule that could match a list item that belongs to a different effect.
 // This can happen if the service ignores the query's filter and returns unrelated items.
-func (x *examiner) checkListRule(r *rule) {
+func (x *examiner) checkListRule(r *rule, s sample) {
 	if r.notFound || r.testsOnlyForLack { // an unrelated item only keeps such a rule from matching
 		return
 	}
@@ -28,7 +28,9 @@ func (x *examiner) checkListRule(r *rule) {
 		if key == "result" && !identifiesEffect(r.when) {
 			continue
 		}
-		when.any = when.any || use.any && !identifiesEffect(r.expressionsByKey()[key])
+		if !identifiesEffect(r.expressionsByKey()[key]) {
+			when.lists = append(when.lists, use.lists...)
+		}
 		if len(use.indexed) > 0 && len(when.searched) > 0 && len(when.indexed) == 0 && identifiesEffect(r.when) {
 			member := "id"
 			if strings.HasPrefix(key, "cost.") {
@@ -45,8 +47,8 @@ func (x *examiner) checkListRule(r *rule) {
 	// The rule is safe if the `provider_ref` expression selects this effect's item. That expression acts
 	// as an additional condition, because the rule matches only if it produces a provider reference
 	// (invariant O9).
-	if when.any && !identifiesEffect(r.when) && !identifiesEffect(r.providerRef) {
-		x.addHazard(listWithoutKey, r.name+".when", "the rule reads the outcome from a list without checking idempotency_key, effect_id or "+
+	if x.canTakeOtherItem(r, when.lists, s) {
+		x.addHazard(listWithoutKey, r.name+".when", "the rule reads the outcome from a list without requiring an item with this idempotency_key, effect_id or "+
 			"provider_ref; if the service ignores the query's filter, the rule can record the outcome of another effect's item", inCondition)
 	}
 }
@@ -57,7 +59,7 @@ func identifiesEffect(p *program) bool {
 
 // A listUse describes how an expression uses the lists in a response.
 type listUse struct {
-	any      bool
+	lists    [][]any  // the paths of all that may hold the results of a search
 	searched []string // the lists that are searched by a macro such as exists or filter
 	indexed  []string // the lists that are indexed by position, without being filtered first
 }
@@ -76,11 +78,17 @@ func analyzeListUse(n, scalar *node) (use listUse) {
 	}
 	inBody := func(e ast.Expr) bool {
 		p := newReadSet().resolvePath(e)
-		return len(p) >= 2 && p[0] == "response" && (p[1] == "json" || p[1] == "xml") && pathKey(p) != pathKey(scalarPath)
+		return len(p) >= 2 && p[0] == "response" && (p[1] == "json" || p[1] == "xml") && pathKey(p) != pathKey(scalarPath) && mayHoldResults(p)
+	}
+	note := func(e ast.Expr) {
+		if inBody(e) {
+			use.lists = append(use.lists, newReadSet().resolvePath(e))
+		}
 	}
 	ast.PreOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if e.Kind() == ast.ComprehensionKind && inBody(e.AsComprehension().IterRange()) {
-			use.any, use.searched = true, append(use.searched, pathKey(newReadSet().resolvePath(e.AsComprehension().IterRange())))
+			note(e.AsComprehension().IterRange())
+			use.searched = append(use.searched, pathKey(newReadSet().resolvePath(e.AsComprehension().IterRange())))
 		}
 		if e.Kind() != ast.CallKind {
 			return
@@ -93,16 +101,18 @@ func analyzeListUse(n, scalar *node) (use listUse) {
 		case operators.Index, operators.OptIndex, "first", "last":
 			byName := len(args) == 2 && args[1].Kind() == ast.LiteralKind && args[1].AsLiteral().Type() == types.StringType
 			if !byName && inBody(args[0]) {
-				use.any = true
+				note(args[0])
 				if args[0].Kind() != ast.ComprehensionKind {
 					use.indexed = append(use.indexed, pathKey(newReadSet().resolvePath(args[0])))
 				}
 			}
 		case "size":
-			use.any = use.any || inBody(args[0])
+			note(args[0])
 		case operators.Equals, operators.NotEquals:
-			use.any = use.any || slices.ContainsFunc(args, inBody) &&
-				slices.ContainsFunc(args, func(arg ast.Expr) bool { return arg.Kind() == ast.ListKind })
+			if slices.ContainsFunc(args, func(arg ast.Expr) bool { return arg.Kind() == ast.ListKind }) {
+				note(args[0])
+				note(args[1])
+			}
 		}
 	}))
 	return use
