@@ -60,6 +60,7 @@ func (c *Contract) SafeguardsMissingFrom(earlier *Contract) (missing []string) {
 			missing = append(missing, "cost."+string(unit))
 		}
 	}
+	missing = append(missing, schemaComparison{}.findTightened("payload", c.schema, earlier.schema)...)
 	if c.requiresPrecondition() && !earlier.requiresPrecondition() {
 		missing = append(missing, "precondition.required")
 	}
