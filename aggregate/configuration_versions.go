@@ -108,12 +108,19 @@ func (s *State) CheckNewKey(c *operation.Contract) *wire.Error {
 		c.Version, earlier, next))
 }
 
+// wasRevokedWithoutKey reports whether a collected attempt was revoked, but could reserve no key.
+func (s *State) wasRevokedWithoutKey(c *Causal) bool {
+	n := findRecord(s, s.notDone, KindNotDone, string(c.EffectID))
+	return c.RevokedWithoutKey || n != nil && n.Revoked && (s.Format() < formatWithReservedKeys || len(s.RevocationKeys(c)) == 0)
+}
+
 // countPossibleActions counts the live and collected effects of an operation whose action may stand. A revocation
-// that has reserved a key stands for work that was done by hand.
+// stands for work that was done by hand if it has reserved a key, or could not reserve one.
 func (s *State) countPossibleActions(name events.OperationName) (n int) {
 	s.EachEffect(func(e *Effect) bool {
 		cameToNothing := e.Settled != nil && (e.isUndone() || e.provablyDidNothing())
-		mayStand := e.MayHaveBeenSent() && !cameToNothing
+		mayStand := e.MayHaveBeenSent() && !cameToNothing ||
+			e.isRevoked() && (s.Format() < formatWithReservedKeys || len(s.revocationKeysOf(e)) == 0)
 		if e.Operation() == name && (len(e.ReservedKeys) > 0 || mayStand && !s.isReadOnly(e)) {
 			n++
 		}
@@ -126,7 +133,7 @@ func (s *State) countPossibleActions(name events.OperationName) (n int) {
 		isReserved := func(key string) bool {
 			return findRecord(s, s.keys, KindBusinessKey, keyRecordID(c.Tenant, name, key)).reservationOf(c.EffectID) != nil
 		}
-		if c.Collected && isOwn && (!s.hasCollectedComeToNothing(step{c}) || slices.ContainsFunc(s.RevocationKeys(c), isReserved)) {
+		if c.Collected && isOwn && (!s.hasCollectedComeToNothing(step{c}) || s.wasRevokedWithoutKey(c) || slices.ContainsFunc(s.RevocationKeys(c), isReserved)) {
 			n++
 		}
 	}

@@ -542,6 +542,7 @@ func (s *State) collect(ids []events.EffectID) {
 		}
 		if s.Format() >= formatWithReservedKeys && (e.isRevoked() || !s.isDone(e)) {
 			c.Keys = s.revocationKeysOf(e)
+			c.RevokedWithoutKey = e.isRevoked() && len(c.Keys) == 0 && !s.isReadOnly(e)
 		}
 		if e.ReplacedBy != "" {
 			c.SupersededPayload = e.Prepared.Binding.PayloadSHA256

@@ -329,6 +329,8 @@ type Causal struct {
 	SupersededPayload events.Digest `json:"superseded_payload,omitzero"`
 	// Keys are the [State.RevocationKeys] of a collected effect that was not done, or was revoked, since log format 9.
 	Keys []string `json:"keys,omitempty"`
+	// RevokedWithoutKey means that a collected effect had been revoked and has no Keys, since log format 9.
+	RevokedWithoutKey bool `json:"revoked_without_key,omitzero"`
 	// Call is set for a collected effect that its producer was to perform.
 	Call    *collectedCall `json:"call,omitzero"`
 	changed uint64
