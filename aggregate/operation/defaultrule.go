@@ -67,9 +67,15 @@ func (x *examiner) buildPendingResponses(rules []rule, r *rule, s sample) []Resp
 		return nil
 	}
 	reads := x.findReads(x.find(r.name), s)
-	for _, other := range rules { // a rule matches only if its reference has a value
+	for _, other := range rules { // another rule may need a reference, or the key
 		if n := x.find(other.name + ".provider_ref"); n != nil {
 			reads.paths = append(reads.paths, x.findReads(n, s).paths...)
+		}
+		when := x.findReads(x.find(other.name+".when"), s)
+		for _, path := range slices.DeleteFunc(when.leaves(), isInList) {
+			if value := when.wantedValue(path); when.identifies(value) {
+				reads.paths, reads.equals[pathKey(path)] = append(reads.paths, path), []any{value}
+			}
 		}
 	}
 	for _, path := range members {
@@ -132,9 +138,10 @@ func (r *readSet) isOfEffect(value any) bool {
 	})
 }
 
-// includes reports whether `other` tests only members that r reads.
+// includes reports whether `other` tests only members that r reads, or that identify the effect.
 func (r *readSet) includes(other *readSet) bool {
 	return !slices.ContainsFunc(other.leaves(), func(p []any) bool {
-		return !slices.ContainsFunc(r.paths, func(own []any) bool { return slices.Equal(own, p) })
+		isIdentity := !isInList(p) && other.identifies(other.wantedValue(p))
+		return !isIdentity && !slices.ContainsFunc(r.paths, func(own []any) bool { return slices.Equal(own, p) })
 	})
 }

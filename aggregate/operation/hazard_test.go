@@ -135,6 +135,7 @@ func TestStateThatNoRuleNamesGivesNoFinalOutcome(t *testing.T) {
 	assertRules(t, postContract("", query+paid+", RULE]}\n"), []ruleCase{
 		{"response.status == 200 && response.json.status != 'paid'", failed + ", provider_ref: response.json.id", outcomeByDefault},
 		{"response.status == 200", failed + ", provider_ref: response.json.id", outcomeByDefault},
+		{"response.json.key == idempotency_key", failed, outcomeByDefault},
 		{"response.json.key == idempotency_key && !(response.json.state in ['paid', 'sent'])", failed, outcomeByDefault},
 		{"response.json.data.exists(c, c.key == idempotency_key && c.status != 'paid')", failed, outcomeByDefault},
 		{"response.json.ok == true && response.json.refunded == false && response.json.status != 'failed'", succeeded, outcomeByDefault},
@@ -240,7 +241,10 @@ func TestSuccessNeedsThisEffectsItem(t *testing.T) {
 			{"response.json.key == idempotency_key && response.json.status == 'paid' && size(response.json.lines) > 0", succeeded, ""},
 		})
 	}
-	assertRules(t, query("/"), []ruleCase{{"response.json.status == 'paid' && response.json.refunds == []", succeeded, ""}})
+	assertRules(t, query("/"), []ruleCase{
+		{"response.json.status == 'paid' && response.json.refunds == []", succeeded, ""},
+		{"response.json.paid == true && size(response.json.lines) > 0", succeeded, ""},
+	})
 	assertRules(t, query("?key="), []ruleCase{{"response.json.key == idempotency_key && size(response.json.data) > 0", succeeded, listWithoutKey}})
 
 	const bySum = "{when: 'response.json.data.exists(c, c.key == idempotency_key || c.cents == payload.cents)', outcome: succeeded}"

@@ -35,7 +35,8 @@ func (x *examiner) canTakeOtherItem(r *rule, lists [][]any, s sample) bool {
 		word, _ := value.(string)
 		isCounted = isCounted || countPattern.MatchString(memberName(path)) && (value == nil || value == int64(1)) && !r.when.readsPath("payload")
 		hasIdentity = hasIdentity || when.identifies(value) && !hasMember(path, echoPattern)
-		hasState = hasState || isStatePath(path) && word != "" && !envelopePattern.MatchString(word)
+		hasState = hasState || isStatePath(path) && word != "" && !envelopePattern.MatchString(word) ||
+			value == true && !envelopePattern.MatchString(memberName(path))
 	}
 	// The lists of a single record are its parts. Two signs must show such a record, because a search can have any one of them.
 	url := x.Reconcile.query.url.renderSample()
