@@ -106,7 +106,7 @@ func (c contractTraits) reconcileText(q queryRules, cost string) string {
 	case notFound, conclusiveNotFound:
 	}
 	found := fmt.Sprintf(chargeRules, cost, c.declines.ruleText("    "))
-	lines := []string{found, "    - {when: response.status == 404, " + verdict + "}"}
+	lines := []string{found, `    - {when: 'response.status == 404 && response.json.error == "no_such_charge"', ` + verdict + "}"}
 	if c.listsCharges {
 		lines = []string{"    - {when: response.status == 200 && size(response.json.data) == 0, " + verdict + "}",
 			inFirstItem.Replace(found)}
