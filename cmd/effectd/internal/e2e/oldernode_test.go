@@ -27,10 +27,12 @@ type oldCluster struct {
 	server, node              *backgroundCmd
 	service                   *testkit.Service
 	answerSlow                chan struct{}
+	switchedTo                int // the log format after the switch
 }
 
 func startOldCluster(t *testing.T) *oldCluster {
-	c := &oldCluster{T: t, program: release10.build(t), dir: filepath.Join(unpackFixture(t, "format5.tgz"), "ledger"), answerSlow: make(chan struct{})}
+	c := &oldCluster{T: t, program: release10.build(t), dir: filepath.Join(unpackFixture(t, "format5.tgz"), "ledger"), answerSlow: make(chan struct{}),
+		switchedTo: events.NewestLogFormat}
 	c.service = testkit.StartService(t, func(_ http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/slow":
@@ -82,8 +84,8 @@ func (c *oldCluster) wantOutcomes(dir string, want map[string]wire.State) {
 			c.Errorf("step %s is %s and was sent %d times, want %s and once", step, x.State, n, state)
 		}
 	}
-	if got := decodeJSON[wire.Status](c.T, effectd(c.T, "ledger", "status", "--json", "--data", dir)).Format; got != events.NewestLogFormat {
-		c.Errorf("log format = %d, want %d", got, events.NewestLogFormat)
+	if got := decodeJSON[wire.Status](c.T, effectd(c.T, "ledger", "status", "--json", "--data", dir)).Format; got != c.switchedTo {
+		c.Errorf("log format = %d, want %d", got, c.switchedTo)
 	}
 	effectd(c.T, "verify", "--data", dir).want(c.T, 0)
 }
@@ -104,8 +106,11 @@ func TestNewNodeWaitsBesideOlderNode(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	for way, proceed := range map[string]func(*oldCluster){
-		"the older node stops":    func(c *oldCluster) { stopNode(c.T, c.node) },
-		"the older node upgrades": func(c *oldCluster) { c.runOld("ledger", "upgrade") },
+		"the older node stops": func(c *oldCluster) { stopNode(c.T, c.node) },
+		"the older node upgrades": func(c *oldCluster) {
+			c.runOld("ledger", "upgrade")
+			c.switchedTo = release10.format
+		},
 	} {
 		t.Run(way, func(t *testing.T) {
 			c, dir := startOldCluster(t), filepath.Join(t.TempDir(), "new")

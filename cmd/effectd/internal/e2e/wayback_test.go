@@ -63,7 +63,7 @@ func TestRelease10StopsAtFormat9(t *testing.T) {
 	}
 	stopNode(t, node)
 
-	l.verifyWithRelease().want(t, 4).wantStderr(t, "newer version")
+	l.verifyWithRelease().want(t, 4).wantStdout(t, "newer version")
 	node = startChildProcess(t, exec.Command(l.release, append([]string{"serve", "--json", "--data", l.dir, "--console", "off"}, l.server...)...))
 	do(submitNewWork("late", wire.WaitTerminal)...).want(t, 4).wantStderr(t, "newer version")
 	stopNode(t, node)
