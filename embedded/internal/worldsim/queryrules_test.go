@@ -89,7 +89,8 @@ const chargeRules = `    - {when: 'response.status == 200 && response.json.statu
     - {when: 'response.status == 200 && response.json.status in ["failed", "returned"]', outcome: failed, provider_ref: response.json.id, cost: {usd_cents: "0"}}%s`
 
 // inFirstItem makes [chargeRules] read a list.
-var inFirstItem = strings.NewReplacer("response.json.status", "response.json.data[0].status", "response.json.id", "'response.json.data[0].id'",
+var inFirstItem = strings.NewReplacer("response.json.status", "response.json.data[0].key == idempotency_key && response.json.data[0].status",
+	"response.json.id", "'response.json.data[0].id'",
 	"response.json.amount", "'response.json.data[0].amount'")
 
 // reconcileText returns the query's rules, and the settings that follow them.
