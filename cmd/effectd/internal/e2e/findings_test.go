@@ -212,7 +212,7 @@ func TestEachFindingReachesEveryDisplay(t *testing.T) {
 			t.Errorf("%s sees %q, %q, %v and %v, want nothing of acme", user, s.Troubles, s.Warnings, s.Held, s.Pauses)
 		}
 	}
-	if code, text := l.get("/findings"); code != http.StatusUnauthorized {
+	if code, text := l.request(http.DefaultClient, http.MethodGet, strings.TrimSuffix(l.ready.MetricsURL, "/metrics")+"/findings", "", http.Header{}); code != http.StatusUnauthorized {
 		t.Errorf("/findings without the token = %d %s, want 401", code, text)
 	}
 
