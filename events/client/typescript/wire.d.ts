@@ -1072,6 +1072,7 @@ export interface Pending {
   payload_error?: string;
   business_key?: string;
   denied?: EarlierDenial;
+  revoked?: string;
   duplicate?: Duplicate;
   replaces?: OtherRequest;
   rivals?: OtherRequest[];
