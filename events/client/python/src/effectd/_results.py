@@ -281,11 +281,11 @@ def result_of(effect: dict[str, Any]) -> Result:
             other = ("illegal_transition", "the effect ended before it was admitted")
             code, message = _REFUSALS.get(effect.get("reason"), other)
             if code == "duplicate_effect" and effect.get("key_reserved"):
+                revoked = effect.get("reserved_by", "REVOKED_EFFECT")
                 message = (
-                    "a revoked step holds the business key, because its work may have been done by hand; "
-                    "if it was not, an operator can free the key "
-                    f"(effectd revoke {effect.get('reserved_by', 'REVOKED_EFFECT')} --release-key), "
-                    "and the work then needs a new step"
+                    "a revoked step holds the business key, because its work may have been done "
+                    "by hand; if it was not, an operator can free the key "
+                    f"(effectd revoke {revoked} --release-key), and the work then needs a new step"
                 )
             if reason := effect.get("refusal", {}).get("reason"):
                 message += f": {reason}"

@@ -7,7 +7,9 @@ from celery_recipe import send_receipt
 from harness import PATIENCE, Node
 from test_celery_recipe import ORDERS, finish, read_mails, submit, wait_for_retries
 
-OPERATION = "name: receipt\nversion: 1\npayload: plain\nadapter: {kind: caller}\ncost: {mails: '1'}\n"
+OPERATION = (
+    "name: receipt\nversion: 1\npayload: plain\nadapter: {kind: caller}\ncost: {mails: '1'}\n"
+)
 
 
 @pytest.fixture
