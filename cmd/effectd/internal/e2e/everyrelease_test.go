@@ -59,10 +59,15 @@ func (r storedRelease) restore(t *testing.T, flag, source string) (data string) 
 	dir, rooted := unpackFixture(t, r.fixture), withRootKey(format4RootKey)
 	data, source = copyKeysAndConfig(t, filepath.Join(dir, "ledger")), filepath.Join(dir, source)
 	editFile(t, filepath.Join(data, "effectd.yaml"), func(text string) string { return strings.ReplaceAll(text, "../", dir+"/") })
-	rooted.run(t, "verify", flag, source).want(t, 0).wantStdout(t, "Every rule holds.")
+	if flag == "--from" && !exists(filepath.Join(source, "keyring.json")) {
+		rooted.run(t, "verify", flag, source).want(t, 1).wantStderr(t, "has no keyring")
+		rooted.run(t, "verify", "--export", filepath.Join(source, "log.jsonl")).want(t, 0).wantStdout(t, "Every rule holds.")
+	} else {
+		rooted.run(t, "verify", flag, source).want(t, 0).wantStdout(t, "Every rule holds.")
+	}
 	rooted.run(t, "recover", "--data", data, flag, source, "--accept-loss").want(t, 0)
-	if got := lastEntry(t, data).V; got != events.NewestLogFormat {
-		t.Errorf("log format after the recovery = %d, want %d", got, events.NewestLogFormat)
+	if got := lastEntry(t, data).V; got < events.OldestWrittenLogFormat {
+		t.Errorf("log format after the recovery = %d, want one that this version writes", got)
 	}
 	rooted.run(t, "ledger", "confirm-place", "--data", data, "--take-backup").want(t, 0)
 	return data

@@ -244,6 +244,8 @@ func TestPlainNATSAuditorReadsFeed(t *testing.T) {
 			}
 		}
 
+		editFile(t, filepath.Join(l.data, "operations", "note.yaml"), strings.NewReplacer("version: 1", "version: 2", "payload: protected", "payload: plain").Replace)
+		l.effectd("policy", "apply") // so that the texts fill the feed
 		l.effectd("task", "open", "bulk", "--budget", "notes=100", "--holder", "main/producer", "--expires", "1h")
 		for i := range 25 {
 			l.effectd("submit", "--task", "bulk", "--operation", "note", "--run-id", "bulk", "--step", fmt.Sprint(i), "--wait", "none",

@@ -64,6 +64,8 @@ func startReadLedger(t *testing.T, isExternal bool) *readLedger {
 	editFile(t, filepath.Join(l.dir, "effectd-data/effectd.yaml"), func(text string) string {
 		return text + "\nfeed_bytes: 1MiB\nbackup_every: 1s\nbackup: " + filepath.Join(l.dir, "backup") + "\n"
 	})
+	// The notes' texts have to fill the feed.
+	editFile(t, filepath.Join(l.dir, "effectd-data/operations/note.yaml"), strings.NewReplacer("payload: protected", "payload: plain").Replace)
 	l.mustRun(l.dir, "effectd user add tool --role auditor; cp -a effectd-data/keys keys")
 	if isExternal {
 		l.mustRun(l.dir, readMirrorRecipe(t, "bash")[0]+"mv mirror.conf audit.conf")
