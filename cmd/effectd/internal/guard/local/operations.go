@@ -50,9 +50,11 @@ type loggedRules struct {
 func (n Node) readRules(ctx context.Context) (r loggedRules, err error) {
 	err = n.asOperator(func(c *client.Client) error {
 		all, err := c.Operations(ctx)
-		if r.operations = all.Items; err == nil {
-			r.Status, err = c.Status(ctx)
+		if err != nil {
+			return err
 		}
+		r.operations = all.Items
+		r.Status, err = c.Status(ctx)
 		return err
 	})
 	return r, err
