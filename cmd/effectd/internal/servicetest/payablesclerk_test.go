@@ -303,7 +303,7 @@ func (c *clerk) followAdvice(b *bill, out output) bool {
 	}
 	switch {
 	case out.command("NEW_STEP") != "":
-		if command := out.command("revoke"); command != "" {
+		if command := out.command("--release-key"); command != "" {
 			c.follow(command)
 		}
 		if command := out.command("--not-sent"); command != "" && b.isListedAsSent {
