@@ -47,10 +47,10 @@ type openedPayload struct {
 
 // addPayloads returns how many of the items fit a page. That is at least one, unless there is none.
 func (r Reader) addPayloads(ctx context.Context, c aggregate.Caller, items []wire.Pending, opened map[events.EffectID]openedPayload) int {
-	size, began := 0, time.Now()
+	size, began := 0, r.Now()
 	for i := range items {
 		x := &items[i]
-		if i > 0 && time.Since(began) > maxPageTime {
+		if i > 0 && r.Now().Sub(began) > maxPageTime {
 			return i
 		}
 		// The list may be older than this state, in which the effect may have been decided.

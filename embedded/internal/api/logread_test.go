@@ -38,8 +38,10 @@ func (l sizedLog) Read(_ context.Context, from uint64, limit int) (entries []eve
 // user is an auditor.
 func newTestLogServer(log sizedLog, seen uint64) *logServer {
 	return &logServer{
-		lastSeen:   func() uint64 { return seen },
-		user:       func(events.Actor) (events.User, bool) { return events.User{Tenant: "main", Role: events.RoleAuditor}, true },
+		lastSeen: func() uint64 { return seen },
+		user: func(events.Actor) (events.User, bool) {
+			return events.User{Tenant: "main", Role: events.RoleAuditor}, true
+		},
 		distrusted: func() string { return "" },
 		catchUp:    func(context.Context) *wire.Error { return nil },
 		open:       func(context.Context) (eventlog.Log, error) { return log, nil },
