@@ -119,6 +119,8 @@ func (s *Store) Seal(ctx context.Context, c aggregate.Prepare) (aggregate.Sealin
 	switch {
 	case errors.Is(err, ErrAway):
 		return next, wire.NewError(wire.LedgerUnavailable, "the payload cannot be stored right now; nothing was prepared")
+	case err != nil && c.Queued != 0: // a denial would be final, and the next leader may have the key
+		return next, wire.NewError(wire.LedgerUnavailable, "protected payloads are unavailable: "+err.Error())
 	case err != nil:
 		return next, wire.FieldError(wire.Unsupported, "operation", "protected payloads are unavailable: "+err.Error())
 	}

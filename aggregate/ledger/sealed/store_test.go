@@ -235,6 +235,9 @@ func TestWrongKeyIsRejected(t *testing.T) {
 	if _, refusal := b.storePayload("2", "hush"); refusal == nil || refusal.Code != wire.Unsupported {
 		t.Error(refusal)
 	}
+	if _, refusal := b.Seal(t.Context(), aggregate.Prepare{Queued: b.At}); refusal == nil || refusal.Code != wire.LedgerUnavailable {
+		t.Errorf("a queued request gets %v, want %s, so that it stays queued", refusal, wire.LedgerUnavailable)
+	}
 	if b.canOpen(e) {
 		t.Error("the payload was opened with the wrong key")
 	}

@@ -210,6 +210,9 @@ func TestLostRequestsAreFinishedOnCluster(t *testing.T) {
 	start(0)
 	l.openShopTask()
 	runBinary(t, append([]string{"join", "--data", dirs[1], "--tls-ca", ca}, c.flags()...)...).want(t, 0)
+	for _, name := range []string{"keys/payload.xk", "keys/heads.key"} { // the nodes have no root key
+		writeFileInDir(t, dirs[1], name, readFile(t, filepath.Join(dirs[0], name)))
+	}
 	editFile(t, filepath.Join(dirs[1], "effectd.yaml"), func(text string) string { return text + failoverConfig })
 	start(1)
 
