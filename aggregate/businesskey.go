@@ -29,8 +29,8 @@ import (
 //
 // businesskey_rivals.go decides which rivals matter, businesskey_versions.go computes the keys of
 // other versions, and businesskey_release.go handles undone actions. businesskey_reservation.go lets a
-// revocation hold a key (A41), and approval_lifts.go lets an approver accept a duplicate. See
-// "Business keys" and "Rivals" in specification section 7.
+// revocation hold a key (A41), and businesskey_revoked.go finds one that does not. approval_lifts.go
+// lets an approver accept a duplicate. See "Business keys" and "Rivals" in specification section 7.
 //
 // Replay: Apply reaches nearly all of this chapter, including [keyTransitions] and [rivalRules], so
 // an edit can change how existing logs are replayed. [State.isUnapprovedDuplicate] and

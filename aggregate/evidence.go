@@ -29,8 +29,8 @@ import (
 // claimed (A10).
 //
 // evidence_correct.go has corrections. evidence_step.go attributes evidence to an attempt, and
-// warns about evidence that cannot be applied. See "Contradictions" and "Corrections" in
-// specification section 9.
+// warns about evidence that cannot be applied. evidence_unsafe.go says when a version's unsafe rules
+// no longer count. See "Contradictions" and "Corrections" in specification section 9.
 //
 // Replay: Apply reaches [Effect.isDisputed], [Effect.OpenContradictions], the tracking of late
 // jobs, and [State.foldUnapplied] with the lookups of its warnings. An edit there can change how
