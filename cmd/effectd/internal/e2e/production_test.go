@@ -189,7 +189,7 @@ func TestOlderAndWeakerOperationFilesAreReported(t *testing.T) {
 	const older = "it has version 1 of refund, but the newer version 2 stays in force, and lacks the cost in usd_cents"
 	writeFileInDir(t, dir, "operations/refund.yaml", refundFile(1, refundRules))
 	node := serve(t, dir)
-	writeFileInDir(t, dir, "operations/refund.yaml", refundFile(2, "cost: {calls: \"1\"}\n"))
+	writeFileInDir(t, dir, "operations/refund.yaml", refundFile(2, "cost: {calls: \"1\"}\nbecause: {unique_dropped: it is a test}\n"))
 	wantAll(do("doctor"), "version 2 of refund drops safeguards of version 1: the cost in usd_cents")
 	wantAll(do("policy", "apply"), "drops safeguards of version 1: the cost in usd_cents", `"unique" (`, `"payload: protected" (`)
 
