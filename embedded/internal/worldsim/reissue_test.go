@@ -114,7 +114,7 @@ func (w *world) issueToken() {
 
 // leakToken sometimes has the owner remove the token of a request that the ledger has just retried.
 func (w *world) leakToken(p *person, token string) {
-	if token == "" || !w.strays(0.3) {
+	if token == "" || !w.strays(0.7) {
 		return
 	}
 	w.after(w.upTo(2*time.Second), func() {
