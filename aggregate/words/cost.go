@@ -61,7 +61,12 @@ func (f Forecast) ChargesFailureInFull(r wire.SettleRequest) bool {
 	return isFailure && len(r.Cost) == 0 && !IsFree(f.After)
 }
 
-const keyReleased = "is released, unless another effect also holds it"
+func describeRelease(x *wire.Effect) string {
+	if x.KeyReserved {
+		return "stays reserved by a revocation"
+	}
+	return "is released, unless another effect also holds it"
+}
 
 // ForecastSettlement returns the forecast for settling an unknown effect or completing an accepted
 // job. `stated` is the cost that the operator states, if any.
@@ -96,7 +101,7 @@ func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Am
 	case outcome == events.OutcomePartial || !IsFree(f.After) || slices.ContainsFunc(x.Contradicted, events.Contradicted.PutsInDoubt):
 		f.Key = "stays held until a cost correction releases it"
 	default:
-		f.Key = keyReleased
+		f.Key = describeRelease(x)
 	}
 	return f
 }
@@ -112,7 +117,7 @@ func ForecastCorrection(x *wire.Effect, cost events.Amounts, releaseKey bool) Fo
 	case releaseKey && (x.Means == events.MeansAccepted && x.Completion == nil || x.LateJob):
 		f.Key = "cannot be released, because the job has not completed"
 	case releaseKey:
-		f.Key = keyReleased
+		f.Key = describeRelease(x)
 	case IsFree(f.Before) && !IsFree(f.After):
 		f.Key = "is held again if it had been released"
 	default:
