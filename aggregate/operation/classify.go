@@ -132,9 +132,9 @@ func (c *Contract) applyRules(rules []rule, v *scope) (Verdict, bool) {
 		if ok && rules[i].inconclusive {
 			return Verdict{Incomplete: "according to " + rules[i].name + ", the response proves nothing"}, false
 		}
-		if ok && rules[i].mistakesEmptyResult(verdict, v) {
-			return Verdict{Incomplete: "the response is an empty result, and " + rules[i].name + " does not read the body, so it proves nothing; " +
-				"check the service's records, and let the next version's rule find the effect in the body"}, false
+		if ok && c.mistakesResult(&rules[i], verdict, v) {
+			return Verdict{Incomplete: "the response is an empty result or a list that does not name the effect, and " + rules[i].name + " does not " +
+				"read its items, so it proves nothing; check the service's records, and let the next version's rule find the effect in the body"}, false
 		}
 		rules[i].markRecord(&verdict, v)
 		if ok && rules[i].needsReadableResponse(verdict, v) && (nameless != "" || v.response.garbled) {

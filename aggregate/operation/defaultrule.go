@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/events"
 )
@@ -30,9 +31,21 @@ func isStatePath(path []any) bool {
 	return statePattern.MatchString(memberName(path)) && !hasMember(path, errorsPattern)
 }
 
+// isState also recognizes a member of the body with an unusual name, by the word with which it is compared.
+func (r *readSet) isState(path []any) bool {
+	isNamed := r.named[pathKey(path)] && path[1] != "headers" && !envelopePattern.MatchString(memberName(path)) && !hasMember(path, errorsPattern)
+	return isNamed || isStatePath(path)
+}
+
 func (x *examiner) checkDefaults(rules []rule, s sample) {
 	for i := range rules {
 		source := &rules[i]
+		own := x.findReads(x.find(source.name+".when"), s)
+		// A word in a member with an unusual name may belong to only one of several proofs of a success.
+		hasAlternatives := strings.Contains(x.find(source.name+".when").text, "||")
+		isOpenEnded := !hasAlternatives || slices.ContainsFunc(own.leaves(), func(p []any) bool {
+			return isStatePath(p) || own.isState(p) && own.wantedValue(p) == nil
+		})
 		for _, a := range x.buildPendingResponses(rules, source, s) {
 			v := x.sampleScope(s, a)
 			v.IsAboutJob = x.QueryNeedsProviderRef()
@@ -42,11 +55,11 @@ func (x *examiner) checkDefaults(rules []rule, s sample) {
 			}
 			r := &rules[slices.IndexFunc(rules, func(r rule) bool { return r.name == verdict.Rule })]
 			// A success that reads no state may follow the failures, because a service may have only two states.
-			isFinal := verdict.isFailure() || r == source && r.means == events.MeansCompleted
+			isFinal := verdict.isFailure() || r == source && isOpenEnded && r.means == events.MeansCompleted
 			if verdict.NotFound || verdict.NoRecord {
 				isFinal = x.canSettleByAbsence(r)
 			}
-			if isFinal && x.findReads(x.find(source.name+".when"), s).includes(x.findReads(x.find(r.name+".when"), s)) {
+			if isFinal && own.includes(x.findReads(x.find(r.name+".when"), s)) {
 				root := "response"
 				if r.kind == ruleWebhook {
 					root = "request"
@@ -62,8 +75,9 @@ func (x *examiner) checkDefaults(rules []rule, s sample) {
 // buildPendingResponses returns successful responses about the sample effect that have the members which r reads, in
 // a state that no rule names. It returns nil if r reads no state.
 func (x *examiner) buildPendingResponses(rules []rule, r *rule, s sample) []Response {
-	members := x.findReads(x.find(r.name+".when"), s).leaves()
-	if !slices.ContainsFunc(members, isStatePath) {
+	own := x.findReads(x.find(r.name+".when"), s)
+	members := own.leaves()
+	if !slices.ContainsFunc(members, own.isState) {
 		return nil
 	}
 	reads := x.findReads(x.find(r.name), s)
@@ -84,7 +98,7 @@ func (x *examiner) buildPendingResponses(rules []rule, r *rule, s sample) []Resp
 		value := reads.wantedValue(path)
 		isNeutral := r.outcome == events.OutcomeSucceeded && (value == false || value == int64(0))
 		switch {
-		case isStatePath(path):
+		case own.isState(path):
 			delete(reads.absent, key)
 			reads.equals[key] = []any{"unnamed"}
 		case !isNeutral && !reads.isOfEffect(value) && (value == false || !envelopePattern.MatchString(memberName(path))):

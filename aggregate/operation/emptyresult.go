@@ -1,17 +1,42 @@
 package operation
 
-import "slices"
+import (
+	"bytes"
+	"slices"
+)
 
-// This file keeps a query's rule from taking an empty search result for the record of an action (invariant O13).
-// The contract does not show whether its URL is a search, but the response does.
+// This file keeps a query's rule from taking a search result for the record of an action if that result is empty, or
+// has only other effects (invariant O13). The contract does not show whether its URL is a search, but the response does.
 
-// mistakesEmptyResult reports whether r has found an action in an empty result, because it ignores the body.
-func (r *rule) mistakesEmptyResult(verdict Verdict, v *scope) bool {
-	if r.kind != ruleQuery || verdict.NotFound || verdict.isFailure() || r.when.readsBody() || r.providerRef.readsBody() || identifiesEffect(r.when) {
+// mistakesResult reports whether r has found an action in such a result, because it ignores the items.
+func (c *Contract) mistakesResult(r *rule, verdict Verdict, v *scope) bool {
+	if r.kind != ruleQuery || verdict.NotFound || verdict.isFailure() || !r.when.readsOnlyEnvelope() || r.providerRef.readsBody() || identifiesEffect(r.when) {
 		return false
 	}
 	body, isJSON := decodeLenient(v.response.Body)
-	return isJSON && (body == nil || isEmptyResult(body))
+	namesEffect := slices.ContainsFunc([]string{string(c.KeySent(v.IdempotencyKey)), string(v.EffectID), v.ProviderRef}, func(name string) bool {
+		return name != "" && bytes.Contains(v.response.Body, []byte(name))
+	})
+	return isJSON && (body == nil || isEmptyResult(body) || isResultList(body) && c.Reconcile.IdentifiesAttempt() && !namesEffect)
+}
+
+// readsOnlyEnvelope reports whether p reads no more of the body than whether it has a result, or reports a success.
+func (p *program) readsOnlyEnvelope() bool {
+	return !slices.ContainsFunc(p.uses, func(u variableUse) bool {
+		if u.path[0] != "response" || len(u.path) > 1 && (u.path[1] == "status" || u.path[1] == "headers") {
+			return false
+		}
+		return len(u.path) != 3 || !envelopePattern.MatchString(u.path[2]) && (!u.tested || !slices.Contains(resultNames, u.path[2]))
+	})
+}
+
+// isResultList reports whether a value is a list with items, or an object without an `id` that has one under one of the [resultNames].
+func isResultList(value any) bool {
+	if object, isObject := value.(map[string]any); isObject {
+		return object["id"] == nil && slices.ContainsFunc(resultNames, func(name string) bool { return isResultList(object[name]) })
+	}
+	list, _ := value.([]any)
+	return len(list) > 0
 }
 
 func (p *program) readsBody() bool {

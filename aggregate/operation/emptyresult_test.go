@@ -27,7 +27,7 @@ func TestEmptyResultShowsNoAction(t *testing.T) {
 		``:                                                               false,
 		`OK`:                                                             false,
 		`{}`:                                                             false,
-		`[{"id":"a"}]`:                                                   false,
+		`[{"key":"ek_1"}]`:                                               false,
 		`{"id":7,"items":[]}`:                                            false,
 		`{"data":{"id":"a","items":[]}}`:                                 false,
 		`{"payments":[{}],"items":[]}`:                                   false,
@@ -37,6 +37,18 @@ func TestEmptyResultShowsNoAction(t *testing.T) {
 		for _, rule := range []string{byStatus, byStatus + ", means: accepted", byStatus + ", result: response.json"} {
 			if f := query(rule, body); f.Matched == isEmpty || isEmpty != strings.Contains(f.Verdict.NoMatch(), "empty result") {
 				t.Errorf("%s on %s: matched = %t (%s), want %t", rule, body, f.Matched, f.Verdict.NoMatch(), !isEmpty)
+			}
+		}
+	}
+	for _, rule := range []string{byStatus, "when: has(response.json.data), outcome: succeeded", "when: response.json.ok == true, outcome: succeeded"} {
+		for body, want := range map[string]bool{
+			`{"ok":true,"data":[]}`:               false,
+			`{"ok":true,"data":[{"key":"ek_2"}]}`: false,
+			`{"ok":true,"data":[{"key":"ek_1"}]}`: true,
+			`{"ok":true,"data":{"id":"a"}}`:       true,
+		} {
+			if f := query(rule, body); f.Matched != want {
+				t.Errorf("%s on %s: matched = %t (%s), want %t", rule, body, f.Matched, f.Verdict.NoMatch(), want)
 			}
 		}
 	}

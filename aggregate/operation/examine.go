@@ -289,7 +289,8 @@ func (x *examiner) checkRequests(s sample) {
 }
 
 func newReadSet(sources ...string) *readSet {
-	r := &readSet{equals: map[string][]any{}, loopVars: map[string][]any{}, hints: map[string]any{}, absent: map[string]bool{}}
+	r := &readSet{equals: map[string][]any{}, loopVars: map[string][]any{}, hints: map[string]any{}, absent: map[string]bool{},
+		named: map[string]bool{}}
 	for _, source := range sources {
 		r.addSource(source)
 	}

@@ -128,6 +128,15 @@ func TestStateThatNoRuleNamesGivesNoFinalOutcome(t *testing.T) {
 		{"response.status == 200 && !has(response.json.id)", failed, ""},
 		{"response.status == 200", succeeded + ", means: accepted", ""},
 	})
+	assertRules(t, postContract("", "outcomes: ["+strings.Replace(paid, "json.status", "json.result", 1)+", RULE]\n"), []ruleCase{
+		{"response.status == 200", failed, outcomeByDefault},
+		{"response.status == 200 && response.json.result != 'paid'", retried, outcomeByDefault},
+		{"response.status == 200 && !(response.json.phase in ['paid', 'sent'])", retried, outcomeByDefault},
+		{"response.status == 200 && response.json.outcome != 'failed'", succeeded, outcomeByDefault},
+		{"response.status == 200 && !(response.json.outcome in ['failed'])", succeeded, outcomeByDefault},
+		{"response.status == 200 && response.json.result == 'declined'", failed, ""},
+		{"response.status == 200 && has(response.json.receipt) && response.json.id != ''", succeeded, ""},
+	})
 	const declined = `{when: response.json.status == "declined", outcome: failed, provider_ref: response.json.id}`
 	assertRules(t, postContract("", "outcomes: ["+declined+", RULE]\n"), []ruleCase{{"response.status == 200", succeeded, ""}})
 	const query = "reconcile: {query: {url: 'https://api.example/?key=${idempotency_key}'}, rules: ["
@@ -205,6 +214,15 @@ func TestAbsenceThatRestsOnAStatusIsRefused(t *testing.T) {
 	assertRules(t, strings.Replace(query("  settling_window: 1m\n"), "${idempotency_key}", "key", 1), []ruleCase{
 		{"response.status == 404 && response.json.code == 'no_such_charge'", retried, absenceByStatus},
 		{"response.status == 200 && !response.json.data.exists(c, c.key == idempotency_key)", retried, ""},
+		{"response.status == 200 && size(response.json.data) == 0", retried, ""},
+	})
+	byID := strings.ReplaceAll(query("  settling_window: 1m\n"), "idempotency_key", "effect_id")
+	assertRules(t, byID, []ruleCase{
+		{"response.status == 200 && size(response.json.data) == 0", retried, keyNotSent},
+		{"response.status == 404 && response.json.code == 'no_such_charge'", failed, keyNotSent},
+		{"response.status == 402", failed + ", provider_ref: response.json.id", ""},
+	})
+	assertRules(t, strings.Replace(byID, "/ping", "/ping/${effect_id}", 1), []ruleCase{
 		{"response.status == 200 && size(response.json.data) == 0", retried, ""},
 	})
 	// These absences settle nothing.
@@ -340,17 +358,19 @@ adapter:
 		return "  kind: http\n  method: POST\n  url: 'https://api.example/" + path + "'\n" + more + "\n"
 	}
 	for adapter, want := range map[string]string{
-		post("{payload.account}", ""):                               "write ${payload.account}",
-		post("charges/$idempotency_key", ""):                        "write ${idempotency_key}",
-		post("charges/:idempotency_key", ""):                        "write ${idempotency_key}",
-		post("v1/:account/charges", ""):                             "write ${payload.account}",
-		post("charges?a=1&to=payload.account", ""):                  "write ${payload.account}",
-		post("", "  headers: {X-Account: payload.account}"):         "write ${payload.account}",
-		post("", "  headers: {X-Key: idempotency_key}"):             "write ${idempotency_key}",
-		post("", "  headers: {Authorization: Bearer secret.TOKEN}"): "write ${secret.TOKEN}",
-		post("", `  body: '{"to": "payload.account"}'`):             "write payload.account without quotes",
-		post("account/payload.json?by=idempotency_key&$top=1", ""):  "",
-		post("v1/x:account/idempotency_key/${idempotency_key}", ""): "",
+		post("{payload.account}", ""):                                        "write ${payload.account}",
+		post("charges/$idempotency_key", ""):                                 "write ${idempotency_key}",
+		post("charges/:idempotency_key", ""):                                 "write ${idempotency_key}",
+		post("v1/:account/charges", ""):                                      "write ${payload.account}",
+		post("charges?a=1&to=payload.account", ""):                           "write ${payload.account}",
+		post("", "  headers: {X-Account: payload.account}"):                  "write ${payload.account}",
+		post("", "  headers: {X-Key: idempotency_key}"):                      "write ${idempotency_key}",
+		post("", "  headers: {Authorization: Bearer secret.TOKEN}"):          "write ${secret.TOKEN}",
+		post("", `  body: '{"to": "payload.account"}'`):                      "write payload.account without quotes",
+		post("charges?key=idempotency_key", ""):                              "write ${idempotency_key}",
+		post("", `  body: '{"p": payload, "dedupe_by": "idempotency_key"}'`): "",
+		post("account/payload.json?by=idempotency_key&$top=1", ""):           "",
+		post("v1/x:account/idempotency_key/${idempotency_key}", ""):          "",
 		post("", `  body: '{"idempotency_key": "a", "field": "effect_id", "value": effect_id, "q": "query($effect_id: ID)"}'`): "",
 		post("{account}/charges", ""):                                                                         "write ${payload.account}",
 		post("", "  headers: {X-To: '{{ payload.account }}'}"):                                                "write ${payload.account}",

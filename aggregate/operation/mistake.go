@@ -67,10 +67,16 @@ func isVariable(text string, schema *node) bool {
 		root == "secret" && secretNamePattern.MatchString(name) && name == strings.ToUpper(name)
 }
 
-// isMapValue reports whether e is the value of a member in a map literal.
-func isMapValue(e ast.NavigableExpr) bool {
+// selectorPattern matches the members and parameters whose value is the name of a field, as in {"dedupe_by": "idempotency_key"}.
+var selectorPattern = regexp.MustCompile(`(?i)(by|fields?|select|sort|type)$`)
+
+// isDataValue reports whether e is the value of a member in a map literal, and that member does not select a field.
+func isDataValue(e ast.NavigableExpr) bool {
 	parent, ok := e.Parent()
-	return ok && slices.ContainsFunc(parent.AsMap().Entries(), func(m ast.EntryExpr) bool { return m.AsMapEntry().Value().ID() == e.ID() })
+	return ok && slices.ContainsFunc(parent.AsMap().Entries(), func(m ast.EntryExpr) bool {
+		name, _ := m.AsMapEntry().Key().AsLiteral().(types.String)
+		return m.AsMapEntry().Value().ID() == e.ID() && !selectorPattern.MatchString(string(name))
+	})
 }
 
 // refuseBareExpression refuses a template whose literal text looks like an expression.
@@ -84,10 +90,12 @@ func (c *compiler) refuseBareExpression(n *node, literal string) {
 	// The separators are doubled, because two matches cannot share one.
 	for _, m := range wholeValuePattern.FindAllStringSubmatch(strings.ReplaceAll(literal, "/", "//"), -1) {
 		isMarked, name := m[1] != "", m[2]
+		parameter, _, isParameter := strings.Cut(literal, "="+name)
+		isOnlyValue := isParameter && !selectorPattern.MatchString(parameter) && !strings.Contains(n.text, "${")
 		switch {
 		case isMarked && c.inputSchema.get("properties").get(name) != nil:
 			text, expression = m[1]+name+m[3], "payload."+name
-		case isVariable(name, c.inputSchema) && (isMarked || name == n.text || strings.Contains(name, ".")):
+		case isVariable(name, c.inputSchema) && (isMarked || isOnlyValue || name == n.text || strings.Contains(name, ".")):
 			text, expression = m[1]+name+m[3], name
 		}
 	}
@@ -134,7 +142,7 @@ func (x *examiner) checkLiteralText() {
 			}
 			// A search may name a field beside its value, as in {"field": "effect_id", "value": effect_id}.
 			name := string(literal)
-			if isMapValue(e) && isVariable(name, x.root.get("input")) && !reads.readsPath(strings.Split(name, ".")...) {
+			if isDataValue(e) && isVariable(name, x.root.get("input")) && !reads.readsPath(strings.Split(name, ".")...) {
 				text, expression = `"`+name+`"`, name
 			}
 			if text != "" {

@@ -133,6 +133,9 @@ func (x *examiner) checkQueryRules(s sample) {
 			} else if x.needsWindow(r) && !x.isAboutEffect(r) {
 				x.addHazard(absenceByStatus, r.name+".when", "the query is the same for every effect, so the rule can take an action that has "+
 					"happened for an absence, and let it be done twice", "identify the effect in the query's URL, as in /charges/${idempotency_key}")
+			} else if name := x.findUnsentIdentity(); name != "" && x.needsWindow(r) {
+				x.addHazard(keyNotSent, r.name+".when", "the query looks for "+name+", which the service never receives, so the rule can take an "+
+					"action that has happened for an absence, and let it be done twice", "pass "+name+" to the service in adapter.body")
 			}
 		}
 		x.checkListRule(&rules[i], s)
@@ -148,6 +151,22 @@ func (c *Contract) isAboutEffect(r *rule) bool {
 	compares := func(r rule) bool { return slices.ContainsFunc(r.when.uses, variesByEffect) }
 	return slices.ContainsFunc(c.Reconcile.query.collectVariableUses(), variesByEffect) || compares(*r) ||
 		c.canMatchSuccess(r) && slices.ContainsFunc(c.Reconcile.rules, compares)
+}
+
+// findUnsentIdentity returns the variable by which the query identifies the effect if the send does not contain it, or "".
+func (c *Contract) findUnsentIdentity() (unsent string) {
+	for _, name := range []string{"idempotency_key", "effect_id"} {
+		q := c.Reconcile.query
+		switch {
+		case !q.url.readsPath(name) && !q.params.readsPath(name) && !q.body.readsPath(name) && !rulesRead(c.Reconcile.rules, name):
+		case c.Kind == KindMCP && !c.MCP.arguments.readsPath(name),
+			c.Kind == KindHTTP && !c.send.readsPath(name) && (name == "effect_id" || c.KeyHeader() == ""):
+			unsent = name
+		default:
+			return ""
+		}
+	}
+	return unsent
 }
 
 // canSettleByAbsence reports whether a query's rule can count for a response that shows no record.

@@ -21,6 +21,7 @@ type readSet struct {
 	known    map[string]any   // values of variables, such as idempotency_key
 	hints    map[string]any   // for each path, a sample value that suits the operator applied to it
 	absent   map[string]bool  // paths that an expression expects to be absent, as in `!has(x.y)`
+	named    map[string]bool  // paths that an expression compares with a word, as in `x.y != "paid"`
 }
 
 func (r *readSet) addSource(source string) {
@@ -134,6 +135,9 @@ func (r *readSet) recordComparison(call ast.CallExpr) {
 			continue
 		}
 		key := pathKey(p)
+		if slices.Contains([]string{operators.Equals, operators.NotEquals, operators.In}, call.FunctionName()) {
+			r.named[key] = r.named[key] || isWord(other) || slices.ContainsFunc(other.AsList().Elements(), isWord)
+		}
 		switch call.FunctionName() {
 		case operators.Equals:
 			r.equals[key] = append(r.equals[key], r.constantValue(other)...)
@@ -186,6 +190,11 @@ func (r *readSet) recordHints(call ast.CallExpr) {
 	case "encode", "decode": // the base64 and URL encoding functions
 		note(args[0], "eDE=")
 	}
+}
+
+func isWord(e ast.Expr) bool {
+	word, _ := e.AsLiteral().(types.String)
+	return word != ""
 }
 
 func isPresenceTest(e ast.Expr) bool { return e.Kind() == ast.SelectKind && e.AsSelect().IsTestOnly() }

@@ -2539,7 +2539,7 @@ retirement drops the business key:
 empty result is a success:
   guarantee: An empty result proves no success
   file: aggregate/operation/classify.go
-  old: "ok && rules[i].mistakesEmptyResult(verdict, v)"
+  old: "ok && c.mistakesResult(&rules[i], verdict, v)"
   new: "false"
   test: aggregate/operation.TestEmptyResultShowsNoAction
 
