@@ -44,7 +44,8 @@ func (x *examiner) checkDefaults(rules []rule, s sample) {
 		// A word in a member with an unusual name may belong to only one of several proofs of a success.
 		hasAlternatives := strings.Contains(x.find(source.name+".when").text, "||")
 		isOpenEnded := !hasAlternatives || slices.ContainsFunc(own.leaves(), func(p []any) bool {
-			return isStatePath(p) || own.isState(p) && own.wantedValue(p) == nil
+			acceptsAnyWord := own.isState(p) && own.wantedValue(p) == nil
+			return isStatePath(p) || acceptsAnyWord
 		})
 		for _, a := range x.buildPendingResponses(rules, source, s) {
 			v := x.sampleScope(s, a)
@@ -55,7 +56,8 @@ func (x *examiner) checkDefaults(rules []rule, s sample) {
 			}
 			r := &rules[slices.IndexFunc(rules, func(r rule) bool { return r.name == verdict.Rule })]
 			// A success that reads no state may follow the failures, because a service may have only two states.
-			isFinal := verdict.isFailure() || r == source && isOpenEnded && r.means == events.MeansCompleted
+			isOwnSuccess := r == source && isOpenEnded && r.means == events.MeansCompleted
+			isFinal := verdict.isFailure() || isOwnSuccess
 			if verdict.NotFound || verdict.NoRecord {
 				isFinal = x.canSettleByAbsence(r)
 			}

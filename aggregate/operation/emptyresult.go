@@ -17,16 +17,25 @@ func (c *Contract) mistakesResult(r *rule, verdict Verdict, v *scope) bool {
 	namesEffect := slices.ContainsFunc([]string{string(c.KeySent(v.IdempotencyKey)), string(v.EffectID), v.ProviderRef}, func(name string) bool {
 		return name != "" && bytes.Contains(v.response.Body, []byte(name))
 	})
-	return isJSON && (body == nil || isEmptyResult(body) || isResultList(body) && c.Reconcile.IdentifiesAttempt() && !namesEffect)
+	if !isJSON {
+		return false
+	}
+	listsOnlyOthers := isResultList(body) && c.Reconcile.IdentifiesAttempt() && !namesEffect
+	return body == nil || isEmptyResult(body) || listsOnlyOthers
 }
 
 // readsOnlyEnvelope reports whether p reads no more of the body than whether it has a result, or reports a success.
 func (p *program) readsOnlyEnvelope() bool {
 	return !slices.ContainsFunc(p.uses, func(u variableUse) bool {
-		if u.path[0] != "response" || len(u.path) > 1 && (u.path[1] == "status" || u.path[1] == "headers") {
+		isOutsideBody := len(u.path) > 1 && slices.Contains([]string{"status", "headers"}, u.path[1])
+		if u.path[0] != "response" || isOutsideBody {
 			return false
 		}
-		return len(u.path) != 3 || !envelopePattern.MatchString(u.path[2]) && (!u.tested || !slices.Contains(resultNames, u.path[2]))
+		if len(u.path) != 3 {
+			return true
+		}
+		testsForResult := u.tested && slices.Contains(resultNames, u.path[2])
+		return !testsForResult && !envelopePattern.MatchString(u.path[2])
 	})
 }
 

@@ -92,10 +92,11 @@ func (c *compiler) refuseBareExpression(n *node, literal string) {
 		isMarked, name := m[1] != "", m[2]
 		parameter, _, isParameter := strings.Cut(literal, "="+name)
 		isOnlyValue := isParameter && !selectorPattern.MatchString(parameter) && !strings.Contains(n.text, "${")
+		looksLikeVariable := isMarked || isOnlyValue || name == n.text || strings.Contains(name, ".")
 		switch {
 		case isMarked && c.inputSchema.get("properties").get(name) != nil:
 			text, expression = m[1]+name+m[3], "payload."+name
-		case isVariable(name, c.inputSchema) && (isMarked || isOnlyValue || name == n.text || strings.Contains(name, ".")):
+		case isVariable(name, c.inputSchema) && looksLikeVariable:
 			text, expression = m[1]+name+m[3], name
 		}
 	}

@@ -157,10 +157,11 @@ func (c *Contract) isAboutEffect(r *rule) bool {
 func (c *Contract) findUnsentIdentity() (unsent string) {
 	for _, name := range []string{"idempotency_key", "effect_id"} {
 		q := c.Reconcile.query
+		isInKeyHeader := name == "idempotency_key" && c.KeyHeader() != ""
 		switch {
 		case !q.url.readsPath(name) && !q.params.readsPath(name) && !q.body.readsPath(name) && !rulesRead(c.Reconcile.rules, name):
 		case c.Kind == KindMCP && !c.MCP.arguments.readsPath(name),
-			c.Kind == KindHTTP && !c.send.readsPath(name) && (name == "effect_id" || c.KeyHeader() == ""):
+			c.Kind == KindHTTP && !c.send.readsPath(name) && !isInKeyHeader:
 			unsent = name
 		default:
 			return ""
