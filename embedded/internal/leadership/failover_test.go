@@ -288,3 +288,20 @@ func TestStartingNodeFindsLeader(t *testing.T) {
 		check("b", true, nil)
 	})
 }
+
+// A node that starts without trusting the log leaves the requests to a running leader, even before it
+// has heard a heartbeat. Its own reply would be "unknown", and would arrive first.
+func TestDistrustingNodeLeavesRequestsToLeader(t *testing.T) {
+	forEachSchedule(t, 20, func(c *cluster, _ []string) {
+		time.Sleep(c.randomDuration(5*time.Second, 6*time.Second)) // idle nodes send few heartbeats
+		p, start := c.newProcess("waiting")
+		p.distrust = errors.New("an older node is running")
+		p.beforeReply = func() { c.t.Error("the distrusting node replied") }
+		start()
+		for _, isCommand := range []bool{true, false} {
+			if code, answered := c.sendRequest(isCommand); !answered || code != "" {
+				c.t.Errorf("request (command: %t): answered %t, code %q; want success", isCommand, answered, code)
+			}
+		}
+	})
+}

@@ -33,9 +33,14 @@ func (m *Member) Listen(ctx context.Context) error {
 			return fmt.Errorf("subscribe to %s messages from other nodes: %w", verb, err)
 		}
 	}
-	if !m.ledger.HasWriter() && m.isTrusted() {
+	// Find the leader now, so that even the first requests are assigned to the right node.
+	if !m.isTrusted() {
 		m.updateRoster()
-		// Find the leader now, so that even the first commands are assigned to the right node.
+		// This node never leads, so it does not compare its clock with the leader's.
+		reply, _ := probe(ctx, m.cfg.Peers, m.cfg.Self.LedgerID, m.cfg.Timers, maxMissedProbes)
+		m.recordIfServing(reply)
+	} else if !m.ledger.HasWriter() {
+		m.updateRoster()
 		m.findLeader(ctx)
 	}
 	m.checkLeaderVacancy(ctx)

@@ -93,10 +93,16 @@ func (m *Member) probeLeader(ctx context.Context, attempts int) (probeReply, boo
 	}
 	m.recordLeaderContact()
 	reply.qualifies = m.compareClocks(before, reply.clock)
-	if reply.phase == phaseServing { // A starting leader is not receiving requests yet, so do not assign any to it.
+	m.recordIfServing(reply)
+	return reply, true
+}
+
+// recordIfServing lets the roster assign requests to the leader that has replied to a probe. A
+// starting leader is not receiving requests yet.
+func (m *Member) recordIfServing(reply probeReply) {
+	if reply.phase == phaseServing {
 		m.roster.RecordHeartbeat(wire.NodeBeat{Incarnation: reply.leader.Incarnation})
 	}
-	return reply, true
 }
 
 // startAnsweringProbes starts replying to probes (invariant L2). The subscription does not use a

@@ -35,6 +35,7 @@ type process struct {
 	member      *Member
 	projection  projection
 	loadTime    time.Duration // how long loading the configuration files takes
+	distrust    error         // why the process does not trust the log from its start
 	clockError  atomic.Int64  // how far the wall clock is ahead
 	promotions  atomic.Int64  // the takeovers that the process has completed as a standby
 	beforeReply func()        // if set, runs before each reply to a client
@@ -62,7 +63,7 @@ func (p *process) start(base *aggregate.State, readClock func() ledger.Reading, 
 		IsLastChoice:  func(i events.Incarnation) bool { return strings.HasPrefix(string(i), "keyless") },
 		OnTakeOver:    func(context.Context) { p.promotions.Add(1) },
 		FlushRequests: func(time.Duration) error { p.link.flush(requestSubject); return nil },
-	}, p.authority, nil)
+	}, p.authority, p.distrust)
 	if err := p.member.Start(ctx); err != nil {
 		return err
 	}
