@@ -107,11 +107,17 @@ def test_response_with_the_id_of_another_request_counts_as_lost(server, flavor):
 
 
 def test_fork_without_hooks_gets_its_own_connection(server):
-    """uWSGI forks in this way."""
+    """uWSGI forks in this way.
+
+    The parent starts no watcher. If another thread wants the interpreter's lock at such a fork, the
+    child waits for that thread forever, before it reaches any connection.
+    """
     program = """if True:
-        import ctypes, os, effectd
+        import ctypes, os, threading, effectd._once.pulse
+        effectd._once.pulse._start_thread = lambda work: None
         send = effectd.once("send", "k")(lambda: None)
         send()
+        assert threading.active_count() == 1
         os.wait() if ctypes.PyDLL(None).fork() else send()
     """
     source = Path(effectd.__file__).parents[1]
