@@ -141,7 +141,7 @@ func (w *Walker) pickAmount() int64 {
 func (w *Walker) randomPrepare() aggregate.Command {
 	if len(w.requests) > 0 && w.Pick(4) == 0 {
 		again := w.requests[w.Pick(len(w.requests))]
-		again.Admit = w.Pick(2) == 0
+		again.Admit = w.Pick(2) == 0 || again.Queued != 0 // the queue takes only submissions
 		return again
 	}
 	o := []events.OperationName{"charge", "charge", "charge", "wire", "wire", "note", "none"}[min(w.Pick(14)/2, w.Pick(14))]
