@@ -83,10 +83,18 @@ func (x *erasure) note(ctx context.Context, n erasureNote) {
 	}
 }
 
-// erase is a [deleter].
+// erase is a [deleter]. It returns [ErrGone] if the message has left its stream since it was read, as by
+// expiring. That needs the server's refusal, because a server that has not answered may have been interrupted.
 func (x *erasure) erase(stream jetstream.Stream, ctx context.Context, seq uint64) error {
-	x.note(ctx, erasureNote{Stream: stream.CachedInfo().Config.Name, Seq: seq})
-	return stream.SecureDeleteMsg(ctx, seq)
+	name := stream.CachedInfo().Config.Name
+	x.note(ctx, erasureNote{Stream: name, Seq: seq})
+	err := stream.SecureDeleteMsg(ctx, seq)
+	if errors.Is(err, jetstream.ErrMsgDeleteUnsuccessful) {
+		if _, unread := beside.AtLeader(ctx, x.store.js, name, beside.Request{Seq: seq}); errors.Is(unread, jetstream.ErrMsgNotFound) {
+			return ErrGone
+		}
+	}
+	return err
 }
 
 // finish deals with the messages that were already gone, and reports whether it has erased any.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -61,5 +62,57 @@ func TestExpiredPayloadNeverCountsAsErasedOnExternalServer(t *testing.T) {
 		if found, err := f.Shred(t.Context(), e, "main/operator", ""); found != hasResponse || !errors.Is(err, ErrAlreadyDeleted) {
 			t.Errorf("Shred = %v, %v, want %v and %v", found, err, hasResponse, ErrAlreadyDeleted)
 		}
+	}
+}
+
+// The server expires a response by itself, possibly after a shred has found it.
+func TestResponseThatExpiresDuringShredIsNoInterruption(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, Config{ResponseKeep: time.Hour})
+	e := f.submitLetter("shredded")
+	f.storeResponse(e, true, events.OutcomeSucceeded, "sent")
+	f.readStoredResponse(e)
+	x, err := f.beginErasure(t.Context(), e)
+	if err != nil {
+		t.Fatal(err)
+	}
+	expired := 0
+	found, err := f.responses.remove(t.Context(), e, func(stream jetstream.Stream, ctx context.Context, seq uint64) error {
+		expired++
+		if err := stream.DeleteMsg(ctx, seq); err != nil {
+			t.Fatal(err)
+		}
+		return x.erase(stream, ctx, seq)
+	})
+	if found || err != nil || expired != 1 {
+		t.Fatalf("remove = %v, %v after %d expiries, want false and no error after one", found, err, expired)
+	}
+	if hadPayload, err := f.shredPayload(t.Context(), e, x); !hadPayload || err != nil {
+		t.Fatalf("shredPayload = %v, %v, want true", hadPayload, err)
+	}
+	if _, err := x.finish(t.Context(), true); err != nil {
+		t.Fatal(err)
+	}
+	if found, err := f.Shred(t.Context(), e, "main/operator", ""); found || err != nil {
+		t.Errorf("a repeat = %v, %v, want false and no error", found, err)
+	}
+}
+
+// A message that the server refuses to delete has not expired.
+func TestRefusedErasureFails(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, Config{})
+	e := f.submitLetter("kept")
+	at, err := f.attach(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	config := at.stream.CachedInfo().Config
+	config.DenyDelete = true
+	if _, err := f.js.UpdateStream(t.Context(), config); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := f.Shred(t.Context(), e, "main/operator", ""); !errors.Is(err, jetstream.ErrMsgDeleteUnsuccessful) {
+		t.Errorf("error = %v, want %v", err, jetstream.ErrMsgDeleteUnsuccessful)
 	}
 }

@@ -291,9 +291,10 @@ func (r *Responses) remove(ctx context.Context, e *aggregate.Effect, deleteMessa
 			return found, nil
 		}
 		if err == nil && len(m.Data) > 0 {
-			found, err = true, deleteMessage(stream, ctx, m.Sequence)
+			err = deleteMessage(stream, ctx, m.Sequence)
+			found = found || err == nil
 		}
-		if err != nil {
+		if err != nil && !errors.Is(err, ErrGone) {
 			return false, fmt.Errorf("shred response: %w", err)
 		}
 		next = m.Sequence + 1

@@ -49,13 +49,13 @@ func (s *Store) shredPayload(ctx context.Context, e *aggregate.Effect, x *erasur
 		return false, err
 	}
 	m, err := at.read(ctx, e.Prepared.PayloadRef)
+	if err == nil {
+		err = x.erase(at.stream, ctx, m.Sequence)
+	}
 	if errors.Is(err, ErrGone) {
 		return false, nil
 	}
-	if err != nil {
-		return false, err
-	}
-	return true, x.erase(at.stream, ctx, m.Sequence)
+	return err == nil, err
 }
 
 // IsGone reports whether an effect has a protected payload that provably no longer exists.
