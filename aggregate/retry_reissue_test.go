@@ -193,6 +193,12 @@ func TestOperatorDoesNotSendWhatALaterStepHasRequested(t *testing.T) {
 		"revoked":              {6, func(w *billFixture, e id) { w.mustDo(revocation(e)) }},
 		"awaiting an approval": {needsApproval, func(w *billFixture, e id) { w.pendingApproval(e) }},
 		"revoked unapproved":   {needsApproval, func(w *billFixture, e id) { w.pendingApproval(e); w.mustDo(revocation(e)) }},
+		"revoked unapproved, with its key released": {needsApproval, func(w *billFixture, e id) {
+			w.pendingApproval(e)
+			release := revocation(e)
+			release.ReleaseKey = true
+			w.mustDo(release)
+		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newInvoiceFixture(t, billHoldsKeyForever)
