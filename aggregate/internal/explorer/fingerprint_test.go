@@ -35,7 +35,9 @@ func (w *world) fingerprint() fingerprint {
 		}
 		c := w.State.CausalOf(id)
 		_, hasUnapplied := w.State.Record(aggregate.Key{Kind: aggregate.KindUnapplied, ID: string(id)})
-		b = fmt.Appendln(b, c.Outcome, c.Contradicted, c.Free, c.ReleasedKey, c.Revised, c.Undone, c.Cleared, hasUnapplied, c.Keys)
+		// Even a record that is kept only for attention lets a revocation find the effect by its ID.
+		_, hasNotDone := w.State.Record(aggregate.Key{Kind: aggregate.KindNotDone, ID: string(id)})
+		b = fmt.Appendln(b, c.Outcome, c.Contradicted, c.Free, c.ReleasedKey, c.Revised, c.Undone, c.Cleared, hasUnapplied, hasNotDone, c.Keys)
 		if c.Call != nil {
 			b = fmt.Appendln(b, c.Call.IsFree, c.Completion, w.State.NotDone(id) != nil && w.State.NotDone(id).Interrupted)
 		}
