@@ -32,7 +32,7 @@ var (
 type erasureNote struct {
 	Stream string `json:"stream,omitzero"`
 	Seq    uint64 `json:"seq,omitzero"`
-	// ResponsesOnly is set instead if the erasure has ended with [ErrAlreadyDeleted].
+	// ResponsesOnly is set instead if no erasure is in progress, and the payload is not known to be erased.
 	ResponsesOnly bool `json:"responses_only,omitzero"`
 }
 
@@ -83,14 +83,15 @@ func (x *erasure) note(ctx context.Context, n erasureNote) {
 	}
 }
 
-// erase is a [deleter]. It returns [ErrGone] if the message has left its stream since it was read, as by
-// expiring. That needs the server's refusal, because a server that has not answered may have been interrupted.
+// erase is a [deleter]. It returns [ErrGone] if the server rejects the request because the message no longer
+// exists, for example after it has expired. A timeout stays an error, because the erasure may be incomplete.
 func (x *erasure) erase(stream jetstream.Stream, ctx context.Context, seq uint64) error {
 	name := stream.CachedInfo().Config.Name
 	x.note(ctx, erasureNote{Stream: name, Seq: seq})
 	err := stream.SecureDeleteMsg(ctx, seq)
 	if errors.Is(err, jetstream.ErrMsgDeleteUnsuccessful) {
 		if _, unread := beside.AtLeader(ctx, x.store.js, name, beside.Request{Seq: seq}); errors.Is(unread, jetstream.ErrMsgNotFound) {
+			x.note(ctx, erasureNote{ResponsesOnly: true}) // so that a repeat reports no interruption
 			return ErrGone
 		}
 	}

@@ -1,6 +1,7 @@
 package sealed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"testing"
@@ -65,7 +66,7 @@ func TestExpiredPayloadNeverCountsAsErasedOnExternalServer(t *testing.T) {
 	}
 }
 
-// The server expires a response by itself, possibly after a shred has found it.
+// A response's TTL can expire between the shred's read and its delete.
 func TestResponseThatExpiresDuringShredIsNoInterruption(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, Config{ResponseKeep: time.Hour})
@@ -114,5 +115,41 @@ func TestRefusedErasureFails(t *testing.T) {
 	}
 	if _, err := f.Shred(t.Context(), e, "main/operator", ""); !errors.Is(err, jetstream.ErrMsgDeleteUnsuccessful) {
 		t.Errorf("error = %v, want %v", err, jetstream.ErrMsgDeleteUnsuccessful)
+	}
+}
+
+// A racingStream deletes each message just before its erasure, which then fails with err if that is set.
+type racingStream struct {
+	jetstream.Stream
+	err error
+}
+
+func (s racingStream) SecureDeleteMsg(ctx context.Context, seq uint64) error {
+	if err := cmp.Or(s.DeleteMsg(ctx, seq), s.err); err != nil {
+		return err
+	}
+	return s.Stream.SecureDeleteMsg(ctx, seq)
+}
+
+// A payload that disappears during a shred does not count as erased. A repeat reports an interruption
+// only if the server did not reply.
+func TestPayloadThatDisappearsDuringShredIsNotErased(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ reply, first, repeat error }{
+		"deleted before the request": {nil, ErrUnproven, ErrUnproven},
+		"the request times out":      {context.DeadlineExceeded, context.DeadlineExceeded, ErrInterrupted},
+	} {
+		f := newFixture(t, Config{})
+		e := f.submitLetter("shredded")
+		at, err := f.attach(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		at.stream = racingStream{at.stream, c.reply}
+		for i, want := range []error{c.first, c.repeat} {
+			if found, err := f.Shred(t.Context(), e, "main/operator", ""); found || !errors.Is(err, want) {
+				t.Errorf("%s: shred %d = %v, %v, want false and %v", name, i+1, found, err, want)
+			}
+		}
 	}
 }
