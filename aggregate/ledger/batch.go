@@ -99,8 +99,8 @@ func (l *Ledger) decideOne(b *batch, command aggregate.Command) Outcome {
 		command = aggregate.RefuseForRoom{Of: command, Why: full}
 	}
 	o, used := Outcome{At: b.at}, len(*b.buffer)
-	o.Decision = b.branch.Decide(command, aggregate.Input{At: b.at, ID: l.newID(b.at), Seq: b.base.Seq() + 1, Index: len(b.events), Buffer: b.buffer,
-		IsFull: l.hasNoRoomForRetry(b, command)})
+	o.Decision = b.branch.Decide(command, aggregate.Input{At: b.at, ID: l.ids.next(b.at, l.cfg.Entropy), Seq: b.base.Seq() + 1, Index: len(b.events),
+		Buffer: b.buffer, IsFull: l.hasNoRoomForRetry(b, command)})
 	b.events = append(b.events, o.Events...)
 	b.encoded = append(b.encoded, o.Encoded...)
 	for _, encoded := range o.Encoded {

@@ -37,4 +37,5 @@
 //	W14 Neither a slow eviction nor the timeouts of principals discard one batch after another.
 //	W15 A claim shares its admission's entry only for the first attempt of a call, in a
 //	    batch that nothing has delayed, and if the dispatcher is ready to grant it.
+//	W16 The IDs of one writer increase in the order of the log, even within a millisecond.
 package ledger

@@ -75,6 +75,7 @@ type Ledger struct {
 	log      appendLog
 	queue    *queue
 	clock    *clock
+	ids      idSource                        // only the write loop uses it
 	state    atomic.Pointer[aggregate.State] // the published state; immutable
 	fatalErr atomic.Pointer[wire.Error]      // set when writing has stopped permanently
 

@@ -6,10 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/oklog/ulid/v2"
-
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/workers"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/events/wire"
@@ -358,9 +355,4 @@ func (l *Ledger) CatchUp(ctx context.Context) error {
 	l.clock.adoptOffset(state.Head().Clock)
 	l.publishState(state)
 	return nil
-}
-
-// newID returns a random ULID from which the writer derives all the IDs that one decision creates.
-func (l *Ledger) newID(at events.Instant) ulid.ULID {
-	return ulid.MustNew(ulid.Timestamp(at.Time()), l.cfg.Entropy)
 }
