@@ -99,7 +99,7 @@ func TestOnceMatchesInstantInAnotherZone(t *testing.T) {
 
 func TestOnceAndDoNameFieldThatIsTooLarge(t *testing.T) {
 	for _, size := range []int{80_000, 9 << 20} {
-		request := newShipRequest("large")
+		request := newShipRequest("oversized")
 		request.Payload = map[string]string{"order": strings.Repeat("x", size)}
 		r, err := openClient(t, "producer").Do(testContext(t), request)
 		refused, _ := r.(client.Refused)
