@@ -39,7 +39,7 @@ func TestIDsIncreaseInTheOrderOfTheLog(t *testing.T) {
 	}
 }
 
-// The ledger's time can stand still through a change of leader.
+// A new leader can write in the same millisecond as the previous one, and their IDs must not collide.
 func TestWritersShareNoIDInOneMillisecond(t *testing.T) {
 	seen := map[string]bool{}
 	for range 100 {
