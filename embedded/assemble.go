@@ -213,7 +213,7 @@ func (n *Node) newMember(ctx context.Context, distrust error) *leadership.Member
 func (n *Node) newRuleSyncer(consumers *provision.Registry) *rulesync.Syncer {
 	d := n.dir
 	cfg := rulesync.Config{Home: d.Home, Settings: d.Config, Self: n.self, Ledger: n.ledger, Log: n.store.Reader(), HasDenials: n.queue.HasDenials,
-		JetStream: n.connections.JS, Replicas: n.connections.Replicas(d.Config), Secret: newSecretReader(d.Options.Config, d.Config, isNeverRenewed, n.logger), Logger: n.logger,
+		JetStream: n.connections.JS, Replicas: n.connections.Replicas(d.Config), Secret: newSecretReader(d, isNeverRenewed, n.logger), Logger: n.logger,
 		ReloadTLS: func() error { return n.connections.Cert.Load(d.Config.TLS) },
 		GrowLog:   n.capacity.GrowLog, Announce: n.announcer.writeNodeFile,
 		FinishPolicyCheck: n.finishPolicyCheck, ReportProblem: n.reportConfigProblem, RootKeys: d.Options.RootKeys, Watch: d.Options.Watch, KeepRules: d.Options.KeepRules, Consumers: consumers}

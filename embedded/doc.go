@@ -27,6 +27,6 @@
 // # Compatibility
 //
 // [Start], [Options], [Node.Stop], [Init] and their results keep working in later releases, apart from
-// Options.Private. The other exported names and the packages below this one serve the effectd command
-// and its tests, and can change with any release.
+// Options.Private. So does the package effectdtest, which starts a ledger for a test. The other exported
+// names and packages serve the effectd command and its tests, and can change with any release.
 package embedded

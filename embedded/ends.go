@@ -143,7 +143,7 @@ func (w *endWatch) readClientCertificates() (all []monitor.Certificate) {
 
 // peekSecret reads a secret without logging a failure.
 func (w *endWatch) peekSecret(name string) (string, bool) {
-	text, err := w.dir.Config.Secret(w.dir.Home.SecretsDir(), name)
+	text, err := w.dir.Secret(name)
 	return text, err == nil
 }
 

@@ -95,7 +95,7 @@ func (w *equipmentWatch) run(ctx context.Context) {
 	d := w.dir
 	key, _ := d.Home.CredentialKey(d.Options.NKeyFile) // the node has started with this key
 	for {
-		secret := readEachOnce(func(name string) (string, error) { return d.Config.Secret(d.Home.SecretsDir(), name) })
+		secret := readEachOnce(d.Secret)
 		e := equipment{Has: map[string]bool{}, Credentials: map[string]events.Digest{}}
 		for _, o := range w.store.NewestState().Operations() {
 			if !o.Retired {

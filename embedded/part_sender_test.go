@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/dispatcher/spool"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -60,7 +61,12 @@ func TestRestartRecoversClaimsFromSpool(t *testing.T) {
 // A secret is read from the environment if it is set there, and from its file otherwise. A secret's
 // name cannot be used to read a file outside the secrets directory.
 func TestSecretIsReadFromEnvironmentOrFile(t *testing.T) {
-	dir := t.TempDir()
+	dir := initLedgerDir(t)
+	h, err := home.Open(dir, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := &site.Directory{Home: h}
 	for name, text := range map[string]string{"secrets/FILE": "from the file\n", "secrets/BOTH": "from the file", "secrets/EMPTY": "", "OUTSIDE": "x", "secrets/.hidden": "x"} {
 		if err := writeFile(dir, name, text); err != nil {
 			t.Fatal(err)
@@ -71,11 +77,11 @@ func TestSecretIsReadFromEnvironmentOrFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	var logged bytes.Buffer
-	if _, found := newSecretReader(dir, home.Config{}, isNeverRenewed, slog.New(slog.NewTextHandler(&logged, nil)))("WIDE"); found || !strings.Contains(logged.String(), "encoded as UTF-16") {
+	if _, found := newSecretReader(d, isNeverRenewed, slog.New(slog.NewTextHandler(&logged, nil)))("WIDE"); found || !strings.Contains(logged.String(), "encoded as UTF-16") {
 		t.Errorf("logged %q", logged.String())
 	}
 	for name, want := range map[string]string{"FILE": "from the file", "BOTH": "from the environment", "EMPTY": "", "MISSING": "", "../OUTSIDE": "", ".hidden": "", "": ""} {
-		if got, found := newSecretReader(dir, home.Config{}, isNeverRenewed, slog.New(slog.DiscardHandler))(name); got != want || found != (want != "") {
+		if got, found := newSecretReader(d, isNeverRenewed, slog.New(slog.DiscardHandler))(name); got != want || found != (want != "") {
 			t.Errorf("%q is %q, %v; want %q", name, got, found, want)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -12,18 +11,14 @@ import (
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/dispatcher"
-	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/renewal"
+	"github.com/effectd/effectd/embedded/site"
 )
 
-// newSecretReader returns a function that reads a secret at send time (see [home.Config.Secret] and
+// newSecretReader returns a function that reads a secret at send time (see [site.Directory.Secret] and
 // [renewal.Reader]). Read errors go to the node's logger, never to the ledger's log.
-func newSecretReader(configDir string, config home.Config, isRenewed func(name string) bool, log *slog.Logger) func(name string) (string, bool) {
-	dir := filepath.Join(configDir, "secrets")
-	reader := &renewal.Reader{
-		Source:    func(name string) (string, error) { return config.Secret(dir, name) },
-		IsRenewed: isRenewed, Sizes: renewal.FileSizes(dir),
-	}
+func newSecretReader(d *site.Directory, isRenewed func(name string) bool, log *slog.Logger) func(name string) (string, bool) {
+	reader := &renewal.Reader{Source: d.Secret, IsRenewed: isRenewed, Sizes: renewal.FileSizes(d.Home.SecretsDir())}
 	return func(name string) (string, bool) {
 		v, err := reader.Read(name)
 		if err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -62,7 +62,7 @@ func (n *Node) newSender(results *spool.Spool) (*sender, error) {
 	if err != nil {
 		return nil, err
 	}
-	secret := newSecretReader(d.Options.Config, d.Config, func(name string) bool { return n.ledger.State().RenewsSecret(name) }, n.logger)
+	secret := newSecretReader(d, func(name string) bool { return n.ledger.State().RenewsSecret(name) }, n.logger)
 	secret = hideExpiredPrevious(secret, n.ledger.State)
 	outside := newServiceAdapters(d, n.connections)
 	budget := d.Options.ShutdownBudget

@@ -96,3 +96,27 @@ func TestOnlyBrokenPromisesFail(t *testing.T) {
 		})
 	}
 }
+
+func TestAPackageIsPromisedFromItsFirstRelease(t *testing.T) {
+	root := writeModule(t)
+	for name, text := range map[string]string{
+		"effectdtest.go":  "package effectdtest\ntype Ledger struct{ Data string }\nfunc Start() *Ledger { return nil }\nfunc (*Ledger) WebhookURL() {}\n",
+		"example_test.go": "package effectdtest_test\nimport \"" + module + "/embedded/effectdtest\"\nfunc Example() { effectdtest.Start().WebhookURL() }\n",
+	} {
+		if err := writeFile(filepath.Join(root, "embedded/effectdtest", name), text); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m, err := readManual(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	promised, err := derivePromise(m, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := slices.DeleteFunc(promised.names(), func(name string) bool { return !strings.HasPrefix(name, "effectdtest.") })
+	if want := []string{"effectdtest.Ledger", "effectdtest.Ledger.Data", "effectdtest.Ledger.WebhookURL", "effectdtest.Start"}; !slices.Equal(got, want) {
+		t.Errorf("promised names = %q, want %q", got, want)
+	}
+}

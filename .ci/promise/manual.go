@@ -11,7 +11,7 @@ import (
 )
 
 // promisedPackages are the directories of the packages whose names the manual can promise.
-var promisedPackages = []string{"events", "events/wire", "events/client", "embedded"}
+var promisedPackages = []string{"events", "events/wire", "events/client", "embedded", "embedded/effectdtest"}
 
 // A manual is what a release shows of its Go packages.
 type manual struct {
@@ -25,7 +25,7 @@ var (
 	userPage      = regexp.MustCompile(`^(README|docs/(start|concepts|guides|operations|reference)/.*)\.md$`)
 	fencedBlock   = regexp.MustCompile("(?ms)^ *```(\\w*)\n(.*?)^ *```$")
 	codeSpan      = regexp.MustCompile("`[^`]+`")
-	qualifiedLine = regexp.MustCompile(`(?m)^(client|embedded)\.[A-Z].*`)
+	qualifiedLine = regexp.MustCompile(`(?m)^(client|embedded|effectdtest)\.[A-Z].*`)
 )
 
 // isUserPage leaves out the pages about effectd's own code, and the one that names what is not promised.

@@ -62,7 +62,9 @@ func derivePromise(m manual, broken []string) (promise, error) {
 	}
 	var importPaths []string
 	for _, dir := range promisedPackages {
-		importPaths = append(importPaths, path.Join(module, dir))
+		if exists(filepath.Join(m.root, dir)) { // a package can be newer than the release
+			importPaths = append(importPaths, path.Join(module, dir))
+		}
 	}
 	loaded, err := load(m.root, 0, importPaths)
 	if err != nil {

@@ -14,7 +14,12 @@ import (
 // separately from the other files, which effectd ignores. It skips subdirectories and hidden files,
 // because editors and volume mounts create them. A missing operations/ directory is not an error.
 func (h *Home) OperationFiles() (contracts, others []string, err error) {
-	entries, err := os.ReadDir(h.OperationsDir())
+	return ListOperationFiles(h.OperationsDir())
+}
+
+// ListOperationFiles is [Home.OperationFiles] for any directory.
+func ListOperationFiles(dir string) (contracts, others []string, err error) {
+	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, nil, fmt.Errorf("list operations: %w", err)
 	}
@@ -22,7 +27,7 @@ func (h *Home) OperationFiles() (contracts, others []string, err error) {
 		if e.IsDir() || strings.HasPrefix(e.Name(), ".") {
 			continue
 		}
-		file := filepath.Join(h.OperationsDir(), e.Name())
+		file := filepath.Join(dir, e.Name())
 		switch filepath.Ext(file) {
 		case ".yaml", ".yml":
 			contracts = append(contracts, file)

@@ -152,3 +152,14 @@ func (d *Directory) removeNodeFile() error {
 func NewID() string { return ulid.MustNew(ulid.Now(), rand.Reader).String() }
 
 func DiscardResult[T any](_ T, err error) error { return err }
+
+// Secret returns the value of an operation's secret (see [home.Config.Secret]).
+func (d *Directory) Secret(name string) (string, error) {
+	if d.Options.Private.Secrets == nil {
+		return d.Config.Secret(d.Home.SecretsDir(), name)
+	}
+	if value := d.Options.Private.Secrets[name]; value != "" {
+		return value, nil
+	}
+	return "", os.ErrNotExist
+}

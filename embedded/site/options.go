@@ -88,6 +88,8 @@ type Private struct {
 	Step StepHook
 	// Adapters replace the built-in adapters of the given kinds.
 	Adapters map[string]dispatcher.Adapter
+	// Secrets, unless it is nil, replaces all sources of the operations' secrets.
+	Secrets map[string]string
 	// Tests replace the ledger's clock and the timeout of the last backup before a shutdown.
 	Clock              func() ledger.Reading
 	FinalBackupTimeout time.Duration

@@ -416,6 +416,7 @@ func TestGuidesShowTestedPrograms(t *testing.T) {
 	for page, programs := range map[string][]string{
 		"engines.md":        append(recipes, docs+"engines/payment/payment.go", docs+"engines/dbos/workflow.go", docs+"engines/river/worker.go"),
 		"reference/once.md": {repoDir + "/embedded/once_example_test.go"},
+		"testing.md":        {repoDir + "/embedded/effectdtest/example_test.go"},
 		"plain-nats.md":     {docs + "nats/follow/main.go", docs + "nats/follow.mjs", docs + "nats/feed.mjs", docs + "nats/orders.mjs"},
 	} {
 		shown := extractCodeBlocks(readDocPage(t, page), "(?:go|js|python)")
