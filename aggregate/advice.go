@@ -47,7 +47,7 @@ type standing struct {
 	// correctable is set if the producer may request a corrected call of an unknown effect.
 	correctable bool
 	overtaken   bool // another step may have performed the action, or was denied (invariant A21)
-	// undone is the advice for an action that an operator has recorded as undone, or "".
+	// undone is the advice for an action that was undone, or "".
 	undone wire.Advice
 }
 
@@ -176,6 +176,40 @@ func (s *State) addAdvice(e *Effect, v *wire.Effect, at events.Instant) {
 	}
 	s.addReplacement(e, v, attempts, &st, at)
 	s.addVerdict(e, v, attempts, &st, at)
+	if v.LatestAttempt == "" {
+		v.Advice = s.shownAdvice(e, v.Advice, at)
+	} else {
+		v.Advice = s.shownAdvice(s.Effect(v.LatestAttempt), v.Advice, at)
+	}
+}
+
+// shownAdvice returns the advice that a reply gives for a step, and so tells whether a person is needed. No
+// decision reads it, or `wait` would make an unknown effect replaceable. `latest` is nil if it has been collected.
+func (s *State) shownAdvice(latest *Effect, advice wire.Advice, at events.Instant) wire.Advice {
+	switch {
+	case advice == wire.AdviceAskOperator && s.isBeingQueried(latest, at):
+		return wire.AdviceWait
+	case advice == wire.AdviceNewStep && s.awaitsRelianceReview(latest, at):
+		return wire.AdviceAskOperator
+	}
+	return advice
+}
+
+// isBeingQueried reports whether e is unknown, and an automatic query that can resolve its step is running or has a
+// known time. e may be nil.
+func (s *State) isBeingQueried(e *Effect, at events.Instant) bool {
+	if e == nil || e.State != wire.StateUnknown || e.IsCall() || !s.isQueriedAutomatically(e) || s.hasOtherEvidence(e) {
+		return false
+	}
+	if !e.isQueryable(s.contract(&e.Prepared.Binding).Contract) {
+		return false
+	}
+	if running := e.Running(); running != nil {
+		hasNext := e.countAutoAttempts() < MaxAutoAttempts && e.countedAttempts() < MaxAttempts
+		return running.AuthorizedBy == events.SystemActor || hasNext
+	}
+	next := s.autoQueryTime(e, at)
+	return next != 0 && next != Never
 }
 
 // keepsOlderAdvice reports whether e keeps the advice of an earlier release although h has taken the

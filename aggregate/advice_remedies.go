@@ -55,7 +55,7 @@ func (r *review) alarmRemedies() (all []wire.Remedy) {
 // comes first only if it can help, and a settlement only if no query is still to come.
 func (r *review) addEvidenceRemedies(v *wire.StepVerdict) {
 	e, use := r.latest, queryHelpsNow
-	isQueryable := e.isQueryable(r.contract())
+	isQueryable := e.isQueryable(r.contract()) && len(e.Deferred) == 0
 	if isQueryable && e.State == wire.StateUnknown {
 		v.Query, use = r.s.queryOutlook(e, r.at)
 	}
@@ -73,6 +73,9 @@ func (r *review) addEvidenceRemedies(v *wire.StepVerdict) {
 	settle := []wire.Remedy{byOperator(wire.EffectSettle)}
 	settle[0].NeedsCost = e.checkOmittedCost(events.OutcomeSucceeded, nil) != nil
 	switch {
+	case len(e.Deferred) > 0 && r.s.canUndoUnknown(e):
+		release := wire.Remedy{Who: events.RoleOperator, Verb: wire.EffectCorrect, ReleaseKey: true, After: []wire.Prerequisite{wire.AfterProof}}
+		v.Remedies = append([]wire.Remedy{release}, settle...)
 	case use != queryRepeatsAnswer:
 		v.Remedies = slices.Concat(query, resubmit, settle)
 	case v.Query.Automatic:
@@ -205,10 +208,13 @@ func (r *review) reissue() (*wire.Remedy, *wire.Obstacle) {
 	if e == nil {
 		return nil, obstacle(wasCollected)
 	}
-	if why := r.s.reissueObstacle(e, r.at); why != "" {
+	if r.s.canOverruleReliance(e) {
+		remedy.Risks, remedy.Reopens = []wire.Risk{wire.RiskReliedOn}, r.s.needsReopening(e, r.at)
+	}
+	if why := r.s.reissueObstacle(e, r.at); why != "" && !remedy.Reopens {
 		return nil, obstacle(why)
 	}
-	if e.IsCall() {
+	if e.IsCall() || remedy.Reopens {
 		r.addGap(&remedy)
 		return &remedy, nil
 	}

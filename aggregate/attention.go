@@ -169,9 +169,12 @@ func (s *State) isTakenBack(e *Effect, attempts step) bool {
 	})
 }
 
-// isCleared reports whether e has been corrected, and costs nothing. e may be nil.
+// isCleared reports whether e has been corrected and costs nothing, or is undone and costs only a fee. e may be nil.
 func (e *Effect) isCleared() bool {
-	return e != nil && len(e.Corrections) > 0 && isZeroCost(e.currentCost())
+	if e == nil {
+		return false
+	}
+	return e.isUndone() || len(e.Corrections) > 0 && isZeroCost(e.currentCost())
 }
 
 // endingReason returns why e was refused, was settled or has lapsed, or "".
@@ -292,7 +295,7 @@ func (e *Effect) retriedTooLongAt() events.Instant {
 
 func (s *State) isQueriedAutomatically(e *Effect) bool {
 	r := s.contract(&e.Prepared.Binding).Contract.Reconcile
-	return r != nil && r.Auto
+	return r != nil && r.Auto && len(e.Deferred) == 0
 }
 
 func (s *State) jobUnderwayUntil(e *Effect) events.Instant {

@@ -92,10 +92,12 @@ func (s *State) dismissalObstacle(id events.EffectID, at events.Instant) string 
 // endsDismissal reports whether an event is news that an earlier dismissal did not cover.
 func endsDismissal(old *Effect, data events.Data) bool {
 	switch data.(type) {
-	case events.Admitted, events.Unknown, events.Completed, events.Contradicted, events.Corrected, events.StepReopened:
+	case events.Admitted, events.Unknown, events.Completed, events.Contradicted, events.Corrected, events.StepReopened, events.EvidenceDeferred:
 		return true
 	case events.Settled:
 		return old.State == wire.StateUnknown
+	case events.Returned:
+		return !old.isUndone()
 	default:
 		return false
 	}

@@ -295,6 +295,7 @@ func (e *Effect) totalSpent() events.Amounts {
 		add(c.Charged, +1)
 		add(c.Released, -1)
 	}
+	add(e.Refunded, -1)
 	return total
 }
 

@@ -363,6 +363,8 @@ func (s *State) updateLimitCounters(old, e *Effect, data events.Data) {
 		cost, released = d.Cost, d.Released
 	case events.Contradicted:
 		cost = d.Cost
+	case events.Returned:
+		cost, released = d.Charged, d.Released
 	case events.Corrected:
 		cost, released = d.Charged, d.Released
 	default: // other events change neither the held amount nor the cost

@@ -314,7 +314,7 @@ const (
 	keyFree     keyState = "free"     // the outcome proves that nothing happened
 	keyKept     keyState = "kept"     // the action may have happened in spite of the outcome
 	keyReleased keyState = "released" // an operator released the key before log format 5
-	keyUndone   keyState = "undone"   // an operator released the key since then; see [State.undoneAdvice]
+	keyUndone   keyState = "undone"   // a return or an operator released the key since then; see [State.undoneAdvice]
 )
 
 // A keyNews is what an event means for the business key of its effect.
@@ -327,7 +327,7 @@ const (
 	newsDoubt            // evidence put the step in doubt
 	newsAction           // something suggests that the action was performed, or still can be
 	newsRelease          // an operator released the key before log format 5
-	newsUndoing          // an operator released the key in log format 5 or later
+	newsUndoing          // a return or an operator released the key in log format 5 or later
 )
 
 // A keyTransition is one row of [keyTransitions].
@@ -442,7 +442,11 @@ func (s *State) keyNewsOf(old, e *Effect, data events.Data) keyNews {
 			return newsAction
 		}
 	case events.EvidenceUnapplied:
-		return newsAction
+		if d.Cause != events.UnappliedNoReturnRule || !old.isUndone() { // a return agrees with a release
+			return newsAction
+		}
+	case events.Returned:
+		return newsUndoing
 	case events.Corrected:
 		switch {
 		case d.ReleaseKey && s.Format() >= formatWithUndoing:

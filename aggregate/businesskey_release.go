@@ -7,11 +7,11 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// This file decides what follows once an operator has released a business key: whether the step
+// This file decides what follows once a return or an operator has released a business key: whether the step
 // counts as undone, and which advice it gets (invariant A19).
 
-// isUndone reports whether an operator has stated that e's action was undone, for example because a
-// payment was returned, and nothing has made e take its business key back since.
+// isUndone reports whether the service or an operator has stated that e's action was undone,
+// and nothing has made e take its business key back since.
 func (e *Effect) isUndone() bool { return e.KeyState == keyUndone }
 
 // isStepUndone reports whether e is undone, or came to nothing after an undone attempt with its key
@@ -52,10 +52,10 @@ func (s *State) undoneAdvice(e *Effect, at events.Instant) wire.Advice {
 	return wire.AdviceNewStep
 }
 
-// foldRelease marks e as reopened if a correction releases its key since log format 7. Its step can then be
+// foldRelease marks e as reopened when its key is released, since log format 7. Its step can then be
 // replaced even if a new request would get no business key.
-func (s *State) foldRelease(old, e *Effect, d events.Corrected) {
-	if d.ReleaseKey && old.currentKeyState() != keyFree && s.canBeReopened(old) {
+func (s *State) foldRelease(old, e *Effect) {
+	if old.currentKeyState() != keyFree && s.canBeReopened(old) {
 		e.Reopened = true
 	}
 }

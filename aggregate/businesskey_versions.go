@@ -72,7 +72,7 @@ func (s *State) foldAdoptedKeys(old, e *Effect, ev *events.Event, pos events.Pos
 	if s.Format() < formatWithRivalsOfAllVersions || old.Settled == nil {
 		return
 	}
-	if d, isCorrection := ev.Data.(events.Corrected); isCorrection && d.ReleaseKey {
+	if s.keyNewsOf(old, e, ev.Data) == newsUndoing {
 		s.dropAdoptedKeys(e)
 		return
 	}

@@ -190,7 +190,7 @@ func (s *State) SharedView(c Caller, v *wire.Effect) *wire.Effect {
 		return v
 	}
 	shared := &wire.Effect{EffectID: v.EffectID, State: v.State, Advice: v.Advice, Fate: v.Fate, Operation: v.Operation, Tenant: v.Tenant, RunID: v.RunID,
-		CausalID: v.CausalID, ByCaller: true, Outcome: v.Outcome, Means: v.Means, Reason: v.Reason, StepInDoubt: v.StepInDoubt, Undone: v.Undone,
+		CausalID: v.CausalID, Step: v.Step, ByCaller: true, Outcome: v.Outcome, Means: v.Means, Reason: v.Reason, StepInDoubt: v.StepInDoubt, Undone: v.Undone,
 		Replaceable: v.Replaceable && v.State.Terminal(), NotReplaceable: v.NotReplaceable, RetryNumber: v.RetryNumber, LatestAttempt: v.LatestAttempt,
 		SentAt: v.SentAt, Deadline: v.Deadline, MayBeRunning: v.MayBeRunning, AlreadySent: v.AlreadySent, KeyReserved: v.KeyReserved, Position: v.Position, Repeat: v.Repeat}
 	if v.State == wire.StateUnknown { // with which the action can be looked up

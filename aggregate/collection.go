@@ -117,6 +117,9 @@ func (s *State) retentionHorizon(e *Effect) events.Instant {
 	case task != nil:
 		at = max(at, task.ExpiresAt)
 	}
+	if s.CanBeReturned(e) {
+		at = max(at, e.UpdatedAt.Add(ReturnRetention))
+	}
 	if e.Claim != nil {
 		at = max(at, e.Claim.IdempotencyUntil, e.Claim.deadline())
 	}

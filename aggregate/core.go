@@ -222,6 +222,9 @@ func (tx *draft) newEvent(about eventEnvelope, data events.Data) events.Event {
 	if e := about.effect; e != nil {
 		ev.Tenant, ev.EffectID, ev.Operation, ev.TaskID = e.Tenant, e.ID, e.Operation(), e.TaskID()
 		ev.RunID, ev.CausalID, ev.IntentSHA256 = e.Prepared.Context.RunID, e.Prepared.Context.CausalID, e.IntentSHA256()
+		if tx.s.Format() >= formatWithAbout {
+			ev.Data = withAbout(data, e)
+		}
 	}
 	if c := about.collected; c != nil {
 		ev.Tenant, ev.EffectID, ev.RunID, ev.CausalID = c.Tenant, c.EffectID, c.RunID, c.CausalID
@@ -230,6 +233,30 @@ func (tx *draft) newEvent(about eventEnvelope, data events.Data) events.Event {
 		ev.IntentSHA256 = events.DigestOf(a.Intent) // a pointer would allocate `a` for every event
 	}
 	return ev
+}
+
+// withAbout adds [events.About] to the data of an event that ends e. The fold drops it again, because the
+// record has the same values.
+func withAbout(data events.Data, e *Effect) events.Data {
+	switch d := data.(type) {
+	case events.Settled:
+		d.About = e.about()
+		return d
+	case events.Unknown:
+		d.About = e.about()
+		return d
+	case events.Refused:
+		d.About = e.about()
+		return d
+	case events.Completed:
+		d.About = e.about()
+		return d
+	case events.Returned:
+		d.About = e.about()
+		return d
+	default:
+		return data
+	}
 }
 
 // maxEventSize returns an upper bound on the encoded size of an event, including its envelope.

@@ -206,6 +206,7 @@ func (s *State) applyPrepared(ev *events.Event, pos events.Position, d events.Pr
 	if task := s.Task(e.Tenant, e.TaskID()); task != nil && task.Amended != nil {
 		e.TaskExpiresAt = task.ExpiresAt
 	}
+	e.AboutBytes = s.aboutSpace(e)
 	e.EarlierDelaysMS = s.earlierDelaysMS(d.Binding.Retry)
 	e.SameCalls = s.openSameCalls(e, ev.Time)
 	s.causal.Set(e.causalKey(), e.causalRecord())
@@ -272,6 +273,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 	case events.Approved:
 		e.addApproval(ev.Actor, d)
 	case events.Refused:
+		d.About = nil
 		e.State, e.Refused = wire.StateRefused, &d
 	case events.Admitted:
 		e.State = wire.StateAdmitted
@@ -283,6 +285,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		s.trackRate(&e)
 		s.markReliedOn(&e)
 	case events.Settled:
+		d.About, e.Deferred = nil, nil
 		s.settle(old, &e, d)
 		e.TokenRemoved = e.isSettledAsRetryable() && s.keepsTrying(&e) && s.isTokenRemoved(&e)
 		e.Polling = s.newPollingSchedule(&e, ev.Time)
@@ -291,6 +294,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		s.trackProgress(old, &e, ev.Time)
 		s.trackHold(old, &e, ev.Time)
 	case events.Unknown:
+		d.About = nil
 		e.State, e.Unknown = wire.StateUnknown, &Unknown{Unknown: d, Since: ev.Time}
 		if d.Reservation != nil {
 			s.addReserved(e.Tenant, d.Reservation.Lines, +1)
@@ -322,10 +326,16 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		s.release(e.Tenant, e.TaskID(), d.Released)
 		s.noteRevision()
 		e.StandsForStep = s.isLastWitness(&e)
-		s.foldRelease(old, &e, d)
+		if d.ReleaseKey {
+			s.foldRelease(old, &e)
+		}
 		if d.JobFinished {
 			e.finishLateJobs()
 		}
+	case events.Returned:
+		s.foldReturned(old, &e, d, ev.Time)
+	case events.EvidenceDeferred:
+		e.Deferred, e.Acknowledged = append(slices.Clone(e.Deferred), d), nil
 	case events.Corroborated:
 		d.ProviderRef = cmp.Or(d.ProviderRef, e.corroboratedRef())
 		e.Corroborated = &d
@@ -342,6 +352,9 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		e.foldCallEnded(d, ev.Time)
 	case events.StepReopened:
 		e.ReopenedIn, e.UpdatedAt = pos, old.UpdatedAt
+		if !e.IsCall() {
+			e.ReliedOn, e.ReliedOnBy = false, nil
+		}
 	case events.Dismissed:
 		e.Dismissed = &wire.Dismissal{By: ev.Actor, Reason: d.Reason, At: ev.Time}
 		e.UpdatedAt = old.UpdatedAt // it must still show when the attempt ended
@@ -349,6 +362,10 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		e.TaskExpiresAt = d.Until
 	case events.EvidenceUnapplied: // the warning is a record of its own
 		e.HasUnapplied = true
+		if d.Cause == events.UnappliedNoReturnRule {
+			e.MayBeReturned = true
+			s.noteRevision()
+		}
 	case events.Contradicted:
 		e.Contradicted = append(slices.Clone(e.Contradicted), d)
 		e.trackJobs(old, d)
@@ -359,6 +376,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 	case events.Spooled:
 		e.Spooled = true
 	case events.Completed:
+		d.About = nil
 		e.Completion, e.Polling = &Completion{Completed: d, At: ev.Time}, nil
 		s.spend(e.Tenant, e.TaskID(), d.Cost, d.Cost)
 		s.release(e.Tenant, e.TaskID(), d.Released)
@@ -543,6 +561,9 @@ func (s *State) collect(ids []events.EffectID) {
 		if s.Format() >= formatWithReservedKeys && (e.isRevoked() || !s.isDone(e)) {
 			c.Keys = s.revocationKeysOf(e)
 			c.RevokedWithoutKey = e.isRevoked() && len(c.Keys) == 0 && !s.isReadOnly(e)
+		}
+		if row := e.referenceRowID(); row != "" && s.CanBeReturned(e) {
+			c.ReferenceRow = row + collectedRowSuffix
 		}
 		if e.ReplacedBy != "" {
 			c.SupersededPayload = e.Prepared.Binding.PayloadSHA256

@@ -98,6 +98,14 @@ type Effect struct {
 	// ReservedKeys are the business keys that the step's revocation has taken, since log format 9.
 	ReservedKeys []string `json:"reserved_keys,omitempty"`
 
+	// The fields in this group were added in log format 9.
+	Returned      *Return                   `json:"returned,omitzero"`
+	Refunded      events.Amounts            `json:"refunded,omitempty"`       // by how much all returns have lowered the cost
+	Deferred      []events.EvidenceDeferred `json:"deferred,omitempty"`       // only while the effect is unknown
+	MayBeReturned bool                      `json:"may_be_returned,omitzero"` // see [events.UnappliedNoReturnRule]
+	ReliedOnBy    []events.EffectID         `json:"relied_on_by,omitempty"`   // the first of the effects that have set ReliedOn
+	AboutBytes    int64                     `json:"about_bytes,omitzero"`     // what [events.About] adds to an event
+
 	CreatedAt events.Instant  `json:"created_at"`
 	UpdatedAt events.Instant  `json:"updated_at"`
 	Position  events.Position `json:"position"` // position of the last event
@@ -185,6 +193,11 @@ func (e *Effect) FirstCausalID() events.CausalID {
 	return e.Prepared.Context.CausalID
 }
 
+// about returns the description of e's work that the events of its end repeat.
+func (e *Effect) about() *events.About {
+	return &events.About{Producer: e.Actor(), Step: e.FirstCausalID(), Resource: e.Prepared.Binding.Resource, BusinessKey: e.BusinessKey()}
+}
+
 // SentAt returns the earliest time at which the request could have been sent: the claim time or, if
 // the log contains no claim, the time at which the effect was prepared.
 func (e *Effect) SentAt() events.Instant {
@@ -200,11 +213,11 @@ func (e *Effect) ProviderRef() string {
 	case e.Settled != nil && e.Settled.ProviderRef != "":
 		return e.Settled.ProviderRef
 	case e.Corroborated != nil:
-		return e.Corroborated.ProviderRef
-	case e.Completion != nil:
+		return e.corroboratedRef()
+	case e.Completion != nil && e.Completion.ProviderRef != "":
 		return e.Completion.ProviderRef
 	}
-	return ""
+	return e.returnedRef()
 }
 
 // SealedResult returns the effect's encrypted result, or "" if there is none. Only an effect with a
@@ -331,9 +344,19 @@ type Causal struct {
 	Keys []string `json:"keys,omitempty"`
 	// RevokedWithoutKey means that a collected effect had been revoked and has no Keys, since log format 9.
 	RevokedWithoutKey bool `json:"revoked_without_key,omitzero"`
+	// ReferenceRow finds a collected effect whose return a webhook would report by its provider reference.
+	ReferenceRow string `json:"reference_row,omitzero"`
 	// Call is set for a collected effect that its producer was to perform.
 	Call    *collectedCall `json:"call,omitzero"`
 	changed uint64
+}
+
+// StepName returns the causal ID that the producer chose for the step.
+func (c *Causal) StepName() events.CausalID {
+	if c.Retry != nil {
+		return c.Retry.FirstCausalID
+	}
+	return c.CausalID
 }
 
 // causalRecord builds the [Causal] record for an effect that has not been collected.

@@ -8,6 +8,9 @@ package aggregate
 //
 // They are grouped by chapter. Package audit keeps its own numbers, or a wrong one would pass `verify`.
 const (
+	// core.go
+	formatWithAbout = 9 // the events that end an effect name its producer and its step
+
 	// request.go
 	formatWithUserIDs          = 2 // a user has an identity as well as a name, and the context records it
 	formatWithKeysFromSteps    = 2 // the idempotency key derives from the run and the step, and so survives a restore
@@ -86,6 +89,7 @@ const (
 	// evidence.go
 	formatWithLateJobs                 = 5 // a late job keeps a collected step in doubt
 	formatWithDoubtFromEarlierAttempts = 6 // unapplied evidence about an earlier attempt puts its step in doubt
+	formatWithServiceReturns           = 9 // a return or a release can keep a fee, and an operator can overrule a reliance
 
 	// retry.go
 	formatWithRetries                 = 3

@@ -119,12 +119,12 @@
 //	A16 A claim, a resubmission and a retry pass the same checks, except for the
 //	    differences that sendRefusal lists.
 //	A17 Evidence that differs from earlier evidence is recorded, and the effect is not
-//	    collected until an operator has closed the contradiction. Only a completion or a
-//	    signed correction lowers a cost.
+//	    collected until an operator has closed the contradiction. Only a completion, a
+//	    return or a signed correction lowers a cost.
 //	A18 An effect is prepared only if it meets its operation's conditions. Once an effect
-//	    that it relies on is contradicted or corrected, it is not prepared, permitted,
+//	    that it relies on is contradicted, corrected or returned, it is not prepared, permitted,
 //	    admitted, claimed or resubmitted.
-//	A19 A step whose key an operator released has the advice new_step only while no other
+//	A19 A step whose key a return or an operator released has the advice new_step only while no other
 //	    effect has had that key since, and no evidence or gap leaves that in doubt.
 //	A20 Unless its operation allows duplicates, an effect is refused while its twin waits
 //	    for approval.
@@ -181,4 +181,9 @@
 //	A41 A revocation reserves its step's business key, unless the operator releases it, or another step holds or
 //	    awaits it. No outcome, correction or collection ends that hold. A request that it refuses needs attention.
 //	A42 Neither a permit nor an attempt by the ledger outlasts the token with which a user requested the work.
+//	A43 A return frees a key and a budget only if it is about the step's only action that may stand, and keeps less
+//	    than the charge. The ledger never makes the next attempt itself. Any other return is recorded, and leaves
+//	    the step to an operator.
+//	A44 Once an effect that relies on an attempt has been claimed, and is no notice, the attempt is replaced or
+//	    reissued only after an operator's decision.
 package aggregate

@@ -25,15 +25,16 @@ import (
 // change of the cost, which can also release the business key.
 //
 // Differing evidence is recorded, its effect is not collected while the alarm is open, and only a
-// completion or a correction lowers a cost (A17). While a step is in doubt, none of its attempts is
+// completion, a return or a correction lowers a cost (A17). While a step is in doubt, none of its attempts is
 // claimed (A10).
 //
-// evidence_correct.go has corrections. evidence_step.go attributes evidence to an attempt, and
+// evidence_correct.go has corrections, and evidence_return.go the returns that a service reports (A43).
+// evidence_step.go attributes evidence to an attempt, and
 // warns about evidence that cannot be applied. evidence_unsafe.go says when a version's unsafe rules
 // no longer count. See "Contradictions" and "Corrections" in specification section 9.
 //
 // Replay: Apply reaches [Effect.isDisputed], [Effect.OpenContradictions], the tracking of late
-// jobs, and [State.foldUnapplied] with the lookups of its warnings. An edit there can change how
+// jobs, [State.foldReturned], [State.CanBeReturned], and [State.foldUnapplied] with the lookups of its warnings. An edit there can change how
 // existing logs are replayed. [State.differences], [State.isNews], [State.evidenceOwner] and
 // [Correct] only decide new commands. aggregate/audit rechecks the resulting events in its
 // contradiction.go, correct.go and alarm.go, and tracks doubts and late jobs in its doubt.go and
@@ -164,7 +165,15 @@ func (s *State) differencesFromOutcome(e *Effect, r Result) (all []events.Differ
 	if !e.isConsistentWith(r) || e.isReversedBy(r) {
 		all = append(all, events.DiffersInOutcome)
 	}
-	return append(all, s.earlierTestimony(e, r).valueDifferences(s.testimonyOf(r), e.hasEarlierRequest())...)
+	now := s.testimonyOf(r)
+	if r.isReturn() {
+		now.stated = nil // a fee is not the cost of the action
+	}
+	values := s.earlierTestimony(e, r).valueDifferences(now, e.hasEarlierRequest())
+	if all == nil && e.Returned != nil && e.isUndone() && slices.Contains(values, events.DiffersInProviderRef) {
+		all = append(all, events.DiffersInOutcome) // another action stands, and must be charged
+	}
+	return append(all, values...)
 }
 
 // differences returns the values in which r differs from the evidence for the settled effect e. It
@@ -280,6 +289,9 @@ func (tx *draft) contradict(e *Effect, actor events.Actor, r Result, differs []e
 
 // provenCost returns the total cost up to which the contradicting evidence r charges e.
 func (s *State) provenCost(e *Effect, r Result, differs []events.Difference) events.Amounts {
+	if r.isReturn() {
+		return statedCost(r)
+	}
 	cost, _, _ := chargedCost(e, r)
 	// A failure proves no cost that it does not state. The maximum is then only an assumption, which
 	// gives way to an operator's correction of the same action.
@@ -297,7 +309,7 @@ func (s *State) provenCost(e *Effect, r Result, differs []events.Difference) eve
 // an alarm does not end the dispute.
 func (e *Effect) isDisputed() bool {
 	switch outcome := e.finalOutcome(); {
-	case slices.ContainsFunc(e.Contradicted, events.Contradicted.PutsInDoubt):
+	case slices.ContainsFunc(e.Contradicted, events.Contradicted.PutsInDoubt), len(e.Deferred) > 0, e.MayBeReturned:
 		return true
 	case outcome == events.OutcomeUnknown, outcome == events.OutcomeSucceeded:
 		return false
@@ -331,7 +343,7 @@ func (s *State) EachContradicted(f func(*Effect) bool) {
 
 // corroborate records evidence that agrees with a settled effect, if it adds something.
 func (tx *draft) corroborate(e *Effect, actor events.Actor, r Result) {
-	if !e.isConsistentWith(r) || !tx.s.isNews(e, r) {
+	if e.Returned != nil || !e.isConsistentWith(r) || !tx.s.isNews(e, r) {
 		return
 	}
 	r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
@@ -376,9 +388,9 @@ func (s *State) isResultOfCorroboratedJob(e *Effect, r Result) bool {
 
 func (e *Effect) corroboratedRef() string {
 	if e.Corroborated == nil {
-		return ""
+		return e.returnedRef()
 	}
-	return e.Corroborated.ProviderRef
+	return cmp.Or(e.Corroborated.ProviderRef, e.returnedRef())
 }
 
 // A late job is one that is reported after its effect was settled: in a corroboration if its

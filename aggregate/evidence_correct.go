@@ -15,7 +15,8 @@ import (
 // state that its late jobs have finished (invariant A17).
 
 // Correct is the command with which an operator changes the cost of a settled effect, for example
-// after a payment was returned. Evidence is as in [SettleByOperator].
+// after a payment was returned. With ReleaseKey, it first settles an unknown effect as succeeded.
+// Evidence is as in [SettleByOperator].
 type Correct struct {
 	Caller
 	EffectID   events.EffectID
@@ -44,7 +45,12 @@ func (c Correct) decide(tx *draft) *wire.Error {
 	if refusal != nil {
 		return refusal
 	}
-	if e.State != wire.StateSettled {
+	isUndoing := e.State == wire.StateUnknown && c.ReleaseKey && tx.s.canUndoUnknown(e)
+	if isUndoing {
+		if _, refusal := tx.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionSettle); refusal != nil {
+			return refusal
+		}
+	} else if e.State != wire.StateSettled {
 		return wire.NewError(wire.IllegalTransition, "only a settled effect can be corrected; if the outcome is unknown, settle the effect instead")
 	}
 	evidence, refusal := tx.operatorEvidence(c.Caller, c.Evidence)
@@ -73,11 +79,20 @@ func (c Correct) decide(tx *draft) *wire.Error {
 	if refusal := cmp.Or(tx.s.CheckUnchanged(e.ID, c.UnchangedSince), tx.checkReviewedAfterGap(c.UnchangedSince, statement.IssuedAt)); refusal != nil {
 		return refusal
 	}
-	if refusal := cmp.Or(c.checkCost(e), c.checkAttempt(tx.s, e)); refusal != nil {
+	underway, rollBack := tx.s.checkNoResubmissionUnderway(e, tx.in.At), func() {}
+	if isUndoing && underway == nil {
+		rollBack = tx.savepoint()
+		tx.settleWithEvidence(e, c.Actor(), Result{Outcome: events.OutcomeSucceeded, Reason: events.ReasonOperatorEstablished, Evidence: evidence}, settleOptions{})
+		e = tx.s.Effect(e.ID)
+	} else if isUndoing {
+		return underway
+	}
+	if refusal := cmp.Or(c.checkCost(tx.s, e), c.checkAttempt(tx.s, e)); refusal != nil {
+		rollBack()
 		return refusal
 	}
-	if refusal := tx.s.checkNoResubmissionUnderway(e, tx.in.At); refusal != nil && c.ReleaseKey {
-		return refusal
+	if underway != nil && c.ReleaseKey {
+		return underway
 	}
 	d := events.Corrected{Number: n + 1, Cost: statement.Cost, ReleaseKey: c.ReleaseKey, JobFinished: c.JobFinished, Evidence: evidence,
 		Statement: signed.Statement, Signature: signed.Signature, PublicKey: signed.PublicKey, WebAuthn: signed.WebAuthn}
@@ -87,22 +102,53 @@ func (c Correct) decide(tx *draft) *wire.Error {
 	return nil
 }
 
+// canUndoUnknown reports whether one correction can record that the unknown effect e succeeded and came back.
+func (s *State) canUndoUnknown(e *Effect) bool {
+	canBeUndone := e.BusinessKey() != "" || s.canBeReopened(e)
+	return s.Format() >= formatWithServiceReturns && canBeUndone
+}
+
+// checkFee checks the cost of a correction that releases the key, or leaves no more than a fee of an undone effect.
+func (c Correct) checkFee(s *State, e *Effect, total events.Amounts) *wire.Error {
+	canBeFee := isFee(total, e.returnableCost())
+	switch {
+	case isZeroCost(total):
+		return nil
+	case !c.ReleaseKey && canBeFee && e.isUndone() && (e.Returned != nil || !isZeroCost(e.currentCost())):
+		return wire.FieldError(wire.InvalidRequest, "release_key", "is required to change the fee of an action that came back; to record "+
+			"that the action stands after all, state its whole cost first")
+	case !c.ReleaseKey:
+		return nil
+	case s.Format() < formatWithServiceReturns:
+		return wire.FieldError(wire.InvalidRequest, "release_key", "the business key can be released only at a cost of zero in every unit; "+
+			"a fee needs log format 9 (effectd ledger upgrade)")
+	case !canBeFee:
+		return wire.FieldError(wire.InvalidRequest, "release_key", "the cost must be what the service has kept of an action that came back, and "+
+			"so less than its charge, because the action could otherwise be paid for twice; if an earlier correction has already lowered the "+
+			"charge to the fee, release the key at a cost of zero, and then again with the fee")
+	}
+	for _, u := range sortedUnits(total) {
+		if _, isStated := c.Cost[u]; !isStated && total[u] > 0 {
+			return wire.FieldError(wire.InvalidRequest, "release_key", "state what the service has kept in "+string(u)+" too, even if it is zero")
+		}
+	}
+	return nil
+}
+
 // checkCost checks that the new cost and the release of the key fit the effect.
-func (c Correct) checkCost(e *Effect) *wire.Error {
+func (c Correct) checkCost(s *State, e *Effect) *wire.Error {
 	if refusal := e.checkCostUnits(c.Cost); refusal != nil {
 		return refusal
 	}
 	total := e.currentCost()
 	maps.Copy(total, c.Cost)
-	switch {
+	switch badFee := c.checkFee(s, e, total); {
 	case len(c.Cost) == 0 && len(total) > 0:
 		return wire.FieldError(wire.InvalidRequest, "cost", "is required")
 	case !isZeroCost(c.Cost) && !e.MayHaveBeenSent():
 		return wire.FieldError(wire.IllegalTransition, "cost", "the effect was never sent, so it cannot have a cost")
-	case c.ReleaseKey && !isZeroCost(total):
-		return wire.FieldError(wire.InvalidRequest, "release_key", "the business key can be released only at a cost of zero in every "+
-			"unit, because the action could otherwise be paid for twice; if the whole payment came back less a fee, release it at a cost of "+
-			"zero, and then pay it again; a cost above zero means that it is paid")
+	case badFee != nil:
+		return badFee
 	case c.ReleaseKey && e.Accepted():
 		return wire.FieldError(wire.IllegalTransition, "release_key", "the service has accepted a job that has not finished, so the "+
 			"action can still happen; reconcile or settle the job first")

@@ -134,6 +134,10 @@ func (s *State) mayBeAboutEarlierKey(e *Effect, r Result) bool {
 // withoutEarlierResult makes the result of a query for an unsettled effect inconclusive if it may be
 // about another attempt.
 func (s *State) withoutEarlierResult(e *Effect, c EndAttempt) Result {
+	if s.mayBeOtherReturn(e, c.Result) {
+		return c.Result.withoutProof("the return may be that of another request, because it lacks the effect's provider reference, " +
+			"and the query does not use the idempotency key")
+	}
 	if e.Settled != nil || c.endsResubmission(e) || !s.mayBeAboutEarlierKey(e, c.Result) {
 		return c.Result
 	}
@@ -159,7 +163,7 @@ type Unapplied struct {
 const maxSeenFingerprints = 32
 
 // ReportUnapplied is the command that raises a warning about evidence for an effect that has been
-// collected, or whose payload has been shredded. The effect is identified by its run and causal ID,
+// collected, whose payload has been shredded, or whose version has no rule for a return. The effect is identified by its run and causal ID,
 // which remain after it has been collected.
 type ReportUnapplied struct {
 	Tenant      events.Tenant
@@ -167,6 +171,8 @@ type ReportUnapplied struct {
 	CausalID    events.CausalID
 	Operation   events.OperationName
 	Fingerprint events.Digest // see [events.EvidenceUnapplied]
+	// IsReturn is set if the evidence may report the return of a live effect.
+	IsReturn bool
 }
 
 func (c ReportUnapplied) decide(tx *draft) *wire.Error {
@@ -177,6 +183,9 @@ func (c ReportUnapplied) decide(tx *draft) *wire.Error {
 	cause, about := events.UnappliedCollected, eventEnvelope{actor: events.SystemActor, collected: known, operation: c.Operation}
 	if e := tx.s.Effect(known.EffectID); e != nil && e.MayHaveBeenSent() && e.Operation() == c.Operation {
 		cause, about = events.UnappliedShredded, eventEnvelope{actor: events.SystemActor, effect: e}
+		if c.IsReturn {
+			cause = events.UnappliedNoReturnRule
+		}
 	} else if !known.Collected || known.Operation != "" && known.Operation != c.Operation {
 		return wire.NoSuchEffect()
 	}

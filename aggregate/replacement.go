@@ -312,6 +312,9 @@ func (s *State) addReplacement(e *Effect, v *wire.Effect, attempts step, st *sta
 	}
 	why := s.replaceObstacle(e, attempts, st, at)
 	v.Replaceable = why == ""
+	if v.Advice != wire.AdviceDone {
+		v.ReliedOnBy = e.ReliedOnBy
+	}
 	if v.Advice == wire.AdviceNewStep || v.Advice == wire.AdviceRetry || s.callObstacle(e, st) != "" {
 		v.NotReplaceable = s.withGapRemedy(why, e, at)
 	}

@@ -33,7 +33,7 @@ func (tx *draft) resolveReferences(c Prepare, contract *operation.Contract) (eve
 		}
 		if relies && named.isRevisedBy(c) {
 			return nil, wire.FieldError(wire.ConditionUnmet, "payload/"+r.Field, "the value refers to an effect that has been "+
-				"replaced, contradicted or corrected, so the operation cannot rely on it")
+				"returned, replaced, contradicted or corrected, so the operation cannot rely on it")
 		}
 		if !relies && !contract.ReadsReferences() {
 			continue
@@ -76,9 +76,9 @@ func (e *Effect) referenceValues() events.Reference {
 	return r
 }
 
-// isRevised reports whether the effect has been contradicted, corrected or replaced. That never ends.
+// isRevised reports whether the effect has been contradicted, corrected, returned or replaced. That never ends.
 func (e *Effect) isRevised() bool {
-	return len(e.Contradicted)+len(e.Corrections) > 0 || e.isReplaced()
+	return len(e.Contradicted)+len(e.Corrections) > 0 || e.Returned != nil || e.MayBeReturned || e.isReplaced()
 }
 
 // isReplaced reports whether the producer has replaced e, or an operator has reissued it.
@@ -90,14 +90,42 @@ func (e *Effect) isRevisedBy(c Prepare) bool {
 	return isReplaced || e.isRevised()
 }
 
-// markReliedOn notes the claim of e in the effects that it relies on.
+// maxReliedOnBy limits the length of [Effect.ReliedOnBy].
+const maxReliedOnBy = 8
+
+// markReliedOn notes the claim of e in the effects that it relies on, unless e is only a notice.
 func (s *State) markReliedOn(e *Effect) {
-	if s.Format() < formatWithReliedOnMarks {
+	if s.Format() < formatWithReliedOnMarks || len(e.ReliesOn) == 0 {
+		return
+	}
+	if op := s.contract(&e.Prepared.Binding); op != nil && op.Contract.Notice {
 		return
 	}
 	for _, on := range e.ReliesOn {
-		s.markEffect(on.EffectID, func(named *Effect) { named.ReliedOn = true })
+		s.markEffect(on.EffectID, func(named *Effect) {
+			named.ReliedOn = true
+			if s.Format() >= formatWithServiceReturns && len(named.ReliedOnBy) < maxReliedOnBy && !slices.Contains(named.ReliedOnBy, e.ID) {
+				named.ReliedOnBy = append(slices.Clone(named.ReliedOnBy), e.ID)
+			}
+		})
 	}
+}
+
+// canOverruleReliance reports whether an effect that relies on the ended effect e has been claimed, and an operator
+// may continue e's step nevertheless (invariant A44).
+func (s *State) canOverruleReliance(e *Effect) bool {
+	return e.ReliedOn && e.hasEnded() && !e.IsCall() && s.Format() >= formatWithServiceReturns
+}
+
+// awaitsRelianceReview reports whether only an operator can continue e, the latest attempt of its step, because
+// another effect relies on it. e may be nil.
+func (s *State) awaitsRelianceReview(e *Effect, at events.Instant) bool {
+	return e != nil && s.canOverruleReliance(e) && s.replaceObstacleForOperator(e, at) == ""
+}
+
+// needsReopening reports whether e awaits that review, and only its producer has a request that can be sent.
+func (s *State) needsReopening(e *Effect, at events.Instant) bool {
+	return s.awaitsRelianceReview(e, at) && !s.canReissue(e, at)
 }
 
 // mayBeReliedOnUnmarked reports whether an effect that relies on e may have been claimed before log

@@ -81,10 +81,14 @@ type settleOptions struct {
 
 // settleWithEvidence settles an effect with typed evidence. The first settlement wins. Later
 // evidence is ignored if it agrees with the settlement, and is otherwise recorded as a
-// contradiction.
+// contradiction. After an unclear return, only an operator's evidence settles the effect.
 func (tx *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as settleOptions) {
 	if e.State == wire.StateSettled {
 		tx.recordContradiction(e, actor, r)
+		return
+	}
+	if len(e.Deferred) > 0 && r.Evidence.Source != sourceOperator {
+		tx.deferEvidence(e, actor, r, awaitsOperator)
 		return
 	}
 	if a := e.Running(); a != nil && a.AttemptID != as.attempt {
@@ -106,6 +110,7 @@ func (tx *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as 
 		settled.WebAuthn = as.signed.WebAuthn
 	}
 	tx.keepTrying(tx.emitEffectEvent(e, actor, settled))
+	tx.applyDeferred(e.ID, e.Deferred)
 	tx.hasAdvanced = true
 }
 
@@ -162,7 +167,8 @@ func (e *Effect) hasEvidence(evidence events.Evidence) bool {
 		e.Corroborated != nil && isSameEvidence(e.Corroborated.Evidence, evidence):
 		return true
 	}
-	return slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return isSameEvidence(c.Evidence, evidence) })
+	return slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return isSameEvidence(c.Evidence, evidence) }) ||
+		slices.ContainsFunc(e.Deferred, func(d events.EvidenceDeferred) bool { return isSameEvidence(d.Evidence, evidence) })
 }
 
 // isSameEvidence reports whether a and b are equal. The timestamp of operator evidence is ignored,

@@ -14,13 +14,14 @@ import (
 
 // reissue decides a [RetryByOperator] with Replace. e is the latest attempt of its step.
 func (c RetryByOperator) reissue(tx *draft, user events.User, e *Effect) *wire.Error {
-	if why := tx.s.reissueObstacle(e, tx.in.At); why != "" {
+	reopens := tx.s.needsReopening(e, tx.in.At) || c.IsPayloadGone && tx.s.awaitsRelianceReview(e, tx.in.At)
+	if why := tx.s.reissueObstacle(e, tx.in.At); why != "" && !reopens {
 		return cannotRetry(why)
 	}
 	if tx.s.awaitsAllow(e, tx.in.At) {
 		return cannotRetry("part of the ledger's history is missing; the owner can run " + HowToUnblock(e.Operation()))
 	}
-	if e.IsCall() {
+	if e.IsCall() || reopens {
 		tx.emitEffectEvent(e, c.Actor(), events.StepReopened{By: c.Actor()})
 		return nil
 	}
@@ -258,19 +259,24 @@ func (s *State) reissueObstacle(e *Effect, at events.Instant) string {
 	case s.closeReason(e, at) == events.ReasonTaskClosed:
 		return "its task was closed, or was taken from its producer"
 	case s.reliesOnRevised(e):
-		return "it relies on an effect that has been replaced, contradicted or corrected"
+		return "it relies on an effect that has been returned, replaced, contradicted or corrected"
 	}
 	return s.laterStepObstacle(e, at)
 }
 
-// replaceObstacleForOperator is [State.replaceObstacle] without the two obstacles that an operator can
-// overrule: a gap in the history, and a policy that had once accepted the request.
+// replaceObstacleForOperator is [State.replaceObstacle] without the obstacles that an operator can
+// overrule: a gap in the history, a reliance, and a policy that had once accepted the request.
 func (s *State) replaceObstacleForOperator(e *Effect, at events.Instant) string {
 	attempts := s.step(e.causalRecord())
 	if e.State.Terminal() && s.precedesGap(e) {
 		reopened := *e
 		reopened.ReopenedIn = s.head.Last
 		e = &reopened
+	}
+	if s.canOverruleReliance(e) {
+		reviewed := *e
+		reviewed.ReliedOn = false
+		e = &reviewed
 	}
 	st := s.ownStanding(e, attempts, at)
 	if st.reason == events.ReasonPolicyDenied && !e.wasDeniedOutright() {

@@ -166,6 +166,9 @@ func (s *State) sendRefusal(e *Effect, kind sendKind, at events.Instant) events.
 	if kind == byResubmission && s.precedesGap(e) {
 		return events.ReasonHistoryMissing
 	}
+	if len(e.Deferred) > 0 || e.MayBeReturned {
+		return events.ReasonContradicted
+	}
 	if kind != byRetry && e.Prepared.Binding.Retry != nil && s.isContradicted(s.step(e.causalRecord())) {
 		return events.ReasonContradicted
 	}

@@ -224,6 +224,10 @@ func (s *State) Leads(k Key) (all []Key) {
 		if row := e.referenceRowID(); row != "" {
 			all = append(all, Key{KindReference, row})
 		}
+	case KindCausal:
+		if c := findRecord(s, s.causal, k.Kind, k.ID); c != nil && c.ReferenceRow != "" {
+			all = append(all, Key{KindReference, c.ReferenceRow})
+		}
 	case KindTask:
 		if t := findRecord(s, s.tasks, k.Kind, k.ID); t != nil && t.Closed == nil {
 			all = append(all, Key{KindOpenTask, openTaskKey(t.ExpiresAt, k.ID)})

@@ -44,7 +44,7 @@ func (e *Effect) reservedSpace() int64 {
 	}
 	switch e.State {
 	case wire.StatePrepared, wire.StatePermitted:
-		return refusedEventBytes + ids
+		return refusedEventBytes + ids + e.AboutBytes
 	case wire.StateAdmitted:
 		return claimBytes + 2*ids + unknownEventBytes + ids + settled
 	case wire.StateDispatched:
@@ -59,16 +59,25 @@ func (e *Effect) reservedSpace() int64 {
 	return 0
 }
 
-// resultSpace returns the number of bytes that a result can add to the effect's outcome.
+// resultSpace returns the number of bytes that a result can add to the effect's outcome, and [events.About] to
+// its `unknown` and `settled` events.
 func (e *Effect) resultSpace() int64 {
 	const memberBytes = 32
 	switch {
 	case !e.ExpectsResult:
-		return 0
+		return 2 * e.AboutBytes
 	case e.Prepared.PayloadRef != "":
-		return events.MaxSealedResult + memberBytes
+		return 2*e.AboutBytes + events.MaxSealedResult + memberBytes
 	}
-	return events.MaxResult + memberBytes
+	return 2*e.AboutBytes + events.MaxResult + memberBytes
+}
+
+// aboutSpace returns the number of bytes that [events.About] adds to an event about a new effect.
+func (s *State) aboutSpace(e *Effect) int64 {
+	if s.Format() < formatWithAbout {
+		return 0
+	}
+	return int64(len(`"about":,`) + encodedSize(e.about()))
 }
 
 // Held returns the number of bytes that count against the live-bytes limit: the size of the records
@@ -128,7 +137,7 @@ func liveBytesError() *wire.Error {
 // admissionSpace returns the number of bytes that admitting an effect will reserve.
 func (s *State) admissionSpace(e *Effect) int64 {
 	expectsResult := s.contract(&e.Prepared.Binding).Contract.HasResult()
-	return (&Effect{State: wire.StateAdmitted, Prepared: e.Prepared, ExpectsResult: expectsResult}).reservedSpace()
+	return (&Effect{State: wire.StateAdmitted, Prepared: e.Prepared, ExpectsResult: expectsResult, AboutBytes: s.aboutSpace(e)}).reservedSpace()
 }
 
 // fork replaces s with a branch of itself and returns the original state, so that the caller can

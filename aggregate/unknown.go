@@ -71,6 +71,9 @@ func (c StartAttempt) decide(tx *draft) *wire.Error {
 		return nil
 	case e.State != wire.StateUnknown && !completes:
 		return wire.NewError(wire.IllegalTransition, "an effect can be reconciled only if its outcome is unknown")
+	case len(e.Deferred) > 0:
+		return wire.NewError(wire.IllegalTransition, "the service has reported a return that could not be applied, so only an operator can "+
+			"settle the effect; check the service's records, and use effectd settle, or effectd correct --release-key if the action came back")
 	case e.Running() != nil:
 		return wire.NewError(wire.AttemptInProgress, "a reconciliation attempt is already running")
 	case e.countedAttempts() >= MaxAttempts:
@@ -158,6 +161,10 @@ func (c EndAttempt) decide(tx *draft) *wire.Error {
 	tx.d.EffectID, tx.d.AttemptID, tx.mayRepeat = e.ID, c.AttemptID, true
 	c.Result = tx.enforceRequiredEvidence(e, tx.s.sanitizeResult(e, c.Result))
 	c.Result = tx.s.withoutEarlierResult(e, c)
+	if c.Result.isReturn() {
+		tx.endWithReturn(e, c)
+		return nil
+	}
 	if e.cannotEndCall(c.Result) {
 		c.Result = c.Result.withoutProof("the result proves nothing, because the producer may still perform the action, or the result may be an earlier attempt's")
 	}
@@ -174,12 +181,15 @@ func (c EndAttempt) decide(tx *draft) *wire.Error {
 	// The service's result is stored with the settlement or completion, not with the attempt.
 	evidence.Result, evidence.ResultSealed = nil, ""
 	lacksFinalOutcome := settled && !result.isFinal()
-	if result.Outcome == events.OutcomeUnknown || lacksFinalOutcome {
+	if result.Outcome == events.OutcomeUnknown || lacksFinalOutcome || len(e.Deferred) > 0 {
 		e = tx.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
 			Unanswered: c.Unanswered})
 		tx.hasAdvanced = true
 		if tx.s.ReportsOtherJob(e, result) {
 			tx.recordContradiction(e, actor, result)
+		}
+		if len(e.Deferred) > 0 && result.Outcome != events.OutcomeUnknown && !c.queryResult().showsNoRecord() {
+			tx.deferEvidence(e, actor, result, awaitsOperator)
 		}
 		return nil
 	}
@@ -338,7 +348,7 @@ func (s *State) nextAutoAttemptTime(e *Effect) events.Instant {
 		return 0
 	case e.Polling != nil:
 		return e.Polling.Next
-	case e.State != wire.StateUnknown || e.countedAttempts() >= MaxAttempts:
+	case e.State != wire.StateUnknown || e.countedAttempts() >= MaxAttempts || len(e.Deferred) > 0:
 		return 0
 	}
 	o := s.contract(&e.Prepared.Binding)

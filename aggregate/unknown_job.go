@@ -316,6 +316,12 @@ func (c ReportWebhook) decide(tx *draft) *wire.Error {
 	isAmbiguous := tx.s.mayBeEarlierFailure(e, r) || e.cannotEndCall(r)
 	switch {
 	case r.Outcome == events.OutcomeUnknown:
+	case r.isReturn() && e.State == wire.StateDispatched && tx.s.returnObstacle(e, r) != "":
+		return wire.NewError(wire.LedgerUnavailable, "the effect is still being sent; deliver the webhook again")
+	case r.isReturn():
+		tx.recordReturn(e, events.SystemActor, r, "")
+	case len(e.Deferred) > 0:
+		tx.deferEvidence(e, events.SystemActor, r, awaitsOperator)
 	case e.State == wire.StateUnknown && isAmbiguous && !r.isFinal(): // the effect stays unknown
 	case e.State == wire.StateUnknown && isAmbiguous:
 		// No event can hold this failure yet. If it were dropped, a delayed report of the success that it
@@ -364,6 +370,23 @@ func (e *Effect) referenceRowID() string {
 	return referencePrefix(e.Operation(), e.ProviderRef()) + string(e.ID)
 }
 
+// collectedRowSuffix tells the row of a collected effect from the one that its collection deletes.
+const collectedRowSuffix = "\x00"
+
+// IndexedByReference returns the stored effects that a provider reference may identify, including the collected
+// ones that could have been returned.
+func (s *State) IndexedByReference(name events.OperationName, reference string) (all []events.EffectID) {
+	prefix := referencePrefix(name, reference)
+	for r := range s.scanRows(KindReference, prefix) {
+		id, ok := strings.CutPrefix(r.ID, prefix)
+		if !ok {
+			break
+		}
+		all = append(all, events.EffectID(strings.TrimSuffix(id, collectedRowSuffix)))
+	}
+	return all
+}
+
 func referencePrefix(name events.OperationName, reference string) string {
 	return string(name) + "\x00" + string(events.DigestBytes([]byte(reference)))[:32]
 }
@@ -381,13 +404,8 @@ func (s *State) EffectsWithReference(name events.OperationName, reference string
 		}
 		return true
 	})
-	prefix := referencePrefix(name, reference)
-	for r := range s.scanRows(KindReference, prefix) {
-		id, ok := strings.CutPrefix(r.ID, prefix)
-		if !ok {
-			break
-		}
-		if e := s.Effect(events.EffectID(id)); !s.InMemory(events.EffectID(id)) && matches(e) {
+	for _, id := range s.IndexedByReference(name, reference) {
+		if e := s.Effect(id); !s.InMemory(id) && matches(e) {
 			found = append(found, e)
 		}
 	}

@@ -47,6 +47,9 @@ func (c SettleByOperator) decide(tx *draft) *wire.Error {
 	if refusal := e.checkOmittedCost(c.Outcome, c.Cost); refusal != nil {
 		return refusal
 	}
+	if c.Outcome == events.OutcomeSucceeded && c.ProviderRef == "" && e.ProviderRef() == "" && tx.s.contract(&e.Prepared.Binding).Contract.Webhook.FindsReturnsByReference() {
+		return wire.FieldError(wire.InvalidRequest, "provider_ref", "is required, because the service's webhook names a returned action only by that reference")
+	}
 	evidence, refusal := tx.operatorEvidence(c.Caller, c.Evidence)
 	if refusal != nil {
 		return refusal

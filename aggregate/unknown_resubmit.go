@@ -74,7 +74,7 @@ func (s *State) ResubmissionDeadline(e *Effect, at events.Instant) (deadline eve
 		return 0, false
 	}
 	keyExpiry := e.Claim.IdempotencyUntil.Add(-resubmitMargin)
-	if at >= keyExpiry || e.StepEnded != nil || e.countedAttempts() >= MaxAttempts || s.precedesGap(e) || s.hasUncertainKeyAge(e) {
+	if at >= keyExpiry || e.StepEnded != nil || e.isDisputed() || e.countedAttempts() >= MaxAttempts || s.precedesGap(e) || s.hasUncertainKeyAge(e) {
 		return 0, false
 	}
 	op := s.contract(&e.Prepared.Binding)

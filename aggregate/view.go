@@ -46,12 +46,13 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	p := e.Prepared
 	v := &wire.Effect{
 		EffectID: e.ID, State: e.State, Operation: e.Operation(), Version: p.Binding.OperationVersion,
-		Tenant: e.Tenant, Principal: e.Principal, TaskID: e.TaskID(), RunID: p.Context.RunID, CausalID: p.Context.CausalID, Subject: p.Context.Subject,
+		Tenant: e.Tenant, Principal: e.Principal, TaskID: e.TaskID(), RunID: p.Context.RunID, CausalID: p.Context.CausalID, Step: e.FirstCausalID(), Subject: p.Context.Subject,
 		Resource: p.Binding.Resource, BindingDigest: p.BindingDigest, IntentSHA256: e.IntentSHA256(), IdempotencyKey: p.Binding.IdempotencyKey,
 		MaxCost: p.Binding.MaxCost, Require: p.Require, Preview: p.Preview, Previewed: p.Previewed, Reservation: e.reservation(), Acknowledged: e.Acknowledged, Contradicted: e.Contradicted,
 		CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt, ExpiresAt: e.ExpiresAt(), Position: s.head.Last,
 	}
 	v.Tool, v.Guarded = s.toolOf(e)
+	v.Returned, v.Deferred = e.returnView(), e.Deferred
 	v.TokenID, v.StepEnded, v.Unapplied = p.Context.Auth.TokenID, e.StepEnded, s.openWarning(e.ID)
 	if op := s.contract(&p.Binding); op != nil {
 		if sent := op.Contract.KeySent(v.IdempotencyKey); sent != v.IdempotencyKey {
@@ -157,7 +158,7 @@ func newPermitView(e *Effect, v *wire.Effect) *wire.Permit {
 
 // CollectedView returns the API representation of a garbage-collected effect.
 func (s *State) CollectedView(c *Causal) *wire.Effect {
-	v := &wire.Effect{EffectID: c.EffectID, State: c.State, Outcome: c.Outcome, RunID: c.RunID, CausalID: c.CausalID,
+	v := &wire.Effect{EffectID: c.EffectID, State: c.State, Outcome: c.Outcome, RunID: c.RunID, CausalID: c.CausalID, Step: c.StepName(),
 		Tenant: c.Tenant, Principal: c.Principal, Position: s.head.Last, Collected: true}
 	if c.Retry != nil {
 		v.RetryNumber = c.Retry.Number
@@ -168,6 +169,7 @@ func (s *State) CollectedView(c *Causal) *wire.Effect {
 		v.LatestAttempt = latest.EffectID
 	}
 	v.Advice, v.StepInDoubt, v.Unapplied = s.stepAdvice(attempts, s.head.Time), s.collectedStanding(c, attempts).inDoubt, s.openWarning(c.EffectID)
+	v.Advice = s.shownAdvice(s.Effect(attempts.latest().EffectID), v.Advice, s.head.Time)
 	if c.Call != nil {
 		v.ByCaller, v.SentAt, v.Replaceable = true, c.Call.ClaimedAt, v.LatestAttempt == "" && v.Advice == wire.AdviceNewStep
 	}

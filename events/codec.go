@@ -219,7 +219,7 @@ func Types() []Data {
 		AlreadySent{}, ClockConfirmed{},
 		Dismissed{}, DenialsDismissed{},
 		StepReopened{}, CallEnded{}, NodeStopped{}, PayloadShredded{},
-		KeyReserved{}, KeyReleased{},
+		KeyReserved{}, KeyReleased{}, Returned{}, EvidenceDeferred{},
 	}
 }
 
@@ -281,6 +281,8 @@ var dataDecoders = map[Type]dataDecoder{
 	TypeStepReopened:        newDataDecoder[StepReopened](),
 	TypeKeyReserved:         newDataDecoder[KeyReserved](),
 	TypeKeyReleased:         newDataDecoder[KeyReleased](),
+	TypeReturned:            newDataDecoder[Returned](),
+	TypeEvidenceDeferred:    newDataDecoder[EvidenceDeferred](),
 	TypeNodeStopped:         newDataDecoder[NodeStopped](),
 	TypePayloadShredded:     newDataDecoder[PayloadShredded](),
 	TypeStepEnded:           newDataDecoder[StepEnded](),

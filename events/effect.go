@@ -343,6 +343,7 @@ const (
 
 // Refused records that an effect ended before admission. Its permit, if any, is revoked.
 type Refused struct {
+	About  *About `json:"about,omitzero"`
 	Batch  string `json:"batch,omitzero"` // see [Permit.Batch]
 	By     Actor  `json:"by,omitzero"`    // the user who denied, revoked or withdrew the effect
 	Detail string `json:"detail,omitzero"`

@@ -78,6 +78,9 @@ const (
 
 	TypeKeyReserved Type = "key-reserved" // added in log format 9
 	TypeKeyReleased Type = "key-released" // added in log format 9
+
+	TypeReturned         Type = "returned"          // added in log format 9
+	TypeEvidenceDeferred Type = "evidence-deferred" // added in log format 9
 )
 
 // Data is the type-specific part of an event.

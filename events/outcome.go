@@ -140,6 +140,7 @@ type Cleanup struct {
 
 // Settled records the proven outcome of an effect.
 type Settled struct {
+	About     *About    `json:"about,omitzero"`
 	AttemptID AttemptID `json:"attempt_id,omitzero"`
 	// AuditIncomplete is set if the result was spooled while the ledger was unavailable.
 	AuditIncomplete bool `json:"audit_incomplete,omitzero"`
@@ -171,7 +172,8 @@ type Settled struct {
 
 // Unknown records that the effect may have been sent and that its outcome is not proven.
 type Unknown struct {
-	AuditIncomplete bool `json:"audit_incomplete,omitzero"`
+	About           *About `json:"about,omitzero"`
+	AuditIncomplete bool   `json:"audit_incomplete,omitzero"`
 	// Ending is how a call has ended, if its producer has stated that. It was added in log format 7.
 	Ending   Ending    `json:"ending,omitzero"`
 	Evidence *Evidence `json:"evidence,omitzero"`
@@ -276,6 +278,7 @@ type AdmissionRefused struct {
 // when the effect was settled. It does not change the effect's outcome. Any additional cost is
 // charged as an overrun.
 type Completed struct {
+	About       *About    `json:"about,omitzero"`
 	AttemptID   AttemptID `json:"attempt_id,omitzero"`
 	Cost        Amounts   `json:"cost"` // additional amount charged in each unit
 	CostInvalid bool      `json:"cost_invalid,omitzero"`

@@ -159,12 +159,17 @@ var sampleDataAfterFormat1 = []Data{
 	PayloadShredded{By: "main/operator", ResponsesOnly: true},
 	KeyReserved{By: "main/operator", Keys: []string{"invoice/9931"}},
 	KeyReleased{By: "main/operator", Detail: "not paid after all", Keys: []string{"invoice/9931"}},
+	Returned{About: sampleAbout, Cost: Amounts{"usd_cents": 300}, Released: Amounts{"usd_cents": 4700}, ProviderRef: "po_1", Evidence: Evidence{Source: "webhook", Rule: "webhook.rules[1]"}},
+	EvidenceDeferred{Outcome: OutcomeReturned, ProviderRef: "po_1", CostInvalid: true, Why: "its cost is invalid",
+		Evidence: Evidence{Source: "webhook", Rule: "webhook.rules[1]"}},
 }
 
 var (
 	sampleLimits = []TaskLimit{{Unit: "usd_cents", Max: 5000, Window: WindowDay}, {Unit: "usd_cents", Max: 500, Window: "24h", Per: PerResource, Over: OverApproval}}
 	sampleZone   = &Zone{Name: "Europe/Berlin", Offsets: []ZoneOffset{{From: mustParseInstant("2026-02-10T09:26:53Z"), Seconds: 3600}, {From: mustParseInstant("2026-03-29T01:00:00Z"), Seconds: 7200}}}
 )
+
+var sampleAbout = &About{BusinessKey: "invoice/9931", Producer: "main/producer", Resource: "account/42", Step: "payout"}
 
 var sampleAttribution = Attribution{By: "ana@web-1", Reason: "leaked"}
 
@@ -205,7 +210,13 @@ var sampleDataWithNewerFields = map[string]Data{
 		Context: Context{V: 1, Auth: Auth{Source: AuthToken, Strength: "bearer", TokenID: "0123456789abcdef", UserID: sampleUserKey}}},
 	"prepared.retried-by": Prepared{Payload: samplePayload, OnPermit: OnPermitAdmit, RequestedExpiry: mustParseInstant("2026-04-13T09:26:53Z"), Context: Context{V: 1},
 		Binding: Binding{V: 1, Retry: &Retry{By: "main/operator", ByUserID: sampleUserKey, DelayMS: 2000, Number: 2, Previous: sampleEffectID}}},
-	"payload-shredded.deleted": PayloadShredded{By: "main/operator", AlreadyDeleted: true},
+	"refused.about":             Refused{About: sampleAbout, Reason: ReasonExpired},
+	"settled.about":             Settled{About: sampleAbout, Outcome: OutcomeSucceeded, Reason: ReasonClassified, Cost: Amounts{"usd_cents": 5000}, Evidence: sampleEvidence},
+	"unknown.about":             Unknown{About: sampleAbout, Reason: ReasonTimeout},
+	"completed.about":           Completed{About: sampleAbout, Outcome: OutcomeSucceeded, Reason: ReasonReconciled, Cost: Amounts{}, Evidence: sampleEvidence},
+	"returned.fee":              Returned{Cost: Amounts{"usd_cents": 300}, Charged: Amounts{"usd_cents": 300}, ProviderRef: "po_1", Evidence: sampleEvidence},
+	"evidence-deferred.success": EvidenceDeferred{Outcome: OutcomeSucceeded, Means: MeansCompleted, StatedCost: Amounts{"usd_cents": 5000}, Evidence: sampleEvidence},
+	"payload-shredded.deleted":  PayloadShredded{By: "main/operator", AlreadyDeleted: true},
 
 	"prepared.queued": Prepared{Payload: samplePayload, OnPermit: OnPermitAdmit, QueuedAt: mustParseInstant("2026-04-13T09:26:53Z"), Context: Context{V: 1}, Binding: Binding{V: 1}},
 	"settled.stated":  Settled{Outcome: OutcomeFailed, Reason: ReasonClassified, Cost: Amounts{"usd_cents": 0}, StatedCost: Amounts{"usd_cents": 0}, Evidence: sampleEvidence},

@@ -46,6 +46,9 @@ type UnappliedCause string
 const (
 	UnappliedCollected UnappliedCause = "collected" // the effect's record was collected
 	UnappliedShredded  UnappliedCause = "shredded"  // the rule needs a payload that was shredded
+	// UnappliedNoReturnRule means that the evidence may report a return, which no rule of the effect's
+	// version can apply. It was added in log format 9.
+	UnappliedNoReturnRule UnappliedCause = "no_return_rule"
 )
 
 // Retained records that an accepted job is not collected before Until, because its task has been
@@ -71,7 +74,7 @@ type StepEnded struct {
 }
 
 // StepReopened records that an operator has freed the key of a call that is older than a gap in the history.
-// Added in log format 7.
+// Added in log format 7. Since log format 9, it also lets a producer replace a step that another effect relies on.
 type StepReopened struct {
 	By Actor `json:"by"`
 }

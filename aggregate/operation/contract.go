@@ -101,6 +101,8 @@ type Contract struct {
 	Guarded bool
 	// DeclinesExpected is true if a call that its producer reports as declined needs no attention.
 	DeclinesExpected bool
+	// Notice is true if an effect only tells somebody about the effects that it refers to.
+	Notice bool
 
 	// CredentialIdentity names the account to which every value of the secrets belongs, by the
 	// owner's statement. If it is set, permits bind it instead of the values.
@@ -145,6 +147,7 @@ type Contract struct {
 
 	guarantees    []events.Guarantee
 	paced         bool // see [Contract.HonorsRetryAfter]
+	hasReturnRule bool
 	hasRetryAfter bool // a rule sets `retry_after`
 	decimals      bool // the schema uses the type "number"; see [Contract.newScope]
 	contents      bool // the schema uses `format`, `contentEncoding` or `contentMediaType`
@@ -341,7 +344,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 		c.checkReasons(root.get("because"))
 	}
 	if c.format >= 9 {
-		keys = append(keys, "return_hidden")
+		keys = append(keys, "return_hidden", "notice")
 	}
 	s := c.parseSection(root, c.withFormat3Keys(keys, "unique", "rate", "on_unreachable", "pause_after_unknown", "read_only", "response_keep", "return_response", "webhook")...)
 	c.parseIntValue(s.get("format"), 1, 1, 1) // validate the file format version, which must be 1
@@ -393,6 +396,7 @@ func (c *compiler) parseContract(root *node) *Contract {
 	c.parsePacing(out, s)
 	c.parseDeclinesExpected(out, s.get("declines_expected"))
 	c.parseReadOnly(out, s)
+	c.parseReturns(out, s)
 	c.parseResponseRetention(out, s)
 	c.parseWrappedSection(out, s.get("wrapped"))
 	c.parseRenewal(out, s.get("credential_identity"))

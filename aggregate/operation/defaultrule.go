@@ -57,7 +57,7 @@ func (x *examiner) checkDefaults(rules []rule, s sample) {
 			r := &rules[slices.IndexFunc(rules, func(r rule) bool { return r.name == verdict.Rule })]
 			// A success that reads no state may follow the failures, because a service may have only two states.
 			isOwnSuccess := r == source && isOpenEnded && r.means == events.MeansCompleted
-			isFinal := verdict.isFailure() || isOwnSuccess
+			isFinal := verdict.isFailure() || r.isReturn() || isOwnSuccess
 			if verdict.NotFound || verdict.NoRecord {
 				isFinal = x.canSettleByAbsence(r)
 			}

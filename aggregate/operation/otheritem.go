@@ -4,8 +4,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/effectd/effectd/events"
 )
 
 // This file gives a query's rule the responses of a search that has found nothing, or only another effect's item.
@@ -48,7 +46,7 @@ func (x *examiner) canTakeOtherItem(r *rule, lists [][]any, s sample) bool {
 		return false
 	case !identifiesEffect(r.when) && !identifiesEffect(r.providerRef):
 		return true
-	case r.outcome != events.OutcomeSucceeded: // [rule.markRecord] finds out whether a failure is about this effect
+	case !r.showsAction(): // [rule.markRecord] finds out whether a failure is about this effect
 		return false
 	}
 	return slices.ContainsFunc(x.buildSearchResults(r, lists, s), func(a Response) bool {

@@ -121,7 +121,7 @@ func (x *examiner) checkQueryRules(s sample) {
 	for i := range rules {
 		switch r := &rules[i]; {
 		case r.means == events.MeansAccepted && x.QueryNeedsProviderRef(): // the job stays as it is
-		case r.outcome == events.OutcomeSucceeded:
+		case r.showsAction():
 			x.checkSuccess(rules, i, unsuccessful, `response.status == 200 && response.json.status == "paid"`, s)
 		case (r.notFound || r.isFailure()) && x.canSettleByAbsence(r):
 			status, found := x.findUnprovenStatus(rules, i, unsuccessful, nil, s)

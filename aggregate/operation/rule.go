@@ -90,7 +90,10 @@ func (c *compiler) parseRule(n *node, name string, l *exprCompiler, set ruleKind
 		}
 		return out
 	}
-	out.outcome = events.Outcome(c.parseEnumValue(s.requireField("outcome"), "succeeded", "failed", "partial", "no_effect"))
+	out.outcome = c.parseOutcome(s.requireField("outcome"), set)
+	if out.isReturn() {
+		c.checkReturnRule(s)
+	}
 	if set == ruleQuery && (out.outcome == events.OutcomeFailed || out.outcome == events.OutcomeNoEffect) {
 		out.testsOnlyForLack = testsOnlyForLack(s.get("when"))
 	}

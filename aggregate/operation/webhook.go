@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"cel.dev/cel-go/common/types"
-
 	"github.com/effectd/effectd/events"
 )
 
@@ -164,11 +162,7 @@ func (c *Contract) ClassifyWebhook(r *WebhookRequest, in Input) (Verdict, bool) 
 
 // MayMatch reports whether a rule could match the request for some effect.
 func (w *Webhook) MayMatch(r *WebhookRequest) bool {
-	return slices.ContainsFunc(w.rules, func(one rule) bool {
-		v := &scope{response: &r.vars, collected: true}
-		match, err := one.when.eval(v)
-		return match == types.True || err != nil && v.missed || v.abort.cause != ""
-	})
+	return slices.ContainsFunc(w.rules, func(one rule) bool { return one.mayMatch(r) })
 }
 
 // Proves reports whether any webhook rule produces the given outcome. The receiver may be nil.

@@ -68,6 +68,10 @@ func (u Units) Event(ev *events.Event) string {
 		return joinNonEmpty("by "+d.Evidence.Source, describeReference(d.ProviderRef))
 	case events.Corrected:
 		return u.describeCorrection(ev.Actor, d)
+	case events.Returned:
+		return joinNonEmpty("by "+d.Evidence.Source, describeReference(d.ProviderRef), u.describeAmounts("kept", d.Cost), u.describeAmounts("released", d.Released))
+	case events.EvidenceDeferred:
+		return joinNonEmpty(string(d.Outcome)+" by "+d.Evidence.Source, describeReference(d.ProviderRef), "not applied, because "+d.Why)
 	case events.StepEnded:
 		return joinNonEmpty(string(d.Reason)+" by "+string(d.By), u.describeCorrectedCost(d.MaxCost), d.Detail)
 	case events.KeyReserved:

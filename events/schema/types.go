@@ -32,6 +32,7 @@ var customSchemas = map[reflect.Type]object{
 	reflect.TypeFor[events.OnPermit]():      enumSchema(events.OnPermitHold, events.OnPermitAdmit),
 	reflect.TypeFor[events.Outcome]():       enumSchema(events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect),
 	reflect.TypeFor[reportedOutcome]():      enumSchema(events.OutcomeSucceeded, events.OutcomeNoEffect, events.OutcomeFailed, wire.FinishUnknown, wire.FinishRunning),
+	reflect.TypeFor[evidenceOutcome]():      enumSchema(events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomePartial, events.OutcomeNoEffect, events.OutcomeReturned),
 	reflect.TypeFor[events.Ending]():        enumSchema(events.EndingComplete, events.EndingAbandoned),
 	reflect.TypeFor[events.LimitOver]():     enumSchema(events.OverApproval),
 	reflect.TypeFor[events.LimitScope]():    enumSchema(events.PerResource, events.PerPrincipal),
@@ -43,7 +44,7 @@ var customSchemas = map[reflect.Type]object{
 	reflect.TypeFor[events.RunOutcome](): enumSchema(events.RunSucceeded, events.RunRejected, events.RunApplicationFailed,
 		events.RunExecutionFailed, events.RunOutcomeCancelled),
 	reflect.TypeFor[events.Difference]():     enumSchema(events.DiffersInOutcome, events.DiffersInProviderRef, events.DiffersInCost),
-	reflect.TypeFor[events.UnappliedCause](): enumSchema(events.UnappliedCollected, events.UnappliedShredded),
+	reflect.TypeFor[events.UnappliedCause](): enumSchema(events.UnappliedCollected, events.UnappliedShredded, events.UnappliedNoReturnRule),
 	reflect.TypeFor[wire.Advice]():           enumSchema(wire.AllAdvice()...),
 	reflect.TypeFor[wire.RequestState]():     enumSchema(wire.RequestQueued, wire.RequestDenied),
 	reflect.TypeFor[wire.State]():            enumSchema(wire.States()...),
@@ -55,10 +56,17 @@ var customSchemas = map[reflect.Type]object{
 // A reportedOutcome is the outcome of a [wire.FinishRequest], which has other values than a proven one.
 type reportedOutcome string
 
+// An evidenceOutcome is the outcome of evidence that has settled nothing, which can be a return.
+type evidenceOutcome string
+
 // memberType returns the type that describes the values of a field of t.
 func memberType(t reflect.Type, f reflect.StructField) reflect.Type {
 	if t == reflect.TypeFor[wire.FinishRequest]() && f.Name == "Outcome" {
 		return reflect.TypeFor[reportedOutcome]()
+	}
+	isLaterEvidence := t == reflect.TypeFor[events.Contradicted]() || t == reflect.TypeFor[events.EvidenceDeferred]()
+	if isLaterEvidence && f.Name == "Outcome" {
+		return reflect.TypeFor[evidenceOutcome]()
 	}
 	return f.Type
 }

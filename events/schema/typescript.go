@@ -64,7 +64,7 @@ func (d *declarations) resolveTypeName(t reflect.Type) string {
 	}
 	if s, ok := customSchemas[t]; ok {
 		switch {
-		case t == reflect.TypeFor[reportedOutcome]():
+		case t == reflect.TypeFor[reportedOutcome](), t == reflect.TypeFor[evidenceOutcome]():
 			return literalUnion(s["enum"])
 		case s["enum"] != nil:
 			return d.declare(t, func() string { return fmt.Sprintf("export type %s = %s;\n", t.Name(), literalUnion(s["enum"])) })

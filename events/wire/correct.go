@@ -8,7 +8,7 @@ type CorrectRequest struct {
 	EffectID events.EffectID `json:"effect_id"`
 	// Cost is the effect's new total cost in the units that it lists.
 	Cost events.Amounts `json:"cost"`
-	// ReleaseKey releases the effect's business key. It needs a cost of zero in every unit.
+	// ReleaseKey releases the effect's business key. Cost is then what the service has kept.
 	ReleaseKey bool `json:"release_key,omitzero"`
 	// JobFinished states that every job that was reported after the settlement has finished.
 	JobFinished bool       `json:"job_finished,omitzero"`
@@ -37,6 +37,15 @@ type Correction struct {
 	By          events.Actor    `json:"by"`
 	Evidence    events.Evidence `json:"evidence"`
 	At          events.Instant  `json:"at"`
+}
+
+// A Return is a service's report that it has undone an action.
+type Return struct {
+	ProviderRef string `json:"provider_ref"`
+	// Cost is what the service has kept.
+	Cost     events.Amounts  `json:"cost"`
+	Evidence events.Evidence `json:"evidence"`
+	At       events.Instant  `json:"at"`
 }
 
 // StaleReview returns the refusal of an operator's decision about an effect that has changed since

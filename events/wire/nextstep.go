@@ -47,6 +47,9 @@ func (e *Effect) AdviceOrFallback() Advice {
 	return e.Advice
 }
 
+// IsBeingQueried reports whether the step's outcome is unknown, and the node is still to query the service.
+func (e *Effect) IsBeingQueried() bool { return e.Advice == AdviceWait && e.Fate == FateUnknown }
+
 // HasCost reports whether anything is charged now, apart from the built-in unit that counts effects.
 func (e *Effect) HasCost() bool {
 	for unit, n := range e.Charged {
@@ -63,6 +66,8 @@ func (e *Effect) HasCost() bool {
 func (e *Effect) Caveat() string {
 	const repeats = " of the step, which a repeat returns even if the cause has gone"
 	switch advice := e.AdviceOrFallback(); {
+	case e.Undone && e.Returned != nil:
+		return "the service has reported that the action was returned"
 	case e.Undone:
 		return "an operator has recorded that the action was undone"
 	case len(e.Contradicted) > 0:
@@ -96,6 +101,10 @@ func (e *Effect) describeAdvice() string {
 		return strings.TrimSuffix(e.describeCallAdvice()+"; "+e.RunningWarning(), "; ")
 	case e.ReplacedBy != "", e.LatestAttempt != "" && advice == AdviceNewStep:
 		return "the step has a later attempt, whose request may differ; check effect " + string(e.LatestAttempt) + ", and " + noOtherStep
+	case e.IsBeingQueried():
+		return "the action may have happened, and the node is asking the service; ask again later, and " + noOtherStep
+	case advice == AdviceAskOperator && e.Fate != FateUnknown && e.NotReplaceable != "":
+		return "the effect cannot be replaced, because " + e.NotReplaceable + "; " + noOtherStep + ", and ask an operator to review it"
 	case e.Fate == FateSuperseded && e.Replaceable:
 		return superseded + "; to continue the step, submit the correction with replaces set to " + string(e.EffectID)
 	case e.Fate == FateSuperseded:

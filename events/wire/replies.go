@@ -54,6 +54,8 @@ type Effect struct {
 	TaskID    events.TaskID        `json:"task_id,omitzero"`
 	RunID     events.RunID         `json:"run_id,omitzero"`
 	CausalID  events.CausalID      `json:"causal_id,omitzero"`
+	// Step is the name that the producer gave. CausalID adds a suffix for each later attempt.
+	Step events.CausalID `json:"step,omitzero"`
 	// Subject is the person on whose behalf the producer claims to act.
 	Subject string `json:"subject,omitzero"`
 	// TokenID identifies the bearer token with which the effect was requested, if there was one.
@@ -155,9 +157,15 @@ type Effect struct {
 	// StepInDoubt is set if what happened to the step's action may differ from this attempt's
 	// outcome. The caller must not submit the action under another step.
 	StepInDoubt bool `json:"step_in_doubt,omitzero"`
-	// Undone is set if an operator's correction has released the business key, for example because the
-	// payment was returned. Outcome stays as it was, but the action no longer stands.
+	// Undone is set if a return or an operator's correction has released the business key. Outcome stays as
+	// it was, but the action no longer stands.
 	Undone bool `json:"undone,omitzero"`
+	// Returned is set once the service has reported a return, even if later evidence has cleared Undone.
+	Returned *Return `json:"returned,omitzero"`
+	// Deferred lists the evidence that waits for an operator to settle the unknown effect. The first is a return.
+	Deferred []events.EvidenceDeferred `json:"deferred,omitempty"`
+	// ReliedOnBy lists up to 8 claimed effects that keep the producer from replacing this one.
+	ReliedOnBy []events.EffectID `json:"relied_on_by,omitempty"`
 	// StepEnded is set if a revocation, a withdrawal or a correction has ruled out a retry of the attempt.
 	StepEnded *StepEnded `json:"step_ended,omitzero"`
 	// NotDone is set if this is the latest attempt of a step that is not done.

@@ -72,6 +72,8 @@ type Remedy struct {
 	ReleaseKey  bool          `json:"release_key,omitzero"`
 	JobFinished bool          `json:"job_finished,omitzero"`
 	Method      events.Method `json:"method,omitzero"`
+	// Reopens is set if [EffectRetry] makes no attempt, and only lets the producer replace the step.
+	Reopens bool `json:"reopens,omitzero"`
 	// NeedsCost is set if a settlement must state the cost; see [Effect.CheckOmittedCost].
 	NeedsCost bool `json:"needs_cost,omitzero"`
 	// Version is the newer version of the operation that the next attempt would take. For a protected
@@ -126,6 +128,8 @@ const (
 	RiskNewApproval Risk = "new_approval"
 	// RiskOlderVersion means that the next attempt keeps its version, although a newer one exists.
 	RiskOlderVersion Risk = "older_version"
+	// RiskReliedOn means that an effect which relies on the step has been sent, and may have been a refund.
+	RiskReliedOn Risk = "relied_on"
 )
 
 // An Obstacle explains why the step's state rules out an operator's request.

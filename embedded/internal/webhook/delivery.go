@@ -48,6 +48,9 @@ func (h *Handler) record(ctx context.Context, d *delivery) (Result, error) {
 		}
 	}
 	result, err := h.recordForCollected(ctx, d)
+	if result == Unmatched {
+		result, err = h.recordStrayReturn(ctx, d)
+	}
 	switch {
 	case result != Unmatched:
 		return result, err
@@ -74,6 +77,8 @@ func (h *Handler) recordFor(ctx context.Context, d *delivery, m match) (Result, 
 		return h.warn(ctx, d, c, aggregate.ReportUnapplied{Tenant: e.Tenant, RunID: step.RunID, CausalID: step.CausalID})
 	case verdict.Aborted:
 		return "", fmt.Errorf("%w: %s", errUnreadable, verdict.NoMatch())
+	case (verdict.Distrusted || verdict.Nameless != "") && c.Webhook.MayReportReturn(d.request):
+		return h.warnOfReturn(ctx, d, c, e)
 	case verdict.Distrusted:
 		h.cfg.Logger.Warn("a webhook was not applied", "operation", d.name, "effect_id", e.ID, "error", verdict.NoMatch())
 		return Unmatched, nil

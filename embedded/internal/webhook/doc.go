@@ -17,4 +17,6 @@
 //	K5  Evidence for a known idempotency key is never dropped silently. If the effect was collected,
 //	    or a rule needs its shredded payload, the ledger raises a warning. If the key's latest attempt
 //	    has no rule for the evidence, the attempts that it has replaced are tried.
+//	K6  A return that the effect's version cannot apply raises a warning. One that names only an unknown
+//	    reference gets 503 while an effect of the operation is unknown.
 package webhook

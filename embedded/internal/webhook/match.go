@@ -83,7 +83,7 @@ func attemptNumber(e *aggregate.Effect) int {
 // mayBeAboutEarlierJob reports whether an outcome must not complete the effect's job, because it may be
 // a late copy of an earlier attempt's. A failure would allow another attempt while the job is running.
 func (m match) mayBeAboutEarlierJob(outcome events.Outcome) bool {
-	return m.effect.Accepted() && slices.ContainsFunc(m.sameReference, func(earlier *aggregate.Effect) bool {
+	return outcome != events.OutcomeReturned && m.effect.Accepted() && slices.ContainsFunc(m.sameReference, func(earlier *aggregate.Effect) bool {
 		return outcome != events.OutcomeSucceeded || hasSucceeded(earlier)
 	})
 }

@@ -13,16 +13,17 @@ import (
 )
 
 // recordForCollected raises a warning if a delivery that applies to no live effect names the
-// idempotency key of a collected one (invariant K5). The version of that effect is no longer known,
+// idempotency key of a collected one, or the reference of one that can be returned (invariant K5).
+// The version of that effect is no longer known,
 // so the rules of every verified version are tried.
 func (h *Handler) recordForCollected(ctx context.Context, d *delivery) (Result, error) {
 	result := Unmatched
 	for _, c := range d.verified {
 		key := c.Webhook.Subject(d.request)
-		if key == "" || c.Webhook.ByReference {
+		if key == "" {
 			continue
 		}
-		step, err := h.latestCollected(events.IdempotencyKey(key))
+		step, err := h.latestCollected(c, key)
 		switch {
 		case err != nil:
 			return "", err
@@ -36,9 +37,16 @@ func (h *Handler) recordForCollected(ctx context.Context, d *delivery) (Result, 
 	return result, nil
 }
 
-// latestCollected returns the record of the latest collected attempt with a key, or nil.
-func (h *Handler) latestCollected(key events.IdempotencyKey) (*aggregate.Causal, error) {
-	ids, err := h.cfg.AttemptsWithKey(key)
+// latestCollected returns the record of the latest collected attempt that a webhook of c identifies, or nil.
+func (h *Handler) latestCollected(c *operation.Contract, subject string) (_ *aggregate.Causal, err error) {
+	var ids []events.EffectID
+	if c.Webhook.ByReference {
+		s := h.cfg.Ledger.State().Reading()
+		ids = s.IndexedByReference(c.Name, subject)
+		err = s.Unread()
+	} else {
+		ids, err = h.cfg.AttemptsWithKey(events.IdempotencyKey(subject))
+	}
 	if err != nil {
 		return nil, err
 	}

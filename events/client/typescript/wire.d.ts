@@ -272,7 +272,7 @@ export interface Contradicted {
   differs?: Difference[];
   evidence: Evidence;
   means?: Means;
-  outcome: Outcome;
+  outcome: "succeeded" | "failed" | "partial" | "no_effect" | "returned";
   provider_ref?: string;
   stated_cost?: Amounts;
 }
@@ -318,6 +318,7 @@ export interface Decided {
   task_id?: string;
   run_id?: string;
   causal_id?: string;
+  step?: string;
   subject?: string;
   token_id?: string;
   resource?: string;
@@ -369,6 +370,9 @@ export interface Decided {
   resubmittable?: boolean;
   step_in_doubt?: boolean;
   undone?: boolean;
+  returned?: Return;
+  deferred?: EvidenceDeferred[];
+  relied_on_by?: string[];
   step_ended?: StepEnded;
   not_done?: NotDone;
   attention?: Concern;
@@ -515,6 +519,7 @@ export interface Effect {
   task_id?: string;
   run_id?: string;
   causal_id?: string;
+  step?: string;
   subject?: string;
   token_id?: string;
   resource?: string;
@@ -566,6 +571,9 @@ export interface Effect {
   resubmittable?: boolean;
   step_in_doubt?: boolean;
   undone?: boolean;
+  returned?: Return;
+  deferred?: EvidenceDeferred[];
+  relied_on_by?: string[];
   step_ended?: StepEnded;
   not_done?: NotDone;
   attention?: Concern;
@@ -663,6 +671,16 @@ export interface Evidence {
   source: string;
   status?: number;
   who?: string;
+}
+
+export interface EvidenceDeferred {
+  cost_invalid?: boolean;
+  evidence: Evidence;
+  means?: Means;
+  outcome: "succeeded" | "failed" | "partial" | "no_effect" | "returned";
+  provider_ref?: string;
+  stated_cost?: Amounts;
+  why: string;
 }
 
 export interface ExecReply {
@@ -1227,6 +1245,7 @@ export interface Remedy {
   release_key?: boolean;
   job_finished?: boolean;
   method?: Method;
+  reopens?: boolean;
   needs_cost?: boolean;
   version?: number;
   after?: string[];
@@ -1323,6 +1342,13 @@ export interface RetryRequest {
   replace?: boolean;
   task_id?: string;
   unchanged_since?: string;
+}
+
+export interface Return {
+  provider_ref: string;
+  cost: Amounts;
+  evidence: Evidence;
+  at: string;
 }
 
 export interface RevokeRequest {
@@ -1587,7 +1613,7 @@ export interface Unapplied {
   since: string;
 }
 
-export type UnappliedCause = "collected" | "shredded";
+export type UnappliedCause = "collected" | "shredded" | "no_return_rule";
 
 export interface Unique {
   key: string;

@@ -1,0 +1,263 @@
+package aggregate
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file records that a service has undone an action (invariant A43).
+//
+// For example, a bank pays USD 100, and sends it back a day later less a fee of USD 3. The payout stays
+// succeeded, is charged USD 3, and releases its business key, so its producer can replace it.
+//
+// A return invites a second payment, so it counts only if it is clear: it is certainly about the effect's only
+// action. An unclear return contradicts a settled effect, and is deferred for an unknown one.
+
+// ReturnRetention is how long a success that can be returned is kept from collection.
+const ReturnRetention = 90 * 24 * time.Hour
+
+// A Return is the latest [events.Returned] of an effect, with the time of the first.
+type Return struct {
+	events.Returned
+	At events.Instant `json:"at"`
+}
+
+func (r Result) isReturn() bool { return r.Outcome == events.OutcomeReturned }
+
+// recordReturn applies the return r to an effect that may have been sent. `attempt` is the query that has found
+// it, which must have ended, or "".
+func (tx *draft) recordReturn(e *Effect, actor events.Actor, r Result, attempt events.AttemptID) {
+	if e.hasRecordedReturn(r) {
+		return
+	}
+	success := Result{Outcome: events.OutcomeSucceeded, Means: events.MeansCompleted, Reason: events.ReasonReconciled, Evidence: r.Evidence, ProviderRef: r.ProviderRef}
+	switch why := tx.s.returnObstacle(e, r); {
+	case why != "" && e.Settled == nil:
+		tx.deferEvidence(e, actor, r, why)
+		return
+	case why != "":
+		tx.recordContradiction(e, actor, r)
+		return
+	case e.Settled == nil:
+		tx.settleWithEvidence(e, actor, success, settleOptions{attempt: attempt})
+	case e.Accepted():
+		tx.complete(e, actor, success, settleOptions{attempt: attempt})
+	}
+	e = tx.s.Effect(e.ID)
+	d := events.Returned{Cost: e.keptCost(r), Evidence: r.Evidence, ProviderRef: r.ProviderRef}
+	d.Charged, d.Released = costChange(e.currentCost(), d.Cost)
+	tx.emitEffectEvent(e, actor, d)
+	tx.hasAdvanced = true
+}
+
+// hasRecordedReturn reports whether r repeats e's return. Reports arrive in any order, and one may lack the fee,
+// so only a higher cost is news.
+func (e *Effect) hasRecordedReturn(r Result) bool {
+	if e.Returned == nil || r.CostInvalid || !e.hasSuccessWith(r.ProviderRef) {
+		return false
+	}
+	more, _ := costChange(e.Returned.Cost, statedCost(r))
+	return more == nil
+}
+
+// keptCost returns the total cost of the settled effect e after the clear return r.
+func (e *Effect) keptCost(r Result) events.Amounts {
+	kept := e.currentCost()
+	for u := range kept {
+		kept[u] = r.Cost[u]
+		if e.Returned != nil {
+			kept[u] = max(kept[u], e.Returned.Cost[u])
+		}
+	}
+	return kept
+}
+
+// returnObstacle explains why the return r is unclear, or returns "".
+func (s *State) returnObstacle(e *Effect, r Result) string {
+	switch {
+	case e.IsCall(), s.isGuarded(e):
+		return "the node did not send the effect itself"
+	case r.ProviderRef == "":
+		return "its provider reference is too long to record"
+	case r.CostInvalid:
+		return "its cost is invalid"
+	case !isFee(statedCost(r), e.returnableCost()):
+		return "its cost is not below the effect's, so it does not show that the action was undone"
+	case e.isUndone() && e.ProviderRef() == "" && !e.hasReportedSuccess(), e.isUndone() && e.hasReportedSuccessWith(r.ProviderRef):
+		return "" // it frees nothing
+	case e.ProviderRef() != "" && !e.hasSuccessWith(r.ProviderRef):
+		return "it has another provider reference than the effect"
+	case e.isUndone():
+		return ""
+	case e.Settled != nil && e.finalOutcome() != events.OutcomeSucceeded:
+		return "the effect did not succeed"
+	case s.precedesGap(e):
+		return "the effect is older than a gap in the ledger's history"
+	case s.hasOtherEvidence(e):
+		return "other evidence has put the step in doubt"
+	case e.ProviderRef() == "" && s.maySharePayment(e):
+		return "another request with the same idempotency key may have been performed too"
+	}
+	return ""
+}
+
+// hasSuccessWith reports whether a provider reference is that of e's own action. A job can have two.
+func (e *Effect) hasSuccessWith(reference string) bool {
+	isOfResult := e.Completion != nil && isSameReference(reference, e.Completion.ProviderRef)
+	return isOfResult || isSameReference(reference, e.ProviderRef()) || isSameReference(reference, e.returnedRef())
+}
+
+func (e *Effect) hasReportedSuccess() bool {
+	return slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return c.ProviderRef != "" })
+}
+
+// hasReportedSuccessWith reports whether a contradiction has shown an action with the given provider reference.
+func (e *Effect) hasReportedSuccessWith(reference string) bool {
+	return slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return c.ProviderRef == reference })
+}
+
+func (e *Effect) returnedRef() string {
+	if e.Returned == nil {
+		return ""
+	}
+	return e.Returned.ProviderRef
+}
+
+// hasOtherEvidence reports whether anything suggests a second action of e's step, or another outcome.
+func (s *State) hasOtherEvidence(e *Effect) bool {
+	hasOwn := len(e.Contradicted)+len(e.Deferred) > 0 || e.HasUnapplied || e.KeyState == keyKept || e.hasLateJob()
+	attempts := s.step(e.causalRecord())
+	return hasOwn || s.isContradicted(attempts) || slices.ContainsFunc(attempts, s.mayStillStand)
+}
+
+// maySharePayment reports whether a request other than e's own send may have been performed under e's key. The
+// ledger cannot check an operator's settlement of such a request.
+func (s *State) maySharePayment(e *Effect) bool {
+	own := e.causalRecord()
+	return e.wasResubmitted() || slices.ContainsFunc(s.step(own).withKeyOf(own), func(c *Causal) bool {
+		other := s.Effect(c.EffectID)
+		if other == nil {
+			return c.Claimed
+		}
+		isUnproven := other.wasResubmitted() || other.loggedReason() == events.ReasonOperatorEstablished
+		return other.ID != e.ID && isUnproven
+	})
+}
+
+// returnableCost returns the charge that a return takes back. For an undone effect, that is the charge without
+// its corrections and returns.
+func (e *Effect) returnableCost() events.Amounts {
+	if e.Settled == nil {
+		return e.Prepared.Binding.MaxCost
+	}
+	cost := e.currentCost()
+	if !e.isUndone() {
+		return cost
+	}
+	uncorrected := *e
+	uncorrected.Corrections, uncorrected.Refunded = nil, nil
+	for u, amount := range uncorrected.currentCost() {
+		cost[u] = max(cost[u], amount)
+	}
+	return cost
+}
+
+// isFee reports whether a service can have kept `kept` of an action that it has undone. It must be less than the
+// charge in the largest unit, or a unit that merely counts the calls would let the whole amount pass for a fee.
+func isFee(kept, charge events.Amounts) bool {
+	if more, _ := costChange(charge, kept); more != nil {
+		return false
+	}
+	largest := slices.Max(append(slices.Collect(maps.Values(charge)), 0))
+	return largest == 0 || !slices.Contains(slices.Collect(maps.Values(kept)), largest)
+}
+
+// foldReturned applies a [events.Returned] event to the record e, which is a copy of `old`.
+func (s *State) foldReturned(old, e *Effect, d events.Returned, at events.Instant) {
+	d.About = nil
+	e.Returned, e.Refunded = &Return{Returned: d, At: at}, events.Amounts{}
+	if old.Returned != nil {
+		e.Returned.At = old.Returned.At
+	}
+	maps.Copy(e.Refunded, old.Refunded)
+	for u := range d.Cost {
+		e.Refunded[u] += d.Released[u] - d.Charged[u]
+	}
+	s.spend(e.Tenant, e.TaskID(), d.Charged, d.Charged)
+	s.release(e.Tenant, e.TaskID(), d.Released)
+	s.noteRevision()
+	if old.isUndone() {
+		e.UpdatedAt = old.UpdatedAt // it must still show when the attempt ended
+	}
+	s.foldRelease(old, e)
+}
+
+// CanBeReturned reports whether e has succeeded, and its version has a rule for a return.
+func (s *State) CanBeReturned(e *Effect) bool {
+	if e.finalOutcome() != events.OutcomeSucceeded {
+		return false
+	}
+	op := s.contract(&e.Prepared.Binding)
+	return op != nil && op.Contract.HasReturnRule()
+}
+
+func (e *Effect) returnView() *wire.Return {
+	if e.Returned == nil {
+		return nil
+	}
+	return &wire.Return{ProviderRef: e.Returned.ProviderRef, Cost: e.Returned.Cost, Evidence: e.Returned.Evidence, At: e.Returned.At}
+}
+
+const awaitsOperator = "an earlier return has left the effect for an operator to settle"
+
+// deferEvidence records r for the operator who settles the unknown effect e, unless it is a redelivery.
+func (tx *draft) deferEvidence(e *Effect, actor events.Actor, r Result, why string) {
+	r.Evidence.Result, r.Evidence.ResultSealed = nil, ""
+	d := events.EvidenceDeferred{CostInvalid: r.CostInvalid, Evidence: r.Evidence, Means: r.Means, Outcome: r.Outcome, ProviderRef: r.ProviderRef,
+		StatedCost: statedCost(r), Why: why}
+	if slices.ContainsFunc(e.Deferred, func(known events.EvidenceDeferred) bool {
+		return known.Outcome == d.Outcome && known.Means == d.Means && known.ProviderRef == d.ProviderRef && maps.Equal(known.StatedCost, d.StatedCost)
+	}) {
+		return
+	}
+	tx.emitEffectEvent(e, actor, d)
+	tx.hasAdvanced = true
+}
+
+// applyDeferred records the evidence that has waited for an operator's settlement, as if it had arrived afterward.
+func (tx *draft) applyDeferred(id events.EffectID, deferred []events.EvidenceDeferred) {
+	for _, d := range deferred {
+		r := Result{Outcome: d.Outcome, Means: d.Means, Evidence: d.Evidence, Cost: d.StatedCost, CostInvalid: d.CostInvalid, ProviderRef: d.ProviderRef}
+		if r.isReturn() {
+			tx.recordReturn(tx.s.Effect(id), events.SystemActor, r, "")
+		} else {
+			tx.recordContradiction(tx.s.Effect(id), events.SystemActor, r)
+		}
+	}
+}
+
+// endWithReturn records a query that has found a return, and ends it unless it has already ended.
+func (tx *draft) endWithReturn(e *Effect, c EndAttempt) {
+	running := e.Running()
+	if running == nil || running.AttemptID != c.AttemptID {
+		tx.recordReturn(tx.s.evidenceOwner(e, c.Result), events.SystemActor, c.Result, "")
+		return
+	}
+	evidence := trimInconclusive(c.Result).Evidence
+	ended := events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptConclusive, Evidence: &evidence}
+	if why := tx.s.returnObstacle(e, c.Result); why != "" {
+		ended.Result, evidence.Detail = events.AttemptInconclusive, "the service reports a return, which settles nothing, because "+why
+	}
+	tx.hasAdvanced = true
+	tx.recordReturn(tx.emitEffectEvent(e, running.AuthorizedBy, ended), running.AuthorizedBy, c.Result, c.AttemptID)
+}
+
+// mayBeOtherReturn reports whether a query has found a return that nothing ties to e, such as that of an earlier
+// payment of the same invoice.
+func (s *State) mayBeOtherReturn(e *Effect, r Result) bool {
+	return r.isReturn() && !e.hasSuccessWith(r.ProviderRef) && !s.contract(&e.Prepared.Binding).Contract.QueryRuleNamesEffect(r.Evidence.Rule)
+}

@@ -1,0 +1,54 @@
+package webhook
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// recordStrayReturn keeps a return that no effect's rules have taken from being lost (invariant K6). It returns
+// [Unmatched] for any other delivery.
+func (h *Handler) recordStrayReturn(ctx context.Context, d *delivery) (Result, error) {
+	i := slices.IndexFunc(d.verified, func(c *operation.Contract) bool {
+		return c.Webhook.Subject(d.request) != "" && c.Webhook.MayReportReturn(d.request)
+	})
+	if i < 0 {
+		return Unmatched, nil
+	}
+	c, s := d.verified[i], h.cfg.Ledger.State().Reading()
+	candidates, err := h.candidateEffects(s, c, c.Webhook.Subject(d.request))
+	if err = errors.Join(err, s.Unread()); err != nil {
+		return "", err
+	}
+	for _, e := range candidates {
+		own := s.Operation(e.Operation(), e.Prepared.Binding.OperationVersion)
+		if e.Operation() != d.name || !e.MayHaveBeenSent() || own == nil {
+			continue
+		}
+		if w := own.Contract.Webhook; w == nil || w.Subject(d.request) == "" || !w.MayReportReturn(d.request) {
+			return h.warnOfReturn(ctx, d, c, e)
+		}
+	}
+	if len(candidates) == 0 && c.Webhook.ByReference && hasUnknownEffect(s, d.name) {
+		return "", errors.New("no effect has this provider reference yet, but the return may be that of an effect whose outcome is unknown")
+	}
+	return Unmatched, nil
+}
+
+func (h *Handler) warnOfReturn(ctx context.Context, d *delivery, c *operation.Contract, e *aggregate.Effect) (Result, error) {
+	step := &e.Prepared.Context
+	return h.warn(ctx, d, c, aggregate.ReportUnapplied{Tenant: e.Tenant, RunID: step.RunID, CausalID: step.CausalID, IsReturn: true})
+}
+
+func hasUnknownEffect(s *aggregate.State, name events.OperationName) (isFound bool) {
+	s.Longest(wire.StateUnknown, func(e *aggregate.Effect, _ events.Instant) bool {
+		isFound = e != nil && e.Operation() == name
+		return !isFound
+	})
+	return isFound
+}
