@@ -139,6 +139,9 @@ func factsOf(t *testing.T, w *rehearsal.World, where string) (facts []string) {
 			} else {
 				view = s.CollectedView(s.CausalOf(ev.EffectID))
 			}
+			if view.IsBeingQueried() {
+				view.Advice = wire.AdviceAskOperator // the advice that decisions read, and that the releases showed
+			}
 			var cause wire.AttentionCause
 			if c := s.ConcernAt(ev.EffectID, aggregate.Wait{}, at); c != nil {
 				cause = c.Cause

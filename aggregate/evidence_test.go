@@ -279,7 +279,7 @@ func TestWrongCorrectionIsRefused(t *testing.T) {
 	for _, c := range []aggregate.Correct{unsigned, altered, released} {
 		wantRefusal(t, w.Do(c), wire.ApprovalInvalid)
 	}
-	wantRefusal(t, w.Do(correct(1, true)), wire.InvalidRequest)
+	wantRefusal(t, w.Do(correct(w.view(id).Charged["usd_cents"], true)), wire.InvalidRequest)
 	wantRefusal(t, w.Do(w.Correct(rehearsal.Operator, id, events.Amounts{"usd_cent": 0}, false)), wire.InvalidRequest)
 	wantRefusal(t, w.Do(w.Correct(rehearsal.Approver, id, usdCents(0), false)), wire.Forbidden)
 

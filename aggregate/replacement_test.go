@@ -300,7 +300,7 @@ func TestLateFailureOfAReplacedAttemptSettlesNothing(t *testing.T) {
 	request.Replaces = w.mustDo(w.Settle(rehearsal.Operator, w.lose(w.submit()), events.OutcomeNoEffect))
 	second := w.lose(w.mustDo(request))
 	wantRefusal(t, w.Do(aggregate.ReportWebhook{EffectID: second, Result: failedJob2}), wire.LedgerUnavailable)
-	w.wantAdvice(second, wire.AdviceAskOperator)
+	w.wantUnknown(second)
 	w.deliver(second, paidJob1)
 	w.wantAdvice(second, wire.AdviceDone)
 	w.deliver(second, failedJob2)
@@ -320,7 +320,7 @@ func TestQueryWithoutTheKeyMayFindTheReplacedAttempt(t *testing.T) {
 		found.Result.ProviderRef = reference
 		return w.mustDo(found)
 	}
-	w.wantAdvice(find(w.view(first).ProviderRef), wire.AdviceAskOperator)
+	w.wantUnknown(find(w.view(first).ProviderRef))
 	w.wantAdvice(find("another payment"), wire.AdviceDone)
 }
 

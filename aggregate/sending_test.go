@@ -20,6 +20,13 @@ func (w retryFixture) wantAdvice(id events.EffectID, want wire.Advice) {
 	}
 }
 
+func (w retryFixture) wantUnknown(id events.EffectID) {
+	w.t.Helper()
+	if v := w.view(id); v.State != wire.StateUnknown || v.Fate != wire.FateUnknown || v.Replaceable {
+		w.t.Errorf("state = %s, fate = %s, replaceable = %v; want unknown, unknown and false", v.State, v.Fate, v.Replaceable)
+	}
+}
+
 // lose claims an admitted effect, and reports that the response was lost.
 func (w retryFixture) lose(id events.EffectID) events.EffectID {
 	w.t.Helper()
