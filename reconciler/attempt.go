@@ -74,7 +74,7 @@ func (r *Reconciler) loadInput(ctx context.Context, q *runningAttempt) error {
 	if err != nil {
 		return aggregate.NotSent(err.Error())
 	}
-	q.input = operation.Input{Shredded: shredded, ConcealReference: conceal, Payload: payload.WithReferences(b.References), Precondition: b.Precondition, Resource: b.Resource,
+	q.input = operation.Input{Shredded: shredded, Exposed: e.Prepared.Exposed, ConcealReference: conceal, Payload: payload.WithReferences(b.References), Precondition: b.Precondition, Resource: b.Resource,
 		EffectID: e.SentID(), IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: q.clock.WallTime(e.SentAt()).Time(), Secret: q.secrets.Value}
 	// A response that was cut, or that the rules could not read, might have matched one of them.
 	if u := e.Unknown; u != nil && u.Evidence != nil && u.Evidence.Detail == (operation.Verdict{}).NoMatch() {

@@ -258,7 +258,7 @@ func issuesToError(issues *cel.Issues) error {
 // eval evaluates the program. It returns CEL error values as Go errors. It sets v.abort if it
 // fails because of a limit, or because it depends on a part of the response that has no value.
 func (p *program) eval(v *scope) (ref.Val, error) {
-	v.defect = ""
+	v.defect, v.hasPayload = "", v.exposes != nil && p.readsOnlyFields(v.exposes)
 	if out := p.selection.read(v); out != nil {
 		return out, nil
 	}
@@ -283,6 +283,11 @@ func (p *program) eval(v *scope) (ref.Val, error) {
 		out = toPlainValue(out, p.convertDeep)
 	}
 	return out, nil
+}
+
+// readsOnlyFields reports whether p reads no more of the payload than the named fields.
+func (p *program) readsOnlyFields(names []string) bool {
+	return !p.usesWholePayload && !slices.ContainsFunc(p.fields, func(field string) bool { return !slices.Contains(names, field) })
 }
 
 // walk records the secrets and payload fields that an expression uses.

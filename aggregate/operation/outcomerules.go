@@ -141,6 +141,7 @@ func (x *examiner) checkQueryRules(s sample) {
 		x.checkListRule(&rules[i], s)
 	}
 	x.checkDefaults(rules, s)
+	x.checkReturns(rules, s)
 }
 
 // isAboutEffect reports whether the query names the effect, or the rules look for it in the response that r matches.
@@ -186,4 +187,5 @@ func (x *examiner) checkWebhookRules(s sample) {
 		}
 	}
 	x.checkDefaults(x.Webhook.rules, s)
+	x.checkReturns(x.Webhook.rules, s)
 }

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"maps"
 	"slices"
 
 	"cel.dev/cel-go/common/types"
@@ -52,6 +53,39 @@ func (c *compiler) parseReturns(out *Contract, s section) {
 	if out.hasReturnRule && out.ReadOnly {
 		c.errorf(s.get("read_only"), "cannot be combined with \"outcome: returned\", because a read has nothing to undo")
 	}
+}
+
+// checkReturns reports a rule that would take a payment for a return, or a return for a payment.
+func (x *examiner) checkReturns(rules []rule, s sample) {
+	for i := range rules {
+		r := &rules[i]
+		if !r.isReturn() {
+			continue
+		}
+		if r.kind == ruleQuery && !r.when.readsBody() {
+			x.addHazard(outcomeByDefault, r.name+".when", "the rule does not read the body, so it can take an action that stands for a "+
+				"return, and let it be done twice", `name the state of a returned action, as in response.json.status == "returned"`)
+		}
+		for _, earlier := range rules[:i] {
+			if earlier.outcome == events.OutcomeSucceeded && x.canBothMatch(earlier, *r, s) {
+				x.addHazard(outcomeByDefault, earlier.name+".when", "the rule also matches what "+r.name+" takes for a return, and comes first, so "+
+					"an action that has come back would count as done", "move "+r.name+" above this rule")
+			}
+		}
+	}
+}
+
+// canBothMatch reports whether `first` matches a response that suits `second`, and also has what `first` looks for.
+func (x *examiner) canBothMatch(first, second rule, s sample) bool {
+	reads, own := x.findReads(x.find(first.name), s), x.findReads(x.find(second.name), s)
+	reads.paths = append(reads.paths, own.paths...)
+	maps.Copy(reads.equals, own.equals)
+	maps.Copy(reads.hints, own.hints)
+	return slices.ContainsFunc(reads.buildResponses([]any{"x1", int64(1), true}, []any{int64(200)}), func(a Response) bool {
+		_, isFirst := x.match([]rule{first}, x.sampleScope(s, a))
+		_, isSecond := x.match([]rule{second}, x.sampleScope(s, a))
+		return isFirst && isSecond
+	})
 }
 
 // HasReturnRule reports whether a webhook or a query can report a return.

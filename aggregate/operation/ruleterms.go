@@ -97,16 +97,14 @@ func (c *Contract) rulesForSource(source string) []rule {
 // A loggedScope supplies only the variables of a [LoggedResponse].
 type loggedScope struct {
 	scope
-	contract   *Contract
-	logged     LoggedResponse
-	hasPayload bool // the current expression reads only logged fields of the payload
-	missed     bool // the current expression has read a variable that is not logged
+	contract *Contract
+	logged   LoggedResponse
+	missed   bool // the current expression has read a variable that is not logged
 }
 
 // eval returns the value of p, or nil if p fails. The value is certain if p read only logged values.
 func (s *loggedScope) eval(p *program) (value ref.Val, certain bool) {
-	isHidden := func(field string) bool { return !slices.Contains(s.contract.Exposes, field) }
-	s.hasPayload = s.contract.Payload != PayloadProtected || !p.usesWholePayload && !slices.ContainsFunc(p.fields, isHidden)
+	s.hasPayload = s.contract.Payload != PayloadProtected || p.readsOnlyFields(s.contract.Exposes)
 	s.missed = false
 	value, _, err := p.Eval(s)
 	if err != nil {

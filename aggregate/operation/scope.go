@@ -28,8 +28,10 @@ type Input struct {
 	// SentStatus is the status of the response to the send, if the rules read that response and none
 	// of them matched. Otherwise it is 0. Query rules can read it as `sent_status`.
 	SentStatus int64
-	// Shredded is set if the payload no longer exists. Only rules that do not read it can then match.
+	// Shredded is set if the payload no longer exists. Only rules that read no more of it than Exposed can then match.
 	Shredded bool
+	// Exposed is the log's copy of the exposed fields of a shredded payload, or nil.
+	Exposed events.Raw
 	// ConcealReference is required with Shredded. It returns the form of a provider reference that may be logged.
 	ConcealReference func(string) string
 	// FindsEarlierAttempts is set if a query can also find the record of an earlier attempt with the same key.
@@ -53,8 +55,12 @@ type scope struct {
 	// collected is set if nothing is known about the effect. missed is set once an expression has
 	// read a variable that is unavailable for that reason, or because the payload was shredded.
 	collected, missed bool
-	hasFailed         bool // the condition of the current rule could not be evaluated
-	hasSkippedRule    bool // that holds for a rule before the one that has matched
+	// exposes lists the fields that remain of a shredded payload. hasPayload is set while the current expression
+	// reads no other.
+	exposes        []string
+	hasPayload     bool
+	hasFailed      bool // the condition of the current rule could not be evaluated
+	hasSkippedRule bool // that holds for a rule before the one that has matched
 	// defect is set once the current expression has read a part of the response that has no value.
 	defect string
 	abort  abort
@@ -73,6 +79,11 @@ var _ cel.Activation = (*scope)(nil)
 func (c *Contract) newScope(in Input) *scope {
 	in.IdempotencyKey = c.KeySent(in.IdempotencyKey)
 	s := &scope{Input: in, payload: in.Payload.value}
+	if in.Shredded {
+		if exposed, err := ParsePayload(in.Exposed); err == nil {
+			s.payload, s.exposes = exposed.value, c.Exposes
+		}
+	}
 	if c.decimals {
 		s.payload = coerceNumbers(s.payload, c.schema)
 	}
@@ -95,7 +106,8 @@ var effectVariables = []string{"payload", "precondition", "references", "sent_at
 
 // ResolveName returns the value of a variable.
 func (s *scope) ResolveName(name string) (any, bool) {
-	if s.Shredded && name == "payload" || s.collected && slices.Contains(effectVariables, name) {
+	isShredded, isCollected := s.Shredded && name == "payload" && !s.hasPayload, s.collected && slices.Contains(effectVariables, name)
+	if isShredded || isCollected {
 		s.missed = true
 		return nil, false
 	}

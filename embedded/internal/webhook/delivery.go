@@ -200,7 +200,7 @@ func (h *Handler) classify(ctx context.Context, d *delivery, e *aggregate.Effect
 	}
 	b, secrets := &e.Prepared.Binding, c.Hold(h.cfg.Secret)
 	payload = e.WithReferences(payload)
-	v, _ = c.ClassifyWebhook(d.request, operation.Input{Shredded: shredded, ConcealReference: conceal, Payload: payload, Precondition: b.Precondition, Resource: b.Resource,
+	v, _ = c.ClassifyWebhook(d.request, operation.Input{Shredded: shredded, Exposed: e.Prepared.Exposed, ConcealReference: conceal, Payload: payload, Precondition: b.Precondition, Resource: b.Resource,
 		EffectID: e.SentID(), IdempotencyKey: b.IdempotencyKey, ProviderRef: e.ProviderRef(), SentAt: h.cfg.Ledger.State().Head().Clock.WallTime(e.SentAt()).Time(), Secret: secrets.Value,
 		IsClosed: h.cfg.Ledger.State().DistrustsUnsafeRules(e)})
 	r = aggregate.Result{Outcome: v.Outcome, Means: v.Means, Reason: events.ReasonReconciled, Cost: v.Cost, CostInvalid: v.CostInvalid, ProviderRef: v.ProviderRef,
