@@ -25,7 +25,8 @@ func (a *Audit) checkUnapplied(ev *events.Event, d events.EvidenceUnapplied) {
 	if !a.checkStep(ev, e) {
 		return
 	}
-	founded := d.Cause == events.UnappliedCollected && e == nil || d.Cause == events.UnappliedShredded && e != nil && (e.Claim != nil || e.Lost)
+	needsEffect := d.Cause == events.UnappliedShredded || d.Cause == events.UnappliedNoReturnRule
+	founded := d.Cause == events.UnappliedCollected && e == nil || needsEffect && e != nil && (e.Claim != nil || e.Lost)
 	a.check(ruleTransitions, founded, ReasonUnfounded, "the cause of the unapplied evidence does not apply to the effect")
 	w := a.warnings.get(string(ev.EffectID))
 	if w == nil {
@@ -39,6 +40,10 @@ func (a *Audit) checkUnapplied(ev *events.Event, d events.EvidenceUnapplied) {
 	w.Fingerprints = w.Fingerprints[max(0, len(w.Fingerprints)-maxFingerprints):]
 	if e != nil {
 		e.Unapplied = true
+		if d.Cause == events.UnappliedNoReturnRule {
+			e.MayBeReturned = true
+			a.markRevised(e)
+		}
 		a.noteCallEvent(e)
 		a.auditBusinessKey(ev, e)
 		a.noteDoubt(e)

@@ -36,6 +36,8 @@ type Audit struct {
 
 	at  events.Position // position of the current event
 	now events.Instant  // time of the current entry
+	// later has the events that follow the current one in its entry.
+	later []events.Event
 }
 
 // New returns an audit that starts at the first entry of a log.
@@ -144,7 +146,7 @@ func (a *Audit) Next(d Digested) {
 	for i := range e.Events {
 		ev := &e.Events[i]
 		a.report.Events++
-		a.at = events.Position{Seq: e.Seq, Index: i}
+		a.at, a.later = events.Position{Seq: e.Seq, Index: i}, e.Events[i+1:]
 		a.checkEnvelope(e, ev)
 		a.checkOlderFormat(ev)
 		a.checkEvent(ev, &d.sums[i])

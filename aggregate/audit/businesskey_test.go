@@ -65,7 +65,7 @@ func TestAuditDetectsUnauthorizedDuplicates(t *testing.T) {
 	}{
 		{"admitted while another effect is unknown", audit.DuplicateBusinessKey, func(l businessKeyLog) events.Position {
 			i, j := findEvent[events.Settled](l.tamperedLog, l.released, 0)
-			l.log[i].Events[j].Type, l.log[i].Events[j].Data = events.TypeUnknown, events.Unknown{Reason: events.ReasonTimeout}
+			makeUnknown(&l.log[i].Events[j])
 			return position(findEvent[events.Admitted](l.tamperedLog, l.first, 0))
 		}},
 		{"admitted after a success", audit.DuplicateBusinessKey, func(l businessKeyLog) events.Position {

@@ -87,9 +87,6 @@ func (a *Audit) keepIfReplaceable(e *effectRecord) {
 
 // collectedCallObstacle is [Audit.historyObstacle] for a collected call, which has only its own business key.
 func (a *Audit) collectedCallObstacle(e *effectRecord) string {
-	if e.ReliedOn {
-		return "an effect that relies on it has been claimed"
-	}
 	var approved []events.EffectID
 	if e.Permit != nil && e.Permit.Authorization.Lifts != nil {
 		approved = e.Permit.Authorization.Lifts.Holders

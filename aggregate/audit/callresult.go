@@ -49,7 +49,7 @@ func (a *Audit) checkCallEvent(ev *events.Event, e *effectRecord) {
 	case events.Completed:
 		a.requireOfResult(d.Evidence.Source != sourceCaller, "a producer completed a job")
 	case events.Contradicted:
-		if d.Evidence.Source == sourceCaller && ev.Actor != e.actor() {
+		if d.Evidence.Source == sourceCaller && ev.Actor != e.actor() && !a.appliesDeferred(e, &d.Evidence) {
 			a.requireOfResult(e.WasUnknown && d.Outcome == events.OutcomeSucceeded, "only an unknown call can be found, and only to have succeeded")
 		}
 	default: // the other events are the same for every effect
@@ -142,7 +142,7 @@ func (a *Audit) checkNotFound(e *effectRecord, d events.Settled) {
 // checkReporter checks that the producer whose evidence an event records was allowed to give it.
 func (a *Audit) checkReporter(ev *events.Event, e *effectRecord) {
 	proof := extractEvidence(ev.Data)
-	if !e.isCall() || proof == nil || proof.Source != sourceCaller {
+	if !e.isCall() || proof == nil || proof.Source != sourceCaller || a.appliesDeferred(e, proof) {
 		return
 	}
 	u, _ := a.checkRole(proof.Who, e.Tenant, events.RoleProducer)

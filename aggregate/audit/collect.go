@@ -29,6 +29,9 @@ func (a *Audit) checkCollected(d events.Collected) {
 		}
 		a.check(ruleCollected, horizon < a.now && d.Horizon <= a.now, CollectedEarly, "an effect was garbage-collected before its "+
 			"binding, task and idempotency window had all expired")
+		if outcome, _ := e.finalOutcome(); outcome == events.OutcomeSucceeded && e.ReturnableUntil != 0 {
+			a.check(ruleCollected, e.ReturnableUntil < a.now, CollectedEarly, "a success that can be returned was garbage-collected within 90 days")
+		}
 		if e.PollUntil != 0 {
 			a.check(ruleCollected, !e.isAccepted(), CollectedEarly, "an accepted job was garbage-collected while it was still being polled")
 		}

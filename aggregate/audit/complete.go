@@ -26,7 +26,7 @@ func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Compl
 	if !a.check(ruleTransitions, e.isAccepted(), IllegalTransition, "the effect is not an accepted job, or has already been completed") {
 		return
 	}
-	a.check(ruleTransitions, d.Outcome != events.OutcomeUnknown && e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition,
+	a.check(ruleTransitions, d.Outcome != events.OutcomeUnknown && d.Outcome != events.OutcomeReturned && e.Running == "" && d.AttemptID == e.Conclusive, IllegalTransition,
 		"the job was completed without a proven outcome, or while another attempt was running")
 	if d.Reason == events.ReasonOperatorEstablished {
 		a.checkOperatorSettlement(ev, e, events.Settled{Outcome: d.Outcome, Evidence: d.Evidence, Statement: d.Statement, Signature: d.Signature, PublicKey: d.PublicKey, WebAuthn: d.WebAuthn,
@@ -37,12 +37,22 @@ func (a *Audit) checkCompleted(ev *events.Event, e *effectRecord, d events.Compl
 		a.check(ruleTransitions, d.Reason == events.ReasonReconciled && d.Evidence.Source != sourceOperator, IllegalTransition, "the job's result came from neither a "+
 			"reconciliation attempt nor an operator")
 	}
+	a.checkCompletionCost(e, d, a.checkCompletionEvidence(e, d))
+	e.Completed, e.Conclusive = &d, ""
+}
+
+// checkCompletionEvidence checks that the evidence can give a job's result, and returns the costs that it can state.
+func (a *Audit) checkCompletionEvidence(e *effectRecord, d events.Completed) costTerms {
+	if r := a.followingReturn(e, &d.Evidence); r != nil {
+		a.checkImpliedSuccess(e, events.Settled{Outcome: d.Outcome, Means: events.MeansCompleted, Reason: d.Reason, ProviderRef: d.ProviderRef,
+			StatedCost: d.StatedCost, CostInvalid: d.CostInvalid}, r)
+		return costTerms{}
+	}
 	a.checkRequiredEvidence(e, d.Outcome, "", d.Evidence.Named)
 	a.checkWebhook(e, d.Outcome, &d.Evidence)
 	rule, terms, _ := a.checkVerdict(e, verdict{&d.Evidence, d.Outcome, nil, &d.ProviderRef})
 	a.check(ruleContracts, rule.Means != events.MeansAccepted, OutcomeUnfounded, "the job was completed by a rule that proves only its acceptance")
-	a.checkCompletionCost(e, d, terms)
-	e.Completed, e.Conclusive = &d, ""
+	return terms
 }
 
 // checkCompletionCost checks what a completion charges and releases. Nothing is released before log

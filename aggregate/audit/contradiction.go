@@ -29,6 +29,12 @@ func (a *Audit) checkContradicted(ev *events.Event, e *effectRecord, d events.Co
 		a.checkOperator(ev, e, policy.ActionSettle)
 	}
 	_, terms, _ := a.checkVerdict(e, v)
+	if d.Outcome == events.OutcomeReturned {
+		a.checkUnclear(e, &d.Evidence, returnReport{reference: d.ProviderRef, fee: d.StatedCost, isInvalid: terms.invalid})
+	}
+	if a.hasReturnRule(e) {
+		e.DisputedRefs = append(e.DisputedRefs, d.ProviderRef)
+	}
 	a.changeCost(e, d.Cost, nil, excess(a.contradictedCost(e, d, terms), e.Charged), nil)
 	e.LateSuccess = e.LateSuccess || d.Outcome == events.OutcomeSucceeded
 	if d.Outcome == events.OutcomeSucceeded && d.ProviderRef != "" {
@@ -57,6 +63,8 @@ func (a *Audit) contradictedCost(e *effectRecord, d events.Contradicted, terms c
 		return nil
 	case len(d.Differs) > 0 && !slices.Contains(d.Differs, events.DiffersInOutcome):
 		return stated
+	case d.Outcome == events.OutcomeReturned: // it proves no cost beyond its fee
+		return spentAmounts(d.Outcome, stated)
 	}
 	assumed := e.Prepared.Binding.MaxCost
 	// The failure of the action that an operator has corrected does not restore the maximum.
@@ -72,7 +80,7 @@ func (a *Audit) contradictedCost(e *effectRecord, d events.Contradicted, terms c
 // effect's completion, or from its settlement if there is none or the evidence is not final.
 func (a *Audit) checkDifferences(e *effectRecord, d events.Contradicted) {
 	was, accepted := e.Settled, d.Means == events.MeansAccepted
-	outcome, ref, stated := was.Outcome, cmp.Or(was.ProviderRef, e.Corroborated), was.StatedCost
+	outcome, ref, stated := was.Outcome, cmp.Or(was.ProviderRef, e.Corroborated, e.ReturnedRef), was.StatedCost
 	if c := e.Completed; c != nil && !accepted {
 		outcome, ref, stated = c.Outcome, cmp.Or(c.ProviderRef, ref), c.StatedCost
 	}
@@ -88,10 +96,14 @@ func (a *Audit) checkDifferences(e *effectRecord, d events.Contradicted) {
 	var want []events.Difference
 	// Evidence that denies a success which a contradiction proved may differ from that contradiction.
 	isReversal := d.Outcome != events.OutcomeSucceeded && slices.Contains(e.ProvenRefs, d.ProviderRef) && slices.Contains(d.Differs, events.DiffersInOutcome)
-	if d.Outcome != outcome && !isReordered || isReversal {
+	isOtherOutcome := d.Outcome != outcome && !isReordered || isReversal
+	isOtherRef := ref != "" && d.ProviderRef != "" && ref != d.ProviderRef && (e.wasSentAgain() || !isLateAcceptance)
+	isReturned := e.ReturnedRef != "" && e.KeyOverride == overrideUndone
+	isSecondAction := isReturned && isOtherRef
+	if isOtherOutcome || isSecondAction {
 		want = append(want, events.DiffersInOutcome)
 	}
-	if ref != "" && d.ProviderRef != "" && ref != d.ProviderRef && (e.wasSentAgain() || !isLateAcceptance) {
+	if isOtherRef {
 		want = append(want, events.DiffersInProviderRef)
 	}
 	// An amount that the earlier event does not record as stated may have been stated in an older
@@ -105,7 +117,9 @@ func (a *Audit) checkDifferences(e *effectRecord, d events.Contradicted) {
 			differs, mayDiffer = differs || amount > earlier, mayDiffer || amount < earlier
 		}
 	}
-	if !isLateAcceptance && (differs || mayDiffer && slices.Contains(d.Differs, events.DiffersInCost)) {
+	// A fee is not the action's cost, and a success that only its return has shown has no cost to compare with.
+	hasNoCost := d.Outcome == events.OutcomeReturned || isReturned && e.IsImplied && len(want) == 0
+	if !isLateAcceptance && !hasNoCost && (differs || mayDiffer && slices.Contains(d.Differs, events.DiffersInCost)) {
 		want = append(want, events.DiffersInCost)
 	}
 	a.check(ruleTransitions, len(want) > 0 && slices.Equal(d.Differs, want), IllegalTransition,
@@ -132,6 +146,7 @@ func (a *Audit) checkCorroborated(e *effectRecord, d events.Corroborated) {
 	if e.Settled == nil {
 		return // already reported as an illegal transition
 	}
+	a.check(ruleTransitions, e.ReturnedRef == "", IllegalTransition, "the effect was corroborated after its return")
 	known, final := cmp.Or(e.Settled.ProviderRef, e.Corroborated), e.Settled.Outcome
 	if c := e.Completed; c != nil {
 		known, final = cmp.Or(known, c.ProviderRef), c.Outcome

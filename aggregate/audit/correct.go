@@ -15,7 +15,7 @@ func (a *Audit) checkCorrected(ev *events.Event, e *effectRecord, d events.Corre
 	}
 	u, _ := a.checkOperator(ev, e, policy.ActionCorrect)
 	a.checkCorrectionStatement(ev, e, d, ruleAuthority, a.signingKeys(u, d.PublicKey))
-	a.noteRelease(e, d)
+	e.ZeroedEarlier = e.ZeroedEarlier || a.head.Format < 7 && isFree(d.Cost)
 	valid := true
 	for unit, amount := range d.Cost {
 		_, bounded := e.Prepared.Binding.MaxCost[unit]
@@ -29,13 +29,30 @@ func (a *Audit) checkCorrected(ev *events.Event, e *effectRecord, d events.Corre
 		a.check(ruleTransitions, e.hasRunningJob(), IllegalTransition, "the correction states that a job has finished, but no job was waiting for a result")
 		e.RunningJobs, e.LateJobFinished = nil, e.HasLateJob
 	}
+	a.checkFee(e, d, total)
 	if d.ReleaseKey {
-		a.check(ruleUnique, isFree(total), DuplicateBusinessKey, "the correction releases the business key, but the effect still has a cost")
+		a.noteRelease(e)
 		a.check(ruleUnique, !e.isAccepted() && !e.hasRunningJob(), DuplicateBusinessKey, "the correction releases the business key of a job that has not finished")
 	}
-	a.changeCost(e, d.Charged, d.Released, excess(total, e.Charged), excess(e.Charged, total))
+	a.adjustCost(e, d.Charged, d.Released, total)
 	e.CorrectedCost = overlay(e.CorrectedCost, d.Cost)
 	e.Alarm, e.Raised = false, e.Raised || len(d.Charged) > 0
+}
+
+// checkFee checks that a release leaves no more than a stated fee, and that only a release changes a fee.
+func (a *Audit) checkFee(e *effectRecord, d events.Corrected, total events.Amounts) {
+	canBeFee := a.head.Format >= 9 && isFee(total, e.returnableCharge())
+	if d.ReleaseKey {
+		isStated := isFree(overlay(total, zeroAmounts(d.Cost)))
+		isAllowed := canBeFee && isStated
+		a.check(ruleUnique, isFree(total) || isAllowed, DuplicateBusinessKey, "the correction releases the business key, but the effect "+
+			"still has a cost that is no fee")
+		return
+	}
+	cameBack := e.ReturnedRef != "" || !isFree(e.Charged)
+	if e.KeyOverride == overrideUndone && cameBack && !isFree(total) {
+		a.check(ruleBudget, !canBeFee, CostMismatch, "the correction changes the fee of an undone effect, but does not release its key")
+	}
 }
 
 // checkCorrectionStatement checks that a correction is the effect's next one, and that one of the

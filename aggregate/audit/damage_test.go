@@ -91,6 +91,11 @@ func editNthEvent[T events.Data](d *tamperedLog, id events.EffectID, n int, f fu
 	return position(i, j)
 }
 
+// makeUnknown turns a settlement into a timeout.
+func makeUnknown(ev *events.Event) {
+	ev.Type, ev.Data = events.TypeUnknown, events.Unknown{About: ev.Data.(events.Settled).About, Reason: events.ReasonTimeout}
+}
+
 // dropEvent removes an event, and returns the position of the effect's next event.
 func dropEvent[T events.Data](d *tamperedLog, id events.EffectID) events.Position {
 	i, j := findEvent[T](d, id, 0)

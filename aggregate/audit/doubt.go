@@ -83,10 +83,10 @@ func (a *Audit) noteUnreadEvidence(c *aggregate.Causal) {
 }
 
 // doubtOutcome puts the step in doubt if its final outcome is not a success, although something
-// else in the log suggests one. It reports whether that is new.
+// else in the log suggests one, or if it may have been returned. It reports whether that is new.
 func (a *Audit) doubtOutcome(e *effectRecord) bool {
 	outcome, _ := e.finalOutcome()
-	isNew := !e.InDoubt && (e.Raised && outcome == events.OutcomeNoEffect ||
+	isNew := !e.InDoubt && (e.MayBeReturned || e.Raised && outcome == events.OutcomeNoEffect ||
 		(e.OtherSuccess || e.Unapplied) && outcome != events.OutcomeUnknown && outcome != events.OutcomeSucceeded)
 	if isNew {
 		a.putStepInDoubt(e)

@@ -48,7 +48,7 @@ type effectRecord struct {
 	// TaskExpires is the expiry time that the task had when the effect was prepared.
 	TaskExpires events.Instant `json:"task_expires,omitzero"`
 
-	// ReliesOn lists the referenced effects whose contradiction or correction stops this effect.
+	// ReliesOn lists the referenced effects whose revision stops this effect.
 	ReliesOn []referencedEffect `json:"relies_on,omitempty"`
 
 	Approvals []approval `json:"approvals,omitempty"`
@@ -112,7 +112,7 @@ type effectRecord struct {
 	IsStopWithdrawn bool `json:"stop_withdrawn,omitzero"`
 	// DeniedLater is true if the effect ended as policy_denied after a policy had accepted it.
 	DeniedLater bool `json:"denied_later,omitzero"`
-	// Reopened is true if a correction has undone the effect since log format 7, and ZeroedEarlier if one had
+	// Reopened is true if the effect was undone since log format 7, and ZeroedEarlier if a correction had
 	// set its cost to zero before that.
 	Reopened      bool `json:"reopened,omitzero"`
 	ZeroedEarlier bool `json:"zeroed_earlier,omitzero"`
@@ -147,6 +147,21 @@ type effectRecord struct {
 
 	// ReservedKeys are the business keys that the step's revocation has taken.
 	ReservedKeys []string `json:"reserved_keys,omitempty"`
+
+	// ReturnedRef and Fee are the reference and the cost of the latest return.
+	ReturnedRef string         `json:"returned_ref,omitzero"`
+	Fee         events.Amounts `json:"fee,omitempty"`
+	// IsImplied is set if only a return has shown the effect's success.
+	IsImplied bool `json:"implied,omitzero"`
+	// Lowered is the net amount by which corrections and returns have lowered the charge.
+	Lowered  events.Amounts            `json:"lowered,omitempty"`
+	Deferred []events.EvidenceDeferred `json:"deferred,omitempty"`
+	// MayBeReturned is set if the effect's version had no rule for evidence that may be a return.
+	MayBeReturned bool `json:"may_be_returned,omitzero"`
+	// DisputedRefs has the reference, which may be empty, of each contradiction. Like ReturnableUntil, it is set
+	// only if the effect's version has a rule for a return.
+	DisputedRefs    []string       `json:"disputed_refs,omitempty"`
+	ReturnableUntil events.Instant `json:"returnable_until,omitzero"` // a success is not collected until then
 
 	// FollowsOperator is set for the ledger's attempts after an operator's.
 	FollowsOperator bool `json:"follows_operator,omitzero"`
@@ -240,6 +255,8 @@ var transitions = map[events.Type]struct {
 	events.TypeCompleted:        {[]stage{stageSettled}, stageSettled, ""},
 	events.TypeSpooled:          {[]stage{stageUnknown, stageSettled}, stageUnchanged, ""},
 	events.TypeCorrected:        {[]stage{stageSettled}, stageSettled, ""},
+	events.TypeReturned:         {[]stage{stageSettled}, stageSettled, ""},
+	events.TypeEvidenceDeferred: {[]stage{stageDispatched, stageUnknown}, stageUnchanged, ""},
 	events.TypeCorroborated:     {[]stage{stageSettled}, stageSettled, ""},
 	events.TypeRetained:         {[]stage{stageSettled}, stageSettled, ""},
 	events.TypeStepEnded:        {[]stage{stageDispatched, stageUnknown, stageSettled, stageRefused}, stageUnchanged, ""},
@@ -337,6 +354,11 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 	case events.Corrected:
 		a.checkCorrected(ev, e, d)
 		a.markRevised(e)
+	case events.Returned:
+		a.checkReturned(e, d)
+		a.markRevised(e)
+	case events.EvidenceDeferred:
+		a.checkDeferred(e, d)
 	case events.Retained:
 		a.checkRetained(e, d)
 	case events.StepEnded:
@@ -347,6 +369,8 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 		// The remaining events either do not belong to a single effect or need only the transition
 		// check above.
 	}
+	a.checkAbout(ev, e, a.head.Format >= 9)
+	a.noteReturnable(ev, e)
 	a.auditBusinessKey(ev, e)
 	a.noteDoubt(e)
 	if e.advance(ev.Type); e.isFinished() {

@@ -15,6 +15,9 @@ func (a *Audit) requireFormat4(what string) {
 // checkOlderFormat checks that an entry of an older format has none of the events and members that
 // later formats added.
 func (a *Audit) checkOlderFormat(ev *events.Event) {
+	if what := describeFormat9Feature(ev.Data); what != "" {
+		a.check(ruleLedger, a.head.Format >= 9, UnknownVersion, what+" is not allowed before log format 9")
+	}
 	if what := describeFormat7Feature(ev.Data); what != "" {
 		a.check(ruleLedger, a.head.Format >= 7, UnknownVersion, what+" is not allowed before log format 7")
 	}

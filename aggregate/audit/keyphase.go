@@ -9,7 +9,7 @@ type keyPhase int
 
 const (
 	keyHeld     keyPhase = iota
-	keyReleased          // by its outcome or by an operator
+	keyReleased          // by its outcome, a return or an operator
 )
 
 // A keyOverride states why something other than its outcome has decided an effect's phase.
@@ -19,7 +19,7 @@ const (
 	overrideNone     keyOverride = iota
 	overrideKept                 // the effect has taken its key back
 	overrideReleased             // by a correction before log format 5
-	overrideUndone               // by a later correction
+	overrideUndone               // by a later correction, or a return
 )
 
 // A keyCause is a kind of event that can move a business key.
@@ -31,7 +31,7 @@ const (
 	causeOutcomeFrees          // the effect provably had no effect, or failed at no cost
 	causeDoubt                 // evidence put the step in doubt
 	causeAction                // the action may have been performed after all, or still can be
-	causeRelease               // a correction released the key
+	causeRelease               // a correction or a return released the key
 )
 
 // A keyMove is the phase after a cause. If `retakes` is set, the effect takes the key back from the
@@ -71,13 +71,17 @@ func (a *Audit) classifyForKey(ev *events.Event, e *effectRecord, isNewDoubt boo
 			return causeAction
 		}
 	case events.EvidenceUnapplied:
-		return causeAction
-	case events.Corrected:
-		if !isFree(d.Cost) {
+		if d.Cause != events.UnappliedNoReturnRule || e.KeyOverride != overrideUndone {
 			return causeAction
 		}
+	case events.Returned:
+		return causeRelease
+	case events.Corrected:
 		if d.ReleaseKey {
 			return causeRelease
+		}
+		if !isFree(d.Cost) {
+			return causeAction
 		}
 	default: // other events do not affect the key
 	}
@@ -112,16 +116,12 @@ func (a *Audit) movePhase(e *effectRecord, cause keyCause) (move keyMove, isMove
 	return move, isMoved
 }
 
-// noteRelease records whether a correction, which has not been applied yet, makes e's step replaceable even
+// noteRelease records whether a release, which has not been applied yet, makes e's step replaceable even
 // without `unique`.
-func (a *Audit) noteRelease(e *effectRecord, d events.Corrected) {
-	if a.head.Format < 7 {
-		e.ZeroedEarlier = e.ZeroedEarlier || isFree(d.Cost)
-		return
-	}
+func (a *Audit) noteRelease(e *effectRecord) {
 	hadDoneNothing := e.KeyOverride == overrideNone && a.releasesKey(e)
 	mayHaveOtherName := e.ZeroedEarlier && a.lacksBusinessKey(e)
-	if d.ReleaseKey && !hadDoneNothing && !mayHaveOtherName && !a.isGuarded(e) && !a.isReadOnly(e) {
+	if a.head.Format >= 7 && !hadDoneNothing && !mayHaveOtherName && !a.isGuarded(e) && !a.isReadOnly(e) {
 		e.Reopened = true
 	}
 }

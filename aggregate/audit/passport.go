@@ -34,6 +34,7 @@ func Passport(p *wire.Passport, key checkpoint.Verifier) Report {
 		switch {
 		case !ok: // the event's contents could not be verified
 		case p.Proof.Complete:
+			a.later = laterInEntry(p, i)
 			e = a.applyPassportEvent(&ev, e)
 		default:
 			e = a.checkReceiptEvent(&ev)
@@ -46,6 +47,20 @@ func Passport(p *wire.Passport, key checkpoint.Verifier) Report {
 		a.effects.set(string(e.ID), e)
 	}
 	return a.Report()
+}
+
+// laterInEntry returns the events that follow event n in its entry. Each is verified in its own turn.
+func laterInEntry(p *wire.Passport, n int) (later []events.Event) {
+	for _, item := range p.Events[n+1:] {
+		if item.Position.Seq != p.Events[n].Position.Seq {
+			break
+		}
+		body, _ := events.CanonicalizeLogged(item.Event) // an error leaves nothing to open
+		if ev, err := events.OpenEvent(body); err == nil {
+			later = append(later, ev)
+		}
+	}
+	return later
 }
 
 // verifySignatures verifies the signatures on the head and on the inclusion proof.
@@ -190,6 +205,10 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 	case events.Corrected:
 		signed := extractCorrection(d)
 		a.checkCorrectionStatement(ev, e, d, ruleDigests, signed.Named())
+	case events.Returned:
+		a.checkReturnable(e, d)
+	case events.EvidenceDeferred:
+		a.noteDeferred(e, d)
 	case events.ReconcileStarted:
 		a.countAttempt(ev, e, d)
 		a.check(ruleTransitions, e.Stage != stageSettled || e.isAccepted(), IllegalTransition, "the effect was reconciled after it was "+
@@ -198,7 +217,10 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 		a.checkAttemptEnded(e, d)
 	default: // Other event types only need the state transition check.
 	}
-	e.advance(ev.Type)
+	a.checkAbout(ev, e, ev.Type == events.TypeReturned) // the other events may be older than log format 9
+	if e.advance(ev.Type); e.EndedIn == 0 && e.hasEnded() {
+		e.EndedIn = a.at.Seq
+	}
 	return e
 }
 

@@ -54,6 +54,7 @@ func (e *effectRecord) referenceValues() events.Reference {
 			r.Result = d.Evidence.Result
 		}
 	}
+	r.ProviderRef = cmp.Or(r.ProviderRef, e.ReturnedRef)
 	if e.isRetryable() {
 		return r
 	}
@@ -75,7 +76,7 @@ type referencedEffect struct {
 	Run events.RunID    `json:"run"`
 }
 
-// markRevised records that e was contradicted, corrected or replaced.
+// markRevised records that e was contradicted, corrected, returned or replaced.
 func (a *Audit) markRevised(e *effectRecord) {
 	if r := a.lookupRun(e); r != nil {
 		if r.Revised == nil {
@@ -85,8 +86,11 @@ func (a *Audit) markRevised(e *effectRecord) {
 	}
 }
 
-// markReliedOn notes the claim of e in the effects that it relies on.
+// markReliedOn notes the claim of e in the effects that it relies on, unless e is a notice.
 func (a *Audit) markReliedOn(e *effectRecord) {
+	if c := a.rules.lookupContract(&e.Prepared.Binding); c != nil && c.Notice {
+		return
+	}
 	for _, on := range e.ReliesOn {
 		if named := a.effects.get(string(on.ID)); named != nil {
 			named.ReliedOn = true
@@ -94,7 +98,7 @@ func (a *Audit) markReliedOn(e *effectRecord) {
 	}
 }
 
-// reliesOnRevised reports whether e relies on an effect that was contradicted, corrected or replaced.
+// reliesOnRevised reports whether e relies on an effect that has been revised.
 func (a *Audit) reliesOnRevised(e *effectRecord) bool {
 	return slices.ContainsFunc(e.ReliesOn, func(on referencedEffect) bool {
 		r := a.runs.get(runKey(e.Tenant, on.Run))

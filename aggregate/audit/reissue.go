@@ -48,19 +48,35 @@ func (a *Audit) checkNewVersion(e, previous *effectRecord) {
 		"the reissue's version gives the request another resource, business key or other references")
 }
 
-// checkStepReopened checks that an operator may free the key of the call e.
+// checkStepReopened checks that an operator may free the key of the call e, or let a producer replace e.
 func (a *Audit) checkStepReopened(ev *events.Event, e *effectRecord, d events.StepReopened) {
-	a.check(ruleTransitions, e.isCall() && !e.Retried && a.precedesGap(e), IllegalTransition,
-		"only the latest attempt of a call that is older than a gap in the history can be reopened")
+	isOldCall, isReliedOn := e.isCall() && a.precedesGap(e), a.canOverruleReliance(e)
+	needsOperator := isOldCall || isReliedOn
+	a.check(ruleTransitions, needsOperator && !e.Retried, IllegalTransition, "only the latest attempt of a call that is older than a gap in the "+
+		"history, or of a step that an effect relies on, can be reopened")
 	a.check(ruleAuthority, d.By == ev.Actor, Unauthorized, `"by" does not match the actor that reopened the step`)
 	a.checkOverseer(ev.Actor, e, policy.ActionRetry)
-	a.checkReissuable(e)
+	if isReliedOn { // the producer makes the next request, so it may have withdrawn or corrected this one
+		obstacle := cmp.Or(a.endingObstacleForOperator(e), a.historyObstacle(e), a.overruledObstacle(e))
+		a.requireOfAttempt(obstacle == "", "the step cannot be reopened, because "+obstacle)
+		e.ReliedOn = false
+	} else {
+		a.checkReissuable(e)
+	}
 	e.Gaps = a.head.Gaps
+}
+
+// canOverruleReliance reports whether an operator may continue e's step, although a claimed effect relies on it.
+func (a *Audit) canOverruleReliance(e *effectRecord) bool {
+	return a.head.Format >= 9 && e.ReliedOn && !e.isCall() && e.endReason() != events.ReasonReissued
 }
 
 // checkReissuable checks that nothing in the log keeps an operator from continuing the step of the ended attempt e.
 func (a *Audit) checkReissuable(e *effectRecord) {
 	obstacle := cmp.Or(a.reissueObstacle(e), a.historyObstacle(e), a.overruledObstacle(e))
+	if !a.canOverruleReliance(e) {
+		obstacle = cmp.Or(obstacle, e.relianceObstacle())
+	}
 	a.requireOfAttempt(obstacle == "", "the step cannot be reissued, because "+obstacle)
 	isDeniedOutright := e.endReason() == events.ReasonPolicyDenied && !e.DeniedLater && !e.isCall()
 	a.requireOfAttempt(!isDeniedOutright || e.EndedInFormat >= 8, "the step cannot be reissued, because it was denied before log format 8")
@@ -68,10 +84,15 @@ func (a *Audit) checkReissuable(e *effectRecord) {
 
 // reissueObstacle explains why the way in which e ended rules out a reissue, or returns "".
 func (a *Audit) reissueObstacle(e *effectRecord) string {
-	switch {
-	case e.hasEndedAs(events.ReasonWithdrawn), e.hasEndedAs(events.ReasonSuperseded):
+	if e.hasEndedAs(events.ReasonWithdrawn) || e.hasEndedAs(events.ReasonSuperseded) {
 		return "its producer has withdrawn or corrected it"
-	case e.DeniedLater && !a.isClosed(e):
+	}
+	return a.endingObstacleForOperator(e)
+}
+
+// endingObstacleForOperator is [Audit.endingObstacle] without a denial by a policy that had accepted e.
+func (a *Audit) endingObstacleForOperator(e *effectRecord) string {
+	if e.DeniedLater && !a.isClosed(e) {
 		return e.outcomeObstacle()
 	}
 	return a.endingObstacle(e)

@@ -14,7 +14,7 @@ import (
 
 // checkReplacement checks that e may replace `previous`, and completes the link that e must have.
 func (a *Audit) checkReplacement(e, previous *effectRecord, want *events.Retry) {
-	obstacle := cmp.Or(a.endingObstacle(previous), a.historyObstacle(previous))
+	obstacle := cmp.Or(a.endingObstacle(previous), a.historyObstacle(previous), previous.relianceObstacle())
 	if previous.isStopped() && previous.endReason() == events.ReasonPolicyDenied {
 		obstacle = cmp.Or(obstacle, a.overruledObstacle(previous))
 	}
@@ -138,8 +138,6 @@ func (a *Audit) historyObstacle(e *effectRecord) string {
 		return "its action may have been performed under another name before log format 6"
 	case a.isGuarded(e):
 		return "it is a guarded call"
-	case e.ReliedOn:
-		return "an effect that relies on it has been claimed"
 	case a.isAlreadySent(e):
 		return "one of its keys is recorded as already sent"
 	}
@@ -149,6 +147,13 @@ func (a *Audit) historyObstacle(e *effectRecord) string {
 		if allowsNoRival || r.key != a.newestKey(e) || a.holdEnd(r.keyHold) <= a.now {
 			return "another effect may have performed its action"
 		}
+	}
+	return ""
+}
+
+func (e *effectRecord) relianceObstacle() string {
+	if e.ReliedOn {
+		return "an effect that relies on it has been claimed"
 	}
 	return ""
 }

@@ -15,6 +15,10 @@ func extractEvidence(data events.Data) *events.Evidence {
 		return &d.Evidence
 	case events.Corroborated:
 		return &d.Evidence
+	case events.Returned:
+		return &d.Evidence
+	case events.EvidenceDeferred:
+		return &d.Evidence
 	case events.Spooled:
 		return &d.Evidence
 	case events.Unknown:

@@ -16,7 +16,7 @@ import (
 
 // savedAuditVersion is the format version of a saved audit. Increment the version whenever the
 // checks or the saved data change, so that logs are verified again from the beginning.
-const savedAuditVersion = 18
+const savedAuditVersion = 19
 
 // savedAudit contains the part of an audit's progress that is not kept in the [Store].
 type savedAudit struct {

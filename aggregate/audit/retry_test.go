@@ -117,7 +117,7 @@ func TestAuditDetectsForgedRetries(t *testing.T) {
 		}},
 		{"while the previous attempt is unknown", audit.RetryUnfounded, func(l retryLog) events.Position {
 			i, j := findEvent[events.Settled](l.tamperedLog, l.first, 0)
-			l.log[i].Events[j].Type, l.log[i].Events[j].Data = events.TypeUnknown, events.Unknown{Reason: events.ReasonTimeout}
+			makeUnknown(&l.log[i].Events[j])
 			return findEventPosition[events.Prepared](l, l.second)
 		}},
 		{"two retries of one attempt", audit.RetryUnfounded, func(l retryLog) events.Position {

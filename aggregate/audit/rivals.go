@@ -122,7 +122,7 @@ func (a *Audit) mayHaveRemovedRival(e *effectRecord) bool {
 }
 
 // moveAdoptedKeys gives a settled effect the newest keys of the payloads that were sent with its idempotency
-// key, if the current event has put it in doubt. It takes them away if a correction releases the key.
+// key, if the current event has put it in doubt. It takes them away if a correction or a return releases the key.
 func (a *Audit) moveAdoptedKeys(e *effectRecord, cause keyCause, isNewDoubt bool) {
 	if a.head.Format < 6 || e.Stage != stageSettled {
 		return

@@ -16,7 +16,7 @@ type run struct {
 	Doubts int `json:"doubts,omitzero"` // number of effects whose outcome is in doubt
 	// Steps has the doubts about each step, by the effect ID of its first attempt.
 	Steps map[events.EffectID]stepDoubts `json:"steps,omitempty"`
-	// Revised is the set of effects that were contradicted, corrected or replaced.
+	// Revised is the set of effects that were contradicted, corrected, returned or replaced.
 	Revised map[events.EffectID]bool `json:"revised,omitempty"`
 	// IsShared is set for the run of an operation's calls, which has no owner.
 	IsShared bool `json:"shared,omitzero"`

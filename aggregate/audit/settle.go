@@ -69,8 +69,13 @@ func (a *Audit) checkSettlementEvidence(e *effectRecord, d events.Settled) {
 	if e.Stage == stageAdmitted || a.isInconclusiveRead(e, d) {
 		return
 	}
-	// Accept a missing "retry", because a custom adapter written for 0.2.0 does not report it.
-	_, terms, _ := a.checkVerdict(e, verdict{&d.Evidence, d.Outcome, &d.Means, &d.ProviderRef})
+	var terms costTerms
+	if r := a.followingReturn(e, &d.Evidence); r != nil {
+		a.checkImpliedSuccess(e, d, r)
+	} else {
+		// Accept a missing "retry", because a custom adapter written for 0.2.0 does not report it.
+		_, terms, _ = a.checkVerdict(e, verdict{&d.Evidence, d.Outcome, &d.Means, &d.ProviderRef})
+	}
 	if d.Outcome == events.OutcomeNoEffect {
 		return // see checkNoEffectCost
 	}
@@ -87,7 +92,10 @@ func (a *Audit) checkSettlementEvidence(e *effectRecord, d events.Settled) {
 // on the rest of the log.
 func (a *Audit) checkOutcome(e *effectRecord, d events.Settled) {
 	a.checkCleanupEvidence(&d.Evidence)
-	a.checkWebhook(e, d.Outcome, &d.Evidence)
+	isImplied := a.followingReturn(e, &d.Evidence) != nil
+	if !isImplied {
+		a.checkWebhook(e, d.Outcome, &d.Evidence)
+	}
 	a.check(ruleTransitions, d.Outcome == events.OutcomeSucceeded || d.Outcome == events.OutcomeFailed || d.Outcome == events.OutcomePartial ||
 		d.Outcome == events.OutcomeNoEffect, IllegalTransition, "the effect was settled without a proven outcome")
 	a.check(ruleTransitions, e.Stage != stageAdmitted || d.Outcome == events.OutcomeNoEffect, IllegalTransition, "the effect was never claimed, so its "+
@@ -98,8 +106,11 @@ func (a *Audit) checkOutcome(e *effectRecord, d events.Settled) {
 		"reconciliation attempt was still running, or \"attempt_id\" refers to the wrong attempt")
 	a.check(ruleTransitions, !d.Late || e.Stage == stageUnknown, IllegalTransition, "the settlement is marked as late, but the "+
 		"effect was not in the \"unknown\" state")
-	a.checkRequiredEvidence(e, d.Outcome, d.Means, d.Evidence.Named)
+	if !isImplied && !a.isSettledForRelease(e, d) {
+		a.checkRequiredEvidence(e, d.Outcome, d.Means, d.Evidence.Named)
+	}
 	a.checkCost(e, d)
+	a.checkDeferredApplied(e, d)
 }
 
 // checkRequiredEvidence checks that a successful outcome includes the evidence that the contract
@@ -154,6 +165,7 @@ func (a *Audit) checkOperatorSettlement(ev *events.Event, e *effectRecord, d eve
 	u, ok := a.checkOperator(ev, e, "settle")
 	a.check(ruleDigests, d.Evidence.SHA256 == events.DigestBytes(d.Evidence.Named), DigestMismatch, "the evidence digest does not match the "+
 		"evidence document")
+	a.checkStatedReference(e, d)
 	lowers := d.Outcome == events.OutcomeNoEffect
 	for unit, amount := range d.StatedCost {
 		lowers = lowers || amount < max(e.Prepared.Binding.MaxCost[unit], e.Charged[unit])
@@ -223,6 +235,8 @@ func (a *Audit) countAttempt(ev *events.Event, e *effectRecord, d events.Reconci
 	e.Polling = e.Stage == stageSettled && ev.Actor == events.SystemActor
 	a.check(ruleTransitions, e.Running == "" && (e.Polling || e.Attempts < aggregate.MaxAttempts), IllegalTransition, "another attempt is running, or the effect "+
 		"has had too many attempts")
+	a.check(ruleTransitions, len(e.Deferred) == 0, IllegalTransition, "the effect was reconciled, although its deferred "+
+		"evidence leaves it to an operator")
 	e.Running, e.Method, e.Started = d.AttemptID, d.Method, a.now
 	if !e.Polling {
 		e.Attempts++

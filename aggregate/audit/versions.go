@@ -73,7 +73,7 @@ func (a *Audit) checkNewKey(c *operation.Contract) {
 func (a *Audit) isAction(e *effectRecord) bool {
 	outcome, _ := e.finalOutcome()
 	mayStand := outcome == events.OutcomeUnknown || outcome == events.OutcomeSucceeded
-	return e.Claim != nil && mayStand && e.Corrections == 0 && !a.isReadOnly(e)
+	return e.Claim != nil && mayStand && e.Corrections == 0 && e.ReturnedRef == "" && !a.isReadOnly(e)
 }
 
 // countAction updates [head.Actions] after an event about an effect or a reservation.

@@ -83,6 +83,10 @@ func isOperatorAction(ev *events.Event) bool {
 		return isOperatorEvidence(d.Evidence)
 	case events.Contradicted:
 		return isOperatorEvidence(d.Evidence)
+	case events.Returned:
+		return isOperatorEvidence(d.Evidence)
+	case events.EvidenceDeferred:
+		return isOperatorEvidence(d.Evidence)
 	case events.Corroborated:
 		return isOperatorEvidence(d.Evidence)
 	default:
