@@ -15,7 +15,7 @@ var causes = map[wire.AttentionCause]string{
 	wire.AttentionInDoubt:      "ended without proof that nothing happened; check the service's records",
 	wire.AttentionPartial:      "happened only in part; check the service's records",
 	wire.AttentionCharged:      "failed at a cost; check the service's records",
-	wire.AttentionReturned:     "had the whole cost taken back by an operator",
+	wire.AttentionReturned:     "had the cost taken back by an operator",
 	wire.AttentionUnfinished:   "started a job whose result is still missing",
 	wire.AttentionRejected:     "ended without the action",
 	wire.AttentionNotRetried:   "ended without the action, and got no further attempt",
@@ -28,7 +28,7 @@ var causes = map[wire.AttentionCause]string{
 	wire.AttentionQueued:       "stuck in the queue",
 
 	wire.AttentionCause(wire.NotDoneFailed):      "failed at no cost",
-	wire.AttentionCause(wire.NotDoneKeyReleased): "had the action undone, according to an operator",
+	wire.AttentionCause(wire.NotDoneKeyReleased): "came back, or had the action undone",
 	wire.AttentionCause(wire.BudgetExceeded):     "did not fit in the task's budget",
 	wire.AttentionCause(wire.LimitExceeded):      "exceeded a limit",
 

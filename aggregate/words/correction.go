@@ -23,8 +23,11 @@ func CheckCorrection(x *wire.Effect, r wire.CorrectRequest) (isRepeat bool, refu
 	switch {
 	case x.Operation == "":
 		return false, wire.NewError(wire.IllegalTransition, "the effect has been collected, so its cost can no longer be corrected")
+	case x.State == wire.StateUnknown && r.ReleaseKey:
+		return false, nil
 	case x.State == wire.StateUnknown:
-		return false, wire.NewError(wire.IllegalTransition, "the effect's outcome is unknown, and only a settled effect can be corrected")
+		return false, wire.NewError(wire.IllegalTransition, "the effect's outcome is unknown, so a correction can only record that it "+
+			"succeeded and came back, which releases its key")
 	case x.State != wire.StateSettled:
 		return false, wire.NewError(wire.IllegalTransition, "the effect is "+string(x.State)+", and only a settled effect can be corrected")
 	}

@@ -39,7 +39,7 @@ type Forecast struct {
 	// has no key.
 	Key            string
 	NeedsSignature bool
-	// Caution names a later or running request that the operator's evidence must cover, or is empty.
+	// Caution names what the operator's evidence must cover, such as a later or running request, or is empty.
 	Caution string
 }
 
@@ -83,6 +83,9 @@ func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Am
 		f.Caution = "the producer " + cmp.Or(x.DescribeRunning(), "has reported an error, but its request or a child may still act") +
 			"; confirm this outcome only if its process and all its children have ended" + orInWorker + "; otherwise the action can happen twice"
 	}
+	if len(x.Deferred) > 0 {
+		f.Caution = strings.TrimPrefix(f.Caution+"; "+deferredCaution, "; ")
+	}
 	for u, n := range stated {
 		f.NeedsSignature = f.NeedsSignature || n < max(x.MaxCost[u], f.Before[u])
 	}
@@ -96,9 +99,12 @@ func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Am
 	}
 	switch {
 	case x.BusinessKey == "":
+	case outcome == events.OutcomeSucceeded && len(x.Deferred) > 0:
+		f.Key = "stays held, unless the deferred return then releases it"
 	case outcome == events.OutcomeSucceeded:
 		f.Key = "stays held"
-	case outcome == events.OutcomePartial || !IsFree(f.After) || slices.ContainsFunc(x.Contradicted, events.Contradicted.PutsInDoubt):
+	case outcome == events.OutcomePartial || !IsFree(f.After) || len(x.Deferred) > 0,
+		slices.ContainsFunc(x.Contradicted, events.Contradicted.PutsInDoubt):
 		f.Key = "stays held until a cost correction releases it"
 	default:
 		f.Key = describeRelease(x)
@@ -106,19 +112,25 @@ func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Am
 	return f
 }
 
-// ForecastCorrection returns the forecast for correcting the cost of a settled effect.
+// ForecastCorrection returns the forecast for correcting the cost of a settled effect, or for recording that an
+// unknown one succeeded and came back.
 func ForecastCorrection(x *wire.Effect, cost events.Amounts, releaseKey bool) Forecast {
 	f := Forecast{Before: Charged(x), After: Charged(x), NeedsSignature: true}
+	if x.State == wire.StateUnknown {
+		maps.Copy(f.After, x.MaxCost)
+		f.Caution = "this records that the action succeeded, and that all of it came back; if it never happened, settle it as no_effect instead"
+	}
+	charge := maps.Clone(f.After)
 	maps.Copy(f.After, cost)
 	switch {
 	case x.BusinessKey == "":
-	case releaseKey && !IsFree(f.After):
-		f.Key = "cannot be released, because the cost is not zero"
+	case releaseKey && !x.Undone && !canBeFee(f.After, charge):
+		f.Key = "cannot be released, because the cost is not less than the charge"
 	case releaseKey && (x.Means == events.MeansAccepted && x.Completion == nil || x.LateJob):
 		f.Key = "cannot be released, because the job has not completed"
 	case releaseKey:
 		f.Key = describeRelease(x)
-	case IsFree(f.Before) && !IsFree(f.After):
+	case IsFree(f.Before) && !IsFree(f.After), x.Undone && exceeds(f.After, f.Before):
 		f.Key = "is held again if it had been released"
 	default:
 		f.Key = "is not released by this correction"
@@ -170,8 +182,14 @@ func describeLaterEvents(x *wire.Effect) (text string) {
 	if len(x.Corrections) > 0 {
 		text += ", corrected"
 	}
+	if x.Returned != nil {
+		text += ", returned"
+	}
 	if x.Undone {
 		text += ", undone"
+	}
+	if len(x.Deferred) > 0 {
+		text += ", return reported"
 	}
 	if x.Unapplied != nil {
 		text += ", evidence not applied"

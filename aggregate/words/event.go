@@ -71,7 +71,7 @@ func (u Units) Event(ev *events.Event) string {
 	case events.Returned:
 		return joinNonEmpty("by "+d.Evidence.Source, describeReference(d.ProviderRef), u.describeAmounts("kept", d.Cost), u.describeAmounts("released", d.Released))
 	case events.EvidenceDeferred:
-		return joinNonEmpty(string(d.Outcome)+" by "+d.Evidence.Source, describeReference(d.ProviderRef), "not applied, because "+d.Why)
+		return u.Deferred(&d)
 	case events.StepEnded:
 		return joinNonEmpty(string(d.Reason)+" by "+string(d.By), u.describeCorrectedCost(d.MaxCost), d.Detail)
 	case events.KeyReserved:
@@ -84,7 +84,7 @@ func (u Units) Event(ev *events.Event) string {
 		}
 		return "without an outcome"
 	case events.StepReopened:
-		return "key freed by " + string(d.By)
+		return "by " + string(d.By) + ", so that its producer can request it again"
 	case events.PayloadShredded:
 		if d.ResponsesOnly {
 			return "responses erased by " + string(d.By)
@@ -98,10 +98,7 @@ func (u Units) Event(ev *events.Event) string {
 	case events.Retained:
 		return "until " + d.Until.Time().Format(time.RFC3339) + ", for the job's result"
 	case events.EvidenceUnapplied:
-		if d.Cause == events.UnappliedShredded {
-			return "the payload was shredded"
-		}
-		return "the effect was collected"
+		return UnappliedCause(d.Cause)
 	default:
 		return u.describeLedgerEvent(ev)
 	}

@@ -14,7 +14,7 @@ func NotDone(x *wire.Effect) string {
 	case wire.NotDoneFailed:
 		return "failed at no cost" + describeNotDoneStatus(x)
 	case wire.NotDoneKeyReleased:
-		return "key_released by an operator"
+		return "key_released by " + nameReleaser(x)
 	case events.ReasonClassified:
 		return string(events.OutcomeNoEffect) + describeNotDoneStatus(x)
 	case events.ReasonReported, events.ReasonReconciled, events.ReasonOperatorEstablished:

@@ -40,17 +40,18 @@ func isSameWait(a, b wire.QueryOutlook) bool {
 func describeWaitForQuery(o wire.QueryOutlook) string {
 	at := o.At.Time().Add(time.Second - 1).Format(time.RFC3339)
 	restart := "start or restart the node " + o.Node + ", because no query proves an absence while its process may still be sending"
+	const withoutNode = "; if that node is gone for good, make sure that its machine is off, check the service's records, and settle the outcome"
 	switch {
 	case o.Running:
 		return "wait for the reconciliation attempt that is running"
 	case o.Automatic && o.Node != "" && o.At != 0:
-		return "wait for the next automatic query, which is due at " + at + "; if that is early too, " + restart
+		return "wait for the next automatic query, which is due at " + at + "; if that is early too, " + restart + withoutNode
 	case o.Automatic && o.Node != "":
-		return restart + "; the last automatic query waits for that"
+		return restart + "; the last automatic query waits for that" + withoutNode
 	case o.Automatic:
 		return "wait for the next automatic query, which is due at " + at
 	case o.Node != "":
-		return "if a query after the settling window is still early, " + restart
+		return "if a query after the settling window is still early, " + restart + withoutNode
 	case o.At != 0:
 		return "wait until " + at + ", because the action can appear at the service until then"
 	}

@@ -74,7 +74,9 @@ var risks = map[wire.Risk]string{
 		"check that the request is genuine; the node will not retry an operator's attempt either",
 	wire.RiskAcknowledged: "an operator acknowledged it while it was unknown, and may have done the work in another way; effectd get shows the reason",
 	wire.RiskOverwrite:    "the request is an unconditional write, which may overwrite a newer one",
-	wire.RiskNewApproval:  "the new attempt needs new approvals",
+	wire.RiskReliedOn: "an effect that relies on the step has been sent, and may have been a refund or a payment in another way; " +
+		"check first that the action is still owed",
+	wire.RiskNewApproval: "the new attempt needs new approvals",
 	wire.RiskOlderVersion: "the new attempt keeps its version of the operation, although a newer one exists; the producer can move " +
 		"the step by submitting its request with --replace and that --version",
 }
@@ -89,7 +91,7 @@ var prerequisites = map[wire.Prerequisite]string{
 	wire.AfterTask:       "the producer holds another open task",
 	wire.AfterAllow:      "the owner has allowed the operation after the gap (effectd ledger confirm-place --allow)",
 	wire.AfterRepair:     "the cause of the failures is fixed",
-	wire.AfterProof:      "the service's records show that nothing was done or charged",
+	wire.AfterProof:      "the service's records show that nothing was done or charged, or that the action came back",
 	wire.AfterWait:       "the answer may have changed",
 	wire.AfterCorrection: "the payload has been corrected",
 }
@@ -116,6 +118,8 @@ func Prerequisites(r wire.Remedy) string {
 // RemedyPurpose describes what a remedy achieves, in a phrase that can follow "an operator can".
 func RemedyPurpose(r wire.Remedy) string {
 	switch {
+	case r.Reopens:
+		return "let its producer replace it"
 	case r.Verb == wire.EffectRetry && r.Version != 0:
 		return "request it again under version " + strconv.FormatInt(r.Version, 10)
 	case r.Verb == wire.EffectRetry && r.Replace:

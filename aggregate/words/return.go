@@ -1,0 +1,74 @@
+package words
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
+)
+
+// This file has the words for an action that came back, and for the reports of that which the ledger could not apply.
+
+// IfItCameBack tells an operator how to record a return that the ledger has not applied.
+const IfItCameBack = "if the service's records show that the whole action came back, and that no other one stands, " +
+	"correct the cost to the fee that the service kept, or to 0, and release the key"
+
+const deferredCaution = "the service has reported a return, which is applied after this outcome: it undoes a success that it fits, " +
+	"and otherwise raises an alarm; " + IfItCameBack + " instead"
+
+// Return describes a return, as in "by webhook, provider reference po_1, fee USD 3.00".
+func (u Units) Return(r *wire.Return) string {
+	return joinNonEmpty("by "+r.Evidence.Source, describeReference(r.ProviderRef), u.describeFee(r.Cost))
+}
+
+func (u Units) describeFee(kept events.Amounts) string {
+	if IsFree(kept) {
+		return "no fee"
+	}
+	return "fee " + u.FormatCost(kept)
+}
+
+// Deferred describes evidence that waits for an operator, and why it has settled nothing.
+func (u Units) Deferred(d *events.EvidenceDeferred) string {
+	return joinNonEmpty(describeOutcome(d.Outcome, d.Means)+" by "+d.Evidence.Source, describeReference(d.ProviderRef),
+		u.describeAmounts("stated cost", d.StatedCost), "not applied, because "+d.Why)
+}
+
+// UnappliedCause explains why evidence could not be applied, in a clause that can follow "because".
+func UnappliedCause(c events.UnappliedCause) string {
+	switch c {
+	case events.UnappliedShredded:
+		return "the payload was shredded"
+	case events.UnappliedNoReturnRule:
+		return "it may report a return, for which the effect's version of the operation has no usable rule"
+	}
+	return "the effect was collected"
+}
+
+// IsReturn reports whether a contradiction is a return that has freed nothing.
+func IsReturn(c events.Contradicted) bool { return c.Outcome == events.OutcomeReturned }
+
+// nameReleaser names who has released the key of x. The view of a collected effect does not tell.
+func nameReleaser(x *wire.Effect) string {
+	isByOperator := slices.ContainsFunc(x.Corrections, func(c wire.Correction) bool { return c.ReleaseKey })
+	switch {
+	case isByOperator && x.Returned == nil:
+		return "an operator"
+	case !isByOperator && x.Returned != nil:
+		return "a return"
+	}
+	return "a return or an operator"
+}
+
+// canBeFee predicts the ledger's check of a cost with which a key is released (specification section 9).
+func canBeFee(kept, charge events.Amounts) bool {
+	largest := slices.Max(append(slices.Collect(maps.Values(charge)), 0))
+	isLess := !exceeds(kept, charge) && !slices.Contains(slices.Collect(maps.Values(kept)), largest)
+	return isLess || IsFree(kept)
+}
+
+// exceeds reports whether a is more than b in any unit.
+func exceeds(a, b events.Amounts) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(a)), func(u events.Unit) bool { return a[u] > b[u] })
+}
