@@ -21,7 +21,8 @@ type attempt struct {
 	task      events.TaskID
 	operation events.OperationName
 	version   int64
-	advice    wire.Advice
+	advice    wire.Advice // see [display.UnderlyingAdvice]
+	shown     wire.Advice // the reply's own
 	fate      wire.Fate
 	key       string // the business key
 	next      string // see [nextStep]
@@ -53,7 +54,7 @@ func (a *attempt) isCollected() bool { return a.operation == "" }
 
 func (t *terms) newAttempt(x *wire.Effect) *attempt {
 	a := &attempt{id: x.EffectID, producer: x.Principal, run: x.RunID, step: display.OriginalCausalID(x), number: x.RetryNumber,
-		task: x.TaskID, operation: x.Operation, version: x.Version, advice: x.AdviceOrFallback(), createdAt: x.CreatedAt,
+		task: x.TaskID, operation: x.Operation, version: x.Version, advice: display.UnderlyingAdvice(x), shown: x.AdviceOrFallback(), createdAt: x.CreatedAt,
 		resource: x.Resource, updatedAt: x.UpdatedAt, isDismissed: x.Dismissed != nil,
 		obstacle: x.NotReplaceable, isReplaceable: x.Replaceable, isWithdrawn: x.Reason == events.ReasonWithdrawn || x.StepEnded != nil}
 	a.isDuplicate = x.Reason == events.ReasonDuplicate && a.advice == wire.AdviceStop && !x.AlreadySent

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/effectd/effectd/aggregate/operation"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/paging"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -121,7 +122,7 @@ func (p *Plan) findRespelledStep(ctx context.Context, r *row) (holder *Holder, _
 }
 
 func (t *terms) isKeyHolder(x *wire.Effect) bool {
-	switch x.AdviceOrFallback() {
+	switch display.UnderlyingAdvice(x) {
 	case wire.AdviceDone: // a window begins with the success, which is not before the request
 		return t.Unique != nil && (t.Unique.WithinMS == 0 || time.Since(x.CreatedAt.Time()).Milliseconds() < t.Unique.WithinMS)
 	case wire.AdviceNewStep, wire.AdviceRetry, wire.AdviceStop: // a failure with a cost keeps its key

@@ -72,6 +72,9 @@ func (r Result) describeNext() string {
 
 // NeedsAttention reports whether the row is neither done nor on its way.
 func (r Result) NeedsAttention() bool {
+	if r.State == wire.StateUnknown { // its advice is `wait` while the node queries the service
+		return true
+	}
 	return r.Advice != wire.AdviceDone && r.Advice != wire.AdviceAccepted && r.Advice != wire.AdviceWait
 }
 
@@ -81,7 +84,7 @@ func (p *Plan) Results(yield func(Result) bool) {
 		x := r.result
 		// An existing step must not look as if it had never been sent, nor an unsent correction as if it were underway.
 		if x.advice == "" && r.found != nil && !r.changesRequest() {
-			x.advice, x.isReplaceable, x.next = r.found.advice, r.found.isReplaceable, r.found.next
+			x.advice, x.isReplaceable, x.next = r.found.shown, r.found.isReplaceable, r.found.next
 		}
 		if x.id == "" && r.found != nil {
 			x.id = r.found.id

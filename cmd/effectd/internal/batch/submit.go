@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -158,6 +159,8 @@ func (p *Plan) recordEffect(r *row, x *wire.Effect) {
 		r.result.note = collectedNote
 	} else if x.Fate == wire.FateSuperseded {
 		r.result.note = supersededNote
+	} else if x.IsBeingQueried() {
+		r.result.note = "the outcome is unknown, and " + display.NextQuery(x)
 	} else if x.NotReplaceable != "" {
 		r.result.note = "the step cannot be replaced, because " + x.NotReplaceable
 	}

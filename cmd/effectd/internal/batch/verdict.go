@@ -36,6 +36,8 @@ func nextStep(x *wire.Effect) string {
 	switch {
 	case advice == wire.AdviceDone:
 		return "-"
+	case x.IsBeingQueried():
+		return "may have happened, and the node is still asking the service; " + runAgain + " to see the outcome"
 	case advice == wire.AdviceWait:
 		return "in progress; " + runAgain + " to see the outcome"
 	case x.Verdict == nil:

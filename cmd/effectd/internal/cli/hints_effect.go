@@ -18,6 +18,8 @@ import (
 // CheckBeforeNewStep warns against requesting an action that an earlier step may have performed.
 const CheckBeforeNewStep = "do not request the action in another way until an operator has confirmed from the service's records that no step has performed it"
 
+const stillAsking = "the effect may have happened, so do not submit it as a new request; the node is still asking the service"
+
 // PrintEffectHints prints the advice and the remedies for an effect after the effect has been displayed.
 func (e *Env) PrintEffectHints(x *wire.Effect) {
 	if e.JSON && !x.State.Terminal() {
@@ -73,6 +75,8 @@ func (e *Env) describeAdvice(x *wire.Effect) string {
 		text = addressProducer(x) + advice.Meaning() + ", unless an operator asks for it" + e.stopDetail(x)
 	case advice == wire.AdviceStop:
 		text = addressProducer(x) + advice.Meaning() + e.stopDetail(x)
+	case x.IsBeingQueried(): // the verdict's outlook follows, with the time
+		text = stillAsking
 	case advice == wire.AdviceWait && !x.ByCaller:
 		text = e.describeWait(x)
 	case x.Verdict == nil && x.ByCaller:
@@ -102,7 +106,9 @@ func (e *Env) describeLaterAttempt(x *wire.Effect) string {
 	if x.ReplacedBy != "" {
 		text = "this attempt has been replaced"
 	}
-	if advice := x.AdviceOrFallback(); advice == wire.AdviceAskOperator {
+	if x.IsBeingQueried() {
+		text = stillAsking + "; " + text
+	} else if advice := display.UnderlyingAdvice(x); advice == wire.AdviceAskOperator {
 		text = advice.Meaning() + "; " + text
 	}
 	return text + "; to see the latest attempt, run: " + e.Suggest(hint.New("get", "%s", x.LatestAttempt))
@@ -147,7 +153,7 @@ func HasFinishedRun(x *wire.Effect) bool {
 // describeEnd explains the advice for an attempt that is not waiting, and leaves the next step to the remedies.
 func describeEnd(x *wire.Effect) string {
 	var text string
-	switch advice := x.AdviceOrFallback(); {
+	switch advice := display.UnderlyingAdvice(x); {
 	case advice == wire.AdviceAskOperator && x.ByCaller:
 		return strings.TrimSuffix("the action may have happened, so do not use another key; "+x.RunningWarning(), "; ")
 	case advice == wire.AdviceAskOperator && x.State == wire.StateUnknown:
@@ -172,6 +178,9 @@ func describeEnd(x *wire.Effect) string {
 	}
 	if x.NotReplaceable != "" && x.ByCaller {
 		return text + "; " + x.Next()
+	}
+	if display.AwaitsReview(x) {
+		return text + "; its producer cannot replace it, because " + x.NotReplaceable + "; do not request it under another step"
 	}
 	if x.NotReplaceable != "" && !x.Retryable {
 		text += "; its producer cannot replace it, because " + x.NotReplaceable + "; " + CheckBeforeNewStep

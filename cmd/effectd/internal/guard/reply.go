@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -136,7 +137,9 @@ func replyUsedStep(step string, x wire.Effect, difference string) reply {
 	switch {
 	case x.Advice == wire.AdviceCheckFirst:
 		fate = "returned an error, and may have changed something, so its outcome is unknown. " + checkFirst
-	case x.State == wire.StateUnknown, x.Advice == wire.AdviceAskOperator:
+	case display.AwaitsReview(&x):
+		fate = "does not stand, but another action relies on it. Ask the user how to continue."
+	case x.State == wire.StateUnknown, display.UnderlyingAdvice(&x) == wire.AdviceAskOperator:
 		fate = "may have changed something: its outcome is unknown. " + checkFirst
 	case x.State == wire.StateAdmitted, x.State == wire.StateDispatched:
 		fate = "is still running, or its result was lost. " + checkFirst

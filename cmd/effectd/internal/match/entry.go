@@ -118,7 +118,8 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 }
 
 func canBeSent(x *wire.Effect) bool {
-	return x.Advice == wire.AdviceWait || x.Advice == wire.AdviceRepeat || x.Advice == wire.AdviceRetry
+	advice := display.UnderlyingAdvice(x)
+	return advice == wire.AdviceWait || advice == wire.AdviceRepeat || advice == wire.AdviceRetry
 }
 
 // IsMoney reports whether a unit has a currency, or is named like one.

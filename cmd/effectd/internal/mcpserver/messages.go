@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -35,7 +36,11 @@ func describeAdvice(x *wire.Effect) string {
 }
 
 func meaningOfAdvice(x *wire.Effect) string {
-	switch x.AdviceOrFallback() {
+	if display.AwaitsReview(x) {
+		return "The action does not stand, but another action that relies on it has been sent. Do not request it again, under any " +
+			"step or in any other way. Tell your user that an operator must review the step."
+	}
+	switch display.UnderlyingAdvice(x) {
 	case wire.AdviceCheckFirst:
 		return "The tool may have changed something, so check what happened first. A corrected call needs a new step and a new approval."
 	case wire.AdviceAccepted:
@@ -63,6 +68,9 @@ func meaningOfAdvice(x *wire.Effect) string {
 		return adviceForEnded(x)
 	}
 	next := "Do not do it again under another step, with another tool or in any other way, because the action could happen twice. "
+	if x.IsBeingQueried() {
+		return next + "Continue with any work that does not depend on this action, and call effect_status later to see the outcome."
+	}
 	if x.State == wire.StateUnknown {
 		return next + "Tell your user that the outcome is unresolved, and continue with any work that does not depend on this " +
 			"action. The effect_status tool will report the outcome once it is known."
@@ -180,7 +188,7 @@ func adviceForMismatch(x *wire.Effect, isSameTool bool) string {
 	if isCorrectable || canBeStopped {
 		other, instead = adviceCorrectEarlier(x.EffectID)+other, adviceReplaceUnsent(x.EffectID)
 	}
-	switch x.AdviceOrFallback() {
+	switch display.UnderlyingAdvice(x) {
 	case wire.AdviceRetry:
 		return `To try the earlier action again, call the tool with the original payload and "retry": true.` + other
 	case wire.AdviceRepeat:
@@ -210,6 +218,9 @@ func describeUnknown(x *wire.Effect) string {
 	what := "The outcome is unknown: the action may have happened."
 	if held := reservedAmounts(x); len(held) > 0 {
 		what += " The budget for this effect (" + formatAmounts(held) + ") remains reserved."
+	}
+	if x.IsBeingQueried() {
+		return what + " No person is needed yet, because " + display.NextQuery(x) + "."
 	}
 	return what + " An operator must determine the outcome."
 }

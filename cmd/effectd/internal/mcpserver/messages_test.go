@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
@@ -113,6 +114,30 @@ func TestRetryableAttemptIncludesRetryAdvice(t *testing.T) {
 	}
 	if r := describeEffect(&wire.Effect{State: wire.StateAdmitted, CausalID: "pay#2"}); r.Step != "pay#2" {
 		t.Errorf("a first attempt is reported as step %q", r.Step)
+	}
+}
+
+func TestMessagesTellWhetherTheActionMayHaveHappened(t *testing.T) {
+	at := events.InstantOf(time.Date(2026, 3, 17, 9, 0, 0, 0, time.UTC))
+	queried := wire.Effect{State: wire.StateUnknown, Advice: wire.AdviceWait, Fate: wire.FateUnknown,
+		Verdict: &wire.StepVerdict{Query: &wire.QueryOutlook{Automatic: true, At: at}}}
+	reliedOn := wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Advice: wire.AdviceAskOperator, Fate: wire.FateNotDone}
+	earlier := queried
+	earlier.State, earlier.LatestAttempt = wire.StateRefused, "F"
+	for name, c := range map[string]struct {
+		result       Result
+		want, unsaid string
+	}{
+		"queried":               {describeEffect(&queried), "will ask the service at 2026-03-17T09:00:00Z", "operator"},
+		"queried, mismatch":     {newMismatchResult("s", &wire.Error{Effect: &queried}), "could happen twice", "replaces"},
+		"later attempt queried": {newRefusedResult("s", &wire.Error{Code: wire.Expired, Effect: &earlier}), "could happen twice", "new task"},
+		"relied on":             {describeEffect(&reliedOn), "an operator must review", "may have happened"},
+		"relied on, mismatch":   {newMismatchResult("s", &wire.Error{Effect: &reliedOn}), "an operator must review", "happen twice"},
+	} {
+		text := c.result.summary + c.result.Next
+		if !strings.Contains(text, c.want) || strings.Contains(text, c.unsaid) || c.result.failed {
+			t.Errorf("%s: text = %q, failed = %v, want %q without %q, and no tool error", name, text, c.result.failed, c.want, c.unsaid)
+		}
 	}
 }
 

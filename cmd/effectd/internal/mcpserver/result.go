@@ -25,7 +25,7 @@ import (
 //   - While the effect waits for approval, it is to call `effect_status`, and not to repeat the
 //     call under another step.
 //   - For `unknown`, the text states that the effect may have happened, that its budget is held,
-//     that an operator will determine the outcome, and that the model must not achieve the action
+//     that the node or an operator will determine the outcome, and that the model must not achieve the action
 //     in another way. With the advice `check_first`, it allows a corrected call instead.
 //   - It is to repeat a waiting correction, and to tell its user about a late one.
 //   - After `duplicate_effect`, it must not request the action again in any way.
@@ -279,9 +279,10 @@ func newRefusedResult(step events.CausalID, e *wire.Error) Result {
 	case e.Effect != nil && wasAdmitted(e.Effect.State):
 		r.summary = "The ledger will take no further action for this step (" + why + "). " + r.summary
 	default:
-		r.failed = r.Advice != wire.AdviceAskOperator // invariant T4
+		mayHaveHappened := r.Fate == wire.FateUnknown
+		r.failed = r.Advice != wire.AdviceAskOperator && !mayHaveHappened // invariant T4
 		r.summary = "This call has sent nothing. " + string(e.Code) + ": " + why + "."
-		if r.Advice == "" || r.Advice == wire.AdviceRepeat || r.Advice == wire.AdviceWait {
+		if !mayHaveHappened && slices.Contains([]wire.Advice{"", wire.AdviceRepeat, wire.AdviceWait}, r.Advice) {
 			r.Next = adviceForCode(e.Code)
 		}
 		if e.DueTo == wire.CauseGap {
