@@ -170,8 +170,12 @@ func (s *State) differencesFromOutcome(e *Effect, r Result) (all []events.Differ
 		now.stated = nil // a fee is not the cost of the action
 	}
 	values := s.earlierTestimony(e, r).valueDifferences(now, e.hasEarlierRequest())
-	if all == nil && e.Returned != nil && e.isUndone() && slices.Contains(values, events.DiffersInProviderRef) {
+	switch {
+	case all != nil, e.Returned == nil, !e.isUndone():
+	case slices.Contains(values, events.DiffersInProviderRef):
 		all = append(all, events.DiffersInOutcome) // another action stands, and must be charged
+	case e.hasSuccessWith(r.ProviderRef), !e.hasStatedCost():
+		return nil // the action has come back, whatever it had cost
 	}
 	return append(all, values...)
 }

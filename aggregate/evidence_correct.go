@@ -124,8 +124,8 @@ func (c Correct) checkFee(s *State, e *Effect, total events.Amounts) *wire.Error
 			"a fee needs log format 9 (effectd ledger upgrade)")
 	case !canBeFee:
 		return wire.FieldError(wire.InvalidRequest, "release_key", "the cost must be what the service has kept of an action that came back, and "+
-			"so less than its charge, because the action could otherwise be paid for twice; if an earlier correction has already lowered the "+
-			"charge to the fee, release the key at a cost of zero, and then again with the fee")
+			"so less than its charge, because the action could otherwise be paid for twice; if the charge is not the action's whole cost, "+
+			"correct it to that cost first, without releasing the key")
 	}
 	for _, u := range sortedUnits(total) {
 		if _, isStated := c.Cost[u]; !isStated && total[u] > 0 {

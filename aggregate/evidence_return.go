@@ -111,6 +111,14 @@ func (e *Effect) hasSuccessWith(reference string) bool {
 	return isOfResult || isSameReference(reference, e.ProviderRef()) || isSameReference(reference, e.returnedRef())
 }
 
+// hasStatedCost reports whether the evidence for e's final outcome has stated a cost. A return states only a fee.
+func (e *Effect) hasStatedCost() bool {
+	if e.Completion != nil {
+		return e.Completion.StatedCost != nil
+	}
+	return e.Settled.StatedCost != nil
+}
+
 func (e *Effect) hasReportedSuccess() bool {
 	return slices.ContainsFunc(e.Contradicted, func(c events.Contradicted) bool { return c.ProviderRef != "" })
 }
