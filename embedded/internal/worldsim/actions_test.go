@@ -119,6 +119,9 @@ func (w *world) newActionPicker() func() func(*world) {
 	if w.traits.hasLosses {
 		added = append(added, lossActions...)
 	}
+	if w.traits.hasReturns {
+		added = append(added, returnActions...)
+	}
 	for _, a := range added {
 		urn = append(urn, slices.Repeat([]action{a}, a.weight)...)
 	}

@@ -109,7 +109,7 @@ func (w *world) isUnderway(e *effect) bool {
 // nothing more. The ledger has to believe both (specification section 18, and "Operator settlement"
 // in specification section 9).
 func (e *effect) isVouchedFor() bool {
-	isStatedAsPaid := e.lowestStated != nil && e.booked > 0
+	isStatedAsPaid := e.lowestStated != nil && e.isBookedAsPaid()
 	if e.isAcknowledged || isStatedAsPaid {
 		return true
 	}

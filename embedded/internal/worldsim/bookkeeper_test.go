@@ -2,6 +2,7 @@ package worldsim
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/effectd/effectd/aggregate/policy"
@@ -41,6 +42,7 @@ func (w *world) settleByHand() {
 		if r.Outcome != events.OutcomeNoEffect && w.chance(0.5) {
 			r.Cost = events.Amounts{cents: pick(w, 0, e.amount/10, e.amount)}
 		}
+		e.step.isMisstated = true
 		w.settle(e, r)
 	case !e.step.hasPendingCharge() && e.backlogged == 0:
 		w.settleTruthfully(e)
@@ -48,6 +50,10 @@ func (w *world) settleByHand() {
 }
 
 func (w *world) settleTruthfully(e *effect) {
+	if i := slices.IndexFunc(e.step.charges, func(c *charge) bool { return c.effect == e && c.isReturned() }); i >= 0 && w.returnRuleOf(e) != returnIsFailure {
+		w.settleReturned(e.step.charges[i])
+		return
+	}
 	r := wire.SettleRequest{Outcome: events.OutcomeNoEffect}
 	for _, c := range e.step.charges {
 		if c.effect == e {
@@ -58,6 +64,27 @@ func (w *world) settleTruthfully(e *effect) {
 		}
 	}
 	w.settle(e, r)
+}
+
+// settleReturned records a payment and its return, in one command if the verdict or the manual offers that.
+func (w *world) settleReturned(c *charge) {
+	e := c.effect
+	remedy := w.view(e).Verdict.Remedy(wire.EffectCorrect, false)
+	isOffered := remedy != nil && remedy.ReleaseKey && remedy.EffectID == "" && e == e.step.latest()
+	if w.isIn(wire.StateUnknown)(e) && e.taken() == 0 && (isOffered || w.chance(0.5)) {
+		refusal := w.correct(e, e.cost(), true)
+		w.countIf(refusal == nil, releasedUnknown)
+		if isOffered && refusal != nil && refusal.Code == wire.IllegalTransition {
+			w.violate("X20", "the release of the unknown %v is refused, want its remedy accepted", e)
+		}
+		if refusal == nil {
+			return
+		}
+	}
+	w.settle(e, wire.SettleRequest{Outcome: events.OutcomeSucceeded, Cost: events.Amounts{cents: c.amount}, ProviderRef: pick(w, c.ref, "")})
+	if w.needsCorrection(e) {
+		w.correctTruthfully(e)
+	}
 }
 
 func (w *world) settle(e *effect, r wire.SettleRequest) {
@@ -96,13 +123,14 @@ func (w *world) needsCorrection(e *effect) bool {
 	if !w.isIn(wire.StateSettled)(e) {
 		return false
 	}
-	return e.booked != e.taken() ||
+	return e.booked != e.cost() ||
 		e.taken() == 0 && !e.isKeyReleased && (e.outcome == events.OutcomeSucceeded || w.view(e).Advice == wire.AdviceAskOperator)
 }
 
 func (w *world) correctByHand() {
 	if w.strikes(humanError) {
 		if e := pickRecent(w, w.effects, w.isIn(wire.StateSettled)); e != nil {
+			e.step.isMisstated = true
 			w.correct(e, pick(w, 0, 0, e.amount/10, e.amount), w.chance(0.3))
 		}
 	} else if e := pickRecent(w, w.effects, w.needsCorrection); e != nil && !e.step.hasPendingCharge() {
@@ -117,9 +145,16 @@ func (w *world) hearOfReturn(e *effect) {
 	}
 }
 
-func (w *world) correctTruthfully(e *effect) { w.correct(e, e.taken(), e.taken() == 0) }
+// correctTruthfully states the cost on the dashboard, and does what a refusal says.
+func (w *world) correctTruthfully(e *effect) {
+	refusal := w.correct(e, e.cost(), e.taken() == 0)
+	if refusal != nil && strings.Contains(refusal.Message, "correct it to that cost first") {
+		w.correct(e, e.amount, false)
+		w.correct(e, e.cost(), true)
+	}
+}
 
-func (w *world) correct(e *effect, cost int64, releaseKey bool) {
+func (w *world) correct(e *effect, cost int64, releaseKey bool) *wire.Error {
 	p, v := w.operator(), w.view(e)
 	e.call.isRunning = false // as before a settlement
 	r := wire.CorrectRequest{EffectID: e.id, Cost: events.Amounts{cents: cost}, ReleaseKey: releaseKey, Evidence: dashboard, PublicKey: p.key.public}
@@ -129,9 +164,10 @@ func (w *world) correct(e *effect, cost int64, releaseKey bool) {
 		Operator: p.actor(), IssuedAt: w.wall()}.Text()
 	r.Signature = p.sign(r.Statement)
 	w.tell("%s corrects %v to %d, releasing the key: %v", p.name, e, cost, releaseKey)
-	if !w.succeeds(p, wire.EffectCorrect, r) {
-		return
+	if _, refusal := w.request(p, wire.EffectCorrect, r); refusal != nil {
+		return refusal
 	}
+	w.countIf(releaseKey && cost > 0 && cost == e.cost(), releasedWithFee)
 	w.countIf(releaseKey && v.BusinessKey != "", keyReleased)
 	e.noteStated(cost, releaseKey || cost == 0 && e.outcome == events.OutcomeFailed)
 	e.step.noteReview()
@@ -146,9 +182,10 @@ func (w *world) correct(e *effect, cost int64, releaseKey bool) {
 			}
 		})
 	}
+	return nil
 }
 
-func (s *step) noteReview() { s.isReviewed, s.isTolerated = true, s.booked() != s.taken() }
+func (s *step) noteReview() { s.isReviewed, s.isTolerated = true, s.booked() != s.cost() }
 
 func (w *world) acknowledge() {
 	if e := pickRecent(w, w.effects, w.hasAlarm); e != nil {

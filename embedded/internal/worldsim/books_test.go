@@ -12,13 +12,16 @@ import (
 
 // noteEvidence records that the ledger has received a fact.
 func (w *world) noteEvidence(f fact) {
+	if f.charge != nil && f.charge.isReturned() {
+		w.noteReturnReport(f)
+	}
 	if c := f.charge; c != nil && f.status == c.status && c.told != c.status {
 		s := c.effect.step
 		c.told, s.hasNewEvidence = c.status, true
 		if c.isLive() && c.provenAt == 0 && !slices.ContainsFunc(s.attempts, w.isCollected) {
 			c.provenAt = w.nextMoment()
 		}
-		w.countIf(c.isReturned() && c.effect.isUndone(), returnReportedLate)
+		w.countIf(c.isReturned() && c.effect.isUndone() && c.effect.isWrittenOff, returnReportedLate)
 		w.countIf(c.effect.key != s.latest().key, earlierKeyReported)
 		w.countIf(s.isShredded, evidenceAfterShredding)
 		w.countIf(w.isCollected(c.effect), evidenceAfterCollection)
@@ -47,7 +50,7 @@ func (s *step) differs() bool {
 	// Evidence is never compared with a correction, because it may be a redelivery. A difference
 	// that consists of the corrections alone is therefore the operators' own. Nor is a cost
 	// compared unless both sides state it ("Contradictions" in specification section 9).
-	agrees := func(booked int64) bool { return booked == s.taken() || booked > s.taken() && s.isDefaulted }
+	agrees := func(booked int64) bool { return booked == s.cost() || booked > s.cost() && s.isDefaulted }
 	return !s.isTolerated && !s.isUnderstated && !agrees(s.booked()) && !agrees(s.booked()-s.corrected())
 }
 
@@ -60,6 +63,7 @@ func (s *step) hasSeveralAmounts() bool {
 // 14).
 func (w *world) checkCollection(e *effect) {
 	w.tell("  log: %v collected", e)
+	w.checkKeptForReturn(e)
 	if e.isUnfinishedJob && w.now().Before(e.step.task.expires) {
 		w.violate("X4", "the unfinished job %v was collected, want it kept until %s expires", e, e.step.task.id)
 	}
@@ -83,7 +87,7 @@ func (w *world) checkBooks() {
 		}
 		s.hasNewEvidence = false
 		switch {
-		case !s.differs(), slices.ContainsFunc(s.charges, func(c *charge) bool { return c.told != c.status }):
+		case !s.differs(), slices.ContainsFunc(s.charges, func(c *charge) bool { return c.told != c.status || c.toldFee != c.fee && !c.wasUnclear }):
 		case !s.withoutInventions().differs():
 			// The ledger has to believe an operator ("Operator settlement" in specification section
 			// 9).
@@ -101,7 +105,7 @@ func (w *world) checkBooks() {
 		case slices.ContainsFunc(s.attempts, w.hasAlarm):
 			w.count(differenceAlarmed)
 		default:
-			w.violate("X3", "the books have %d for %v and the service took %d, or their outcomes differ, but no alarm is open", s.booked(), s, s.taken())
+			w.violate("X3", "the books have %d for %v and the service took %d, or their outcomes differ, but no alarm is open", s.booked(), s, s.cost())
 		}
 	}
 }
@@ -158,8 +162,8 @@ func (w *world) checkTotals() {
 			w.violate("X4", "the operator could not close the alarm for %v", s)
 		}
 		// The cost of a collected effect is final ("Retention" in specification section 14).
-		if s.booked() != s.taken() && !slices.ContainsFunc(s.attempts, w.isCollected) {
-			w.violate("X4", "the operator could not bring %v from %d to %d", s, s.booked(), s.taken())
+		if s.booked() != s.cost() && !slices.ContainsFunc(s.attempts, w.isCollected) {
+			w.violate("X4", "the operator could not bring %v from %d to %d", s, s.booked(), s.cost())
 		}
 		for _, t := range s.task.chain() {
 			want[t] += s.booked()

@@ -120,11 +120,14 @@ func (w *world) revokeCall() {
 }
 
 // closeForAMonth stops the node until the ended calls can be collected.
-func (w *world) closeForAMonth() {
-	w.tell("the node is off for a month")
+func (w *world) closeForAMonth() { w.switchOffFor(31 * day) }
+
+// switchOffFor stops the node for a long time, and then collects.
+func (w *world) switchOffFor(d time.Duration) {
+	w.tell("the node is off for %d days", d/day)
 	w.node.stop()
 	w.catchUp()
-	time.Sleep(31 * 24 * time.Hour)
+	time.Sleep(d)
 	w.startNode(w.node.ledger.State().Branch(), func() { w.openLedger(w.node.ledger.State().Head().Fingerprint, false) })
 	w.collect()
 }

@@ -56,6 +56,13 @@
 //	X26 With `keep_trying`, `auto`, a window and `retry`, the node finishes a lost request without a
 //	    person, in at most five further attempts.
 //	X27 A file that loads without `because` neither pays twice nor records a false outcome.
+//	X28 A return is recorded only after the service has clearly reported it. The node never pays it
+//	    again by itself, and the next attempt has a new key.
+//	X29 A clear return leaves only its fee in the books, and needs no operator, in any order of the
+//	    reports. A payment is kept for 90 days, and a later return raises an alarm.
+//	X30 No refund is claimed once the ledger has received the return of its payment. After a refund's
+//	    claim, only an operator can continue the payment's step.
+//	X31 The advice to wait for an unknown payment ends without a person.
 //
 // A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
 // The node's goroutines stop at a gate before every command and request, and the driver lets them
@@ -89,6 +96,10 @@
 // In another run of every fourth seed, the owner writes the file in a hurry, and changes it until it
 // loads. A router sometimes answers for the service, whose list may ignore its filter.
 // `TestUnsafeFormsDoHarmAndAreRefused` shows that each of the owner's mistakes would do harm.
+//
+// In a further run of every fourth seed, the owner has a rule for returns. Payments come back before
+// their response or months later, with a fee that may be missing, raised later or misstated. A version
+// from the previous log format takes a return for a failure, or has no rule for it.
 //
 // Every third seed begins in the previous log format, and switches at a random point.
 //

@@ -156,7 +156,6 @@ func (w *world) runHurried() {
 
 // runWithFile registers a file without the check, and pays invoices through faults that break no promise.
 func (w *world) runWithFile(f hurriedFile) {
-	day := 24 * time.Hour
 	w.traits = traits{pace: time.Second, taskLife: day, jobTime: time.Second,
 		contract: contractTraits{listsCharges: w.traits.contract.listsCharges, keepsTrying: true, isAutomatic: true},
 		service:  serviceTraits{lateness: settlingWindow, backlog: 0.2, hasRouter: true, ignoresFilter: w.chance(0.7)}}

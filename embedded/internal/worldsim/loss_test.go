@@ -63,7 +63,7 @@ var lossActions = []action{
 // runLosses is [world.runSends] with other services, and the operation files that describe them.
 func (w *world) runLosses() {
 	w.chooseTraits(w.random.Uint64())
-	t, c, day := &w.traits, &w.traits.contract, 24*time.Hour
+	t, c := &w.traits, &w.traits.contract
 	t.hasLosses, t.actions = true, min(t.actions, 40)
 	t.faults[requestLost], t.faults[responseLost] = pick(w, 0.1, 0.3), pick(w, 0.1, 0.3)
 	t.faults[webhookLost] = pick(w, 0.1, 0.9, 1) // a webhook would settle most payments before any query

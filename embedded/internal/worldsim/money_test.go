@@ -71,6 +71,9 @@ func (d *departure) isApprovedBeside(e *effect) bool {
 // specification section 9).
 func (c *charge) accountable(u events.Unit) int64 {
 	amount := c.taken()
+	if u == cents {
+		amount += c.firstFee
+	}
 	if c.effect.step.isPromiseBroken {
 		return 0
 	}
@@ -233,6 +236,7 @@ func (w *world) checkOffers() {
 		return
 	}
 	w.offered = w.observed
+	w.checkClearReturns()
 	for _, s := range w.steps {
 		if s.taken() > 0 && w.isReplaceable(s.latest()) {
 			w.checkUnpaid(s, "the offer of a replacement")

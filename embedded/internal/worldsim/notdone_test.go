@@ -46,7 +46,7 @@ func (w *world) isNotDone(e *effect) answer {
 	switch {
 	case e.isProvablyUndone() && e.wasClaimed && e.prepared < w.rules.gapDeclared:
 		return open // it is listed with a warning if it was settled after the gap
-	case !e.isProvablyUndone(), e.step.booked() > 0, w.mayHaveBeenRepeated(e):
+	case !e.isProvablyUndone(), e.step.isBookedAsPaid(), w.mayHaveBeenRepeated(e):
 		return no
 	case e.wasCollectedInDoubt, e.waitsForRelease(): // it may have left no record, and the earlier attempt then needs attention instead
 		return open
@@ -54,7 +54,7 @@ func (w *world) isNotDone(e *effect) answer {
 		return w.isStoppedAndNotDone(e)
 	case e.isCorrected: // it needs attention instead
 		return no
-	case e.isRefused(), e.reason == events.ReasonDuplicate, w.advice(e) == wire.AdviceAskOperator:
+	case e.isRefused(), e.reason == events.ReasonDuplicate, w.isInDoubt(e):
 		return no
 	case w.isCalledOff(e) && slices.ContainsFunc(e.step.attempts, func(a *effect) bool { return a.isRevised }):
 		return open // a revision may have ended the step before that
@@ -66,10 +66,15 @@ func (w *world) isNotDone(e *effect) answer {
 	return w.isResponsible(e)
 }
 
+// isInDoubt reports whether the advice leaves it to a query or an operator to find out what has happened.
+func (w *world) isInDoubt(e *effect) bool {
+	return w.isBeingQueried(e) || w.advice(e) == wire.AdviceAskOperator && !w.awaitsRelianceReview(e)
+}
+
 // isStoppedAndNotDone is [world.isNotDone] for an attempt that a correction has stopped.
 func (w *world) isStoppedAndNotDone(e *effect) answer {
 	switch {
-	case e.step.wasSentElsewhere(), w.advice(e) == wire.AdviceAskOperator:
+	case e.step.wasSentElsewhere(), w.isInDoubt(e):
 		return no
 	case !e.isCorrected, w.isCollected(e): // a revocation removes it
 		return open
@@ -84,7 +89,7 @@ func (e *effect) isProvablyUndone() bool {
 	case events.OutcomeNoEffect:
 		return true
 	case events.OutcomeFailed:
-		return e.booked == 0
+		return !e.isBookedAsPaid()
 	case "":
 		return e.reason != "" // refused
 	}
@@ -186,13 +191,13 @@ func (w *world) listUnaccounted() {
 func (w *world) isAccountedFor(s *step) bool {
 	e := s.latest()
 	isBelievedPaid := e.outcome == events.OutcomeSucceeded && e.released == 0 // the ledger has not heard otherwise
-	isCharged := s.booked() > 0                                               // perhaps by an operator's mistake, and for an earlier attempt
+	isCharged := s.isBookedAsPaid()                                           // perhaps by an operator's mistake, and for an earlier attempt
 	isOpen := w.isIn(wire.StatePrepared)(e) || w.isIn(wire.StatePermitted)(e)
 	// Such a duplicate has taken the key, so neither it nor an earlier step is listed.
 	hasTakenKey := slices.ContainsFunc(s.attempts, func(a *effect) bool { return a.admitted != 0 })
 	isStoppedDuplicate := hasTakenKey && e.reason == events.ReasonDuplicate
 	isDecided := e.isRefused() || e.isCorrected || w.isCalledOff(e) || isStoppedDuplicate
-	isUnknown := w.advice(e) == wire.AdviceAskOperator || w.mayHaveBeenRepeated(e)
+	isUnknown := w.isInDoubt(e) || w.mayHaveBeenRepeated(e)
 	needsAttention := e.wasCollectedInDoubt || e.needsRelease || e.waitsForRelease() // see X19
 	return s.taken() > 0 || isBelievedPaid || isCharged || isOpen || isDecided || isUnknown || needsAttention
 }

@@ -23,7 +23,7 @@ func (w *world) observe(ev *events.Event) {
 	case events.Collected:
 		for _, id := range d.Effects {
 			e := w.byID[id]
-			isOtherCharged := slices.ContainsFunc(e.step.attempts, func(a *effect) bool { return a != e && a.booked > 0 })
+			isOtherCharged := slices.ContainsFunc(e.step.attempts, func(a *effect) bool { return a != e && a.isBookedAsPaid() })
 			e.wasCollectedInDoubt = isOtherCharged || e.needsRelease || e.waitsForRelease()
 			w.checkCollection(e)
 		}
@@ -34,6 +34,7 @@ func (w *world) observe(ev *events.Event) {
 		return
 	}
 	e.changedAt = ev.Time.Time()
+	w.observeReturn(e, ev.Data, ev.Time.Time())
 	w.observeProgress(e, ev.Data, ev.Time.Time())
 	w.observeRevision(e, ev.Data)
 	w.observeToken(e, ev.Data, ev.Time.Time())
@@ -73,6 +74,7 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 		e.wasTaskHeldAtClaim = e.step.hasHolder()
 		e.policyAtClaim = w.rules.policy
 		w.checkHold(e, at)
+		w.checkRefundAgainstReturn(e)
 		if e.isCorrected {
 			w.violate("X23", "%v is claimed, want it stopped by its correction", e)
 		}
@@ -91,6 +93,7 @@ func (w *world) observeProgress(e *effect, data events.Data, at time.Time) {
 	case events.ReconcileStarted:
 		if d.Method == events.MethodResubmitSameKey {
 			e.wasResubmitted, e.authorizedAt = true, w.now()
+			w.checkRefundAgainstReturn(e)
 		}
 	case events.Refused:
 		w.noteEnd(e, d.Reason, at)
@@ -171,6 +174,11 @@ func (w *world) observeRevision(e *effect, data events.Data) {
 		} else if d.Cost[cents] > 0 {
 			e.released = 0
 		}
+	case events.Returned:
+		e.isKeyReleased, e.isRevised, e.needsRelease, e.corrected = true, true, false, 0
+		if e.released == 0 {
+			e.released, e.isAcknowledged = w.nextMoment(), false
+		}
 	case events.Contradicted:
 		w.checkContradiction(e, d)
 		e.isKeyReleased, e.isRevised, e.needsRelease, e.released = false, true, true, 0
@@ -186,7 +194,10 @@ func (w *world) observeRevision(e *effect, data events.Data) {
 			e.released, e.needsRelease = 0, true
 		}
 	case events.EvidenceUnapplied:
-		e.hasUnapplied, e.released = true, 0
+		e.hasUnapplied = true
+		if d.Cause != events.UnappliedNoReturnRule { // a return agrees with a release
+			e.released = 0
+		}
 	}
 	isQuestioned := e.isRevised || e.hasUnapplied
 	if isQuestioned && !e.hasKey && w.rules.newest().unique.isDeclared {
@@ -215,6 +226,9 @@ func (w *world) addEffect(ev *events.Event, d *events.Prepared) {
 		previous.isSuperseded, previous.wasReissued = b.Retry.Replaces, b.Retry.Reissues
 		w.checkNextAttempt(e, previous, b.Retry)
 	}
+	if b.Retry != nil && !w.traits.contract.isByCaller {
+		w.checkRepayment(e, w.byID[b.Retry.Previous], b.Retry)
+	}
 	if e.retriedBy == events.SystemActor {
 		e.expireBy(s.latest().expires)
 		w.checkRetryAfterAbsence(e, s.latest())
@@ -241,6 +255,10 @@ func summarize(data events.Data) string {
 		return fmt.Sprint(" ", d.Outcome, " from ", d.Evidence.Source)
 	case events.Contradicted:
 		return fmt.Sprint(" ", d.Outcome, " from ", d.Evidence.Source, " in ", d.Differs)
+	case events.EvidenceDeferred:
+		return fmt.Sprint(" ", d.Outcome, " from ", d.Evidence.Source, ": ", d.Why)
+	case events.Returned:
+		return fmt.Sprint(" ", d.ProviderRef, " from ", d.Evidence.Source)
 	case events.StepEnded:
 		return " " + string(d.Reason)
 	case events.ReconcileStarted:

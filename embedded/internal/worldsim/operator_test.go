@@ -45,12 +45,16 @@ func (w *world) revoke() {
 
 func (w *world) shred() {
 	if e := pickRecent(w, w.effects, w.isIn(wire.StateSettled)); e != nil && w.traits.contract.isProtected {
-		w.tell("an operator shreds %v", e)
-		// The request also fails if only the record is missing.
-		_, refusal := w.request(w.operator(), wire.PayloadShred, wire.EffectReasonRequest{EffectID: e.id, Reason: "erasure"})
-		if refusal == nil || strings.HasPrefix(refusal.Message, "the data is erased") {
-			e.step.isShredded = true
-		}
+		w.shredPayload(e)
+	}
+}
+
+func (w *world) shredPayload(e *effect) {
+	w.tell("an operator shreds %v", e)
+	// The request also fails if only the record is missing.
+	_, refusal := w.request(w.operator(), wire.PayloadShred, wire.EffectReasonRequest{EffectID: e.id, Reason: "erasure"})
+	if refusal == nil || strings.HasPrefix(refusal.Message, "the data is erased") {
+		e.step.isShredded = true
 	}
 }
 

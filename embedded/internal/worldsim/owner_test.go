@@ -151,7 +151,7 @@ func (w *world) addVersion() {
 
 func (w *world) register(v version) {
 	v.holdAfter = w.traits.contract.holdAfter
-	v.keepsTrying = w.traits.contract.keepsTrying
+	v.keepsTrying, v.returns = w.traits.contract.keepsTrying, w.newReturnRule()
 	number := len(w.rules.versions) + 1
 	w.tell("the owner adds version %d with %+v", number, v)
 	w.mustCommand(aggregate.RegisterOperation{Contract: w.followEarlierVersions(w.traits.contract.compile(number, v), &v)})

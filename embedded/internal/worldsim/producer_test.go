@@ -170,6 +170,10 @@ func (w *world) follow(s *step, v *wire.Effect) {
 		if !w.followsHint(s, v) && !w.strays(0.3) {
 			w.replaceStep(s)
 		}
+	case wire.AdviceWait:
+		if v.State == wire.StateUnknown {
+			w.checkWait(s.latest())
+		}
 	case wire.AdviceDone, wire.AdviceStop:
 		s.isFinished = true
 	}

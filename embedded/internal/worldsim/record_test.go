@@ -45,6 +45,7 @@ type step struct {
 	isTolerated     bool // an operator has left a wrong amount in the books
 	isUnderstated   bool // an operator has stated a success at a low cost, which no evidence states
 	isDefaulted     bool // an operator has let the cost default to the maximum
+	isMisstated     bool // an operator has made a statement without reading the dashboard
 	isShredded      bool
 	isCutOff        bool // its requests are lost until the faults stop
 	isReported      bool // the owner has recorded its idempotency key as already sent
@@ -62,6 +63,21 @@ func (s *step) taken() (sum int64) {
 	}
 	return sum
 }
+
+// cost returns what the step has really cost, including the fees for its returns.
+func (s *step) cost() (sum int64) {
+	for _, e := range s.attempts {
+		sum += e.cost()
+	}
+	return sum
+}
+
+// isBookedAsPaid reports whether the ledger has charged more for the step than the fees for its returns.
+func (s *step) isBookedAsPaid() bool {
+	return slices.ContainsFunc(s.attempts, (*effect).isBookedAsPaid)
+}
+
+func (e *effect) isBookedAsPaid() bool { return e.booked > 0 && e.released == 0 }
 
 // booked returns the amount that the ledger has charged for the step.
 func (s *step) booked() (sum int64) {
@@ -92,7 +108,9 @@ func (s *step) withoutInventions() *step {
 // differsInOutcome reports whether the ledger records another number of payments for the step than
 // the service has made.
 func (s *step) differsInOutcome() bool {
-	return len(filter(s.charges, (*charge).isLive)) != len(filter(s.attempts, func(e *effect) bool { return e.outcome == events.OutcomeSucceeded }))
+	return len(filter(s.charges, (*charge).isLive)) != len(filter(s.attempts, func(e *effect) bool {
+		return e.outcome == events.OutcomeSucceeded && (!e.isReturned || e.released == 0)
+	}))
 }
 
 // An effect is one attempt of a step.
@@ -111,6 +129,7 @@ type effect struct {
 	receipt    *events.Receipt
 	call       callRecord
 	lossRecord
+	returnRecord
 
 	hasKey  bool
 	terms   terms         // at the admission
@@ -120,7 +139,7 @@ type effect struct {
 	// These moments are zero until they occur. A job ends again when it is completed.
 	prepared, admitted, keyTaken, ended int
 	admittedAt, endedAt                 time.Time
-	released                            int // the moment at which a correction released the key, unless the effect took it back
+	released                            int // the moment at which a return or a correction released the key, unless the effect took it back
 
 	authorizedAt time.Time    // of its claim or its latest resubmission
 	changedAt    time.Time    // of its latest event
@@ -152,8 +171,8 @@ type effect struct {
 	isSettledInDoubt    bool // by a late result of the original send, which says nothing about a resubmission
 	isUnfinishedJob     bool
 	isJobDeclaredOver   bool // a correction has stated that its late job is over
-	isRevised           bool // contradicted or corrected
-	isKeyReleased       bool // by a correction, with no new evidence since
+	isRevised           bool // contradicted, corrected or returned
+	isKeyReleased       bool // by a return or a correction, with no new evidence since
 	needsRelease        bool // it was contradicted or its cost was changed, and no correction has released its key since
 	hasUnapplied        bool // evidence has arrived that the ledger could not read
 	isProvenUnsent      bool // the ledger itself has concluded that the attempt had no effect
@@ -169,7 +188,7 @@ type effect struct {
 
 func (e *effect) String() string { return string(e.name) }
 
-// isUndone reports whether a correction has released the key of a recorded payment.
+// isUndone reports whether a return or a correction has released the key of a recorded payment.
 func (e *effect) isUndone() bool {
 	return e.released != 0 && e.outcome == events.OutcomeSucceeded
 }
@@ -185,6 +204,16 @@ func (e *effect) taken() (sum int64) {
 	for _, c := range e.step.charges {
 		if c.effect == e {
 			sum += c.taken()
+		}
+	}
+	return sum
+}
+
+// cost is [effect.taken] with the fees for returns.
+func (e *effect) cost() (sum int64) {
+	for _, c := range e.step.charges {
+		if c.effect == e {
+			sum += c.taken() + c.fee
 		}
 	}
 	return sum

@@ -33,7 +33,7 @@ func (w *world) addRefundOperation() {
 	if !w.traits.hasRefunds || w.rules.allowsRefunds {
 		return
 	}
-	v := version{unique: refundUniqueness, query: w.rules.versions[0].query}
+	v := version{unique: refundUniqueness, query: w.rules.versions[0].query, returns: w.rules.versions[0].returns}
 	text := strings.NewReplacer("name: pay", "name: refund", "[invoice, vendor, amount]", "[invoice, vendor, amount, payment]",
 		"properties: {", "properties: {payment: {type: string, format: effect-ref}, ").Replace(w.traits.contract.compile(1, v).Text)
 	w.mustCommand(aggregate.RegisterOperation{Contract: must(operation.Compile("refund.yaml", []byte(text+refundConditions)))})
@@ -46,9 +46,12 @@ func (inv *invoice) isRefund() bool { return inv.payment != nil }
 func (w *world) requestRefund() {
 	isCareless := w.chance(0.15)
 	e := pickRecent(w, w.effects, func(e *effect) bool { return !e.step.producer.isGone && (isCareless || e.isPaid() && !e.isRevised) })
-	if e == nil || !w.rules.allowsRefunds {
-		return
+	if e != nil && w.rules.allowsRefunds {
+		w.refund(e)
 	}
+}
+
+func (w *world) refund(e *effect) {
 	paid := e.step.invoice
 	inv := &invoice{id: fmt.Sprint("refund-", len(w.invoices)+1), vendor: paid.vendor, payment: e,
 		amount: pick(w, paid.amount, paid.amount, paid.amount/2, paid.amount/2, paid.amount+1)}
@@ -76,7 +79,8 @@ func (w *world) correctRefundedPayment() {
 		return
 	}
 	before := w.view(s.latest())
-	w.correct(s.invoice.payment, s.invoice.payment.taken(), false)
+	s.invoice.payment.step.isMisstated = s.invoice.payment.step.isMisstated || s.invoice.payment.taken() == 0 // it keeps the key
+	w.correct(s.invoice.payment, s.invoice.payment.cost(), false)
 	switch {
 	case before.Retryable:
 		w.tell("%s retries %v", s.producer.name, s)
@@ -89,7 +93,7 @@ func (w *world) correctRefundedPayment() {
 // objection returns what the owner has against a new refund, going by the books, or "" if nothing.
 func (inv *invoice) objection() string {
 	switch p := inv.payment; {
-	case p.isRevised, p.isSuperseded, p.wasReissued:
+	case p.isRevised, p.mayBeReturned, p.isSuperseded, p.wasReissued:
 		return "contradicted or corrected"
 	case !p.isPaid():
 		return refundUnpaid
@@ -115,6 +119,7 @@ func (w *world) checkRefusedRefund(s *step, refusal *wire.Error) {
 	if objection == "" || !strings.Contains(refusal.Message, objection) {
 		w.violate("X8", "%v was refused with %q, want the objection %q", s, refusal.Message, objection)
 	}
+	w.countIf(s.invoice.payment.isReturned, refundStoppedByReturn)
 	w.countIf(objection == refundUnpaid, unpaidRefundRefused)
 	w.countIf(objection == refundTooLarge, largeRefundRefused)
 	w.countIf(s.invoice.payment.isRevised && len(s.attempts) == 0, lateRefundRefused)

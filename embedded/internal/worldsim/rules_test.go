@@ -50,6 +50,7 @@ type version struct {
 	closes      bool
 	keepsTrying bool
 	query       queryRules
+	returns     returnRule
 }
 
 // uniqueness is the `unique` section of a version.
@@ -163,6 +164,7 @@ func (c contractTraits) compile(number int, v version) *operation.Contract {
 	}
 	text := fmt.Sprintf(contractText, number, c.idempotencyText(), responseCost, webhookCost, c.reconcileText(v.query, responseCost), sendTimeout,
 		c.declines.ruleText("  "))
+	text = v.returns.rewrite(text)
 	if c.isByCaller {
 		text = senderSections.ReplaceAllString(strings.Replace(text, "resubmit_same_key", "by_caller", 1), "") + "adapter: {kind: caller}\n"
 	}

@@ -15,7 +15,7 @@ import (
 const coveringSize = 100
 
 // plotsOf returns the runs of a seed. One seed in eight also has a run with calls, one in four
-// a run with lost requests, and one in four a run with a hurried owner.
+// a run with lost requests, one in four a run with a hurried owner, and one in four a run with returns.
 func plotsOf(seed uint64) []func(*world) {
 	switch {
 	case seed%8 == 1:
@@ -24,6 +24,8 @@ func plotsOf(seed uint64) []func(*world) {
 		return []func(*world){(*world).runSends, (*world).runLosses}
 	case seed%4 == 3:
 		return []func(*world){(*world).runSends, (*world).runHurried}
+	case seed%4 == 0:
+		return []func(*world){(*world).runSends, (*world).runReturns}
 	}
 	return []func(*world){(*world).runSends}
 }

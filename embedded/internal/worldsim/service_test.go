@@ -54,6 +54,8 @@ type charge struct {
 
 	// isReplayed is set if the service responds to a repeated key with this charge.
 	isReplayed bool
+
+	chargeReturn
 }
 
 // isLive reports whether the money is gone or on its way.
@@ -61,6 +63,7 @@ func (c *charge) isLive() bool { return c.status == statusPending || c.status ==
 
 func (c *charge) isReturned() bool { return c.status == statusReturned }
 
+// taken returns the amount of a payment that stands. It excludes the fee for a return.
 func (c *charge) taken() int64 {
 	if c.isLive() {
 		return c.amount
@@ -75,12 +78,17 @@ type fact struct {
 	charge *charge
 	status status
 	body   []byte
+	fee    any // as a return states it
 
 	hasWaited bool // its webhook was deferred while an attempt was unknown
 }
 
 func (c *charge) describe() fact {
-	return fact{charge: c, status: c.status, body: events.CanonicalOf(map[string]any{"id": c.ref, "key": c.effect.key, "status": c.status, "amount": c.amount})}
+	body := map[string]any{"id": c.ref, "key": c.effect.key, "status": c.status, "amount": c.amount}
+	if c.isReturned() {
+		body["fee"] = c.statedFee
+	}
+	return fact{charge: c, status: c.status, body: events.CanonicalOf(body), fee: c.statedFee}
 }
 
 // A response is the service's response, and the fact that it contains, if any.
@@ -105,6 +113,9 @@ func (w *world) execute(d *departure) response {
 			return respond(http.StatusUnprocessableEntity, fact{})
 		}
 		w.count(keyReplayed)
+		if c.isReturned() && w.returnRuleOf(d.effect) != returnIsFailure { // no rule for a response can read it
+			return respond(http.StatusOK, fact{body: c.describe().body})
+		}
 		return respond(http.StatusOK, c.describe())
 	}
 	var refusal int64
@@ -198,6 +209,9 @@ func (w *world) lookUp(key events.IdempotencyKey) response {
 		latest = charges[len(charges)-1].describe()
 	}
 	w.noteQuery(key, latest)
+	if latest.status == statusReturned && w.returnRuleOf(latest.charge.effect) == returnIsUnknown {
+		latest = fact{body: latest.body}
+	}
 	r := respond(http.StatusOK, latest)
 	switch {
 	case w.traits.contract.listsCharges && w.traits.service.ignoresFilter:
@@ -225,6 +239,7 @@ func (w *world) charge(d *departure, initial status) *charge {
 		w.countIf(d.effect.retriedBy == events.SystemActor, paidByLedgerRetry)
 		w.countIf(d.effect.retriedBy != events.SystemActor && d.effect.retriedBy != "", paidByOperatorRetry)
 		w.noteChargedReplacement(d.effect)
+		w.noteRepayment(c)
 		w.checkOutcome(d.effect)
 		w.checkDuplicates(c)
 		w.checkLimits(c)
@@ -254,15 +269,18 @@ func (w *world) setStatus(c *charge, to status) {
 			c.amount, c.effect.step.isPromiseBroken = c.amount+100, true
 		}
 		if w.strikes(paymentReturned) {
-			w.after(w.upTo(30*time.Second), func() {
+			w.after(w.returnDelay(), func() {
 				if !w.isCalm {
-					w.setStatus(c, statusReturned)
+					w.sendBack(c)
 					w.hearOfReturn(c.effect)
 				}
 			})
 		}
 	}
 	w.tell("the service records %v as %s", c, to)
+	if to == statusReturned {
+		w.tell("it keeps %d, and states the fee %v", c.fee, c.statedFee)
+	}
 	if to != statusDeclined {
 		w.sendWebhook(c.describe())
 	}

@@ -23,11 +23,15 @@ type traits struct {
 	isUnattended    bool // see leaveUnattended
 	hasRetryLoops   bool
 	hasLosses       bool // see runLosses
+	hasReturns      bool // see runReturns
 	isCareless      bool // see addCarelessOperators
 	// hasFixedNames is set if the producers name each step after its invoice. A new step then needs
 	// a person, who gets involved only if there is a cause to fix.
 	hasFixedNames bool
 	permitTTL     time.Duration // as the owner chose it; zero leaves the product's default
+
+	unclearReturns float64    // the probability that a return misstates its fee
+	formerRule     returnRule // of the versions that cannot have a rule for returns
 
 	// isUpgraded is set if the ledger was created in formerFormat. It is upgraded at its first start,
 	// or after the number of actions in switchesAfter if this version still writes that format.
@@ -95,7 +99,7 @@ func (w *world) randomTraits() traits {
 // minutes: behind a rate, through an outage, or for an approver. Idle time is costly to simulate,
 // so the run has fewer actions.
 func (w *world) addLongWaits() {
-	t, day := &w.traits, 24*time.Hour
+	t := &w.traits
 	t.hasLongWaits, t.actions = true, 40
 	t.taskLife, t.jobTime = pick(w, day, day, 8*time.Minute), 20*time.Second
 	t.permitTTL = pick(w, 0, 0, 0, 2*time.Minute)

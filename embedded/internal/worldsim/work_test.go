@@ -60,7 +60,7 @@ func (w *world) confirmsReason(e *effect, at time.Time) bool {
 	case events.ReasonLimitExceeded: // see "Clock offset" in specification section 4
 		return w.setBack.Load() != 0
 	case events.ReasonConditionUnmet:
-		return s.invoice.isRefund() && s.invoice.payment.isRevised
+		return s.invoice.isRefund() && (s.invoice.payment.isRevised || s.invoice.payment.mayBeReturned)
 	case events.ReasonDuplicate, events.ReasonContradicted:
 		return s.wasSentElsewhere() || len(s.invoice.handPayments) > 0 || slices.ContainsFunc(w.effects, func(other *effect) bool { return other.step.invoice == s.invoice && other.wasClaimed })
 	}
@@ -107,6 +107,7 @@ func (w *world) finishWork() {
 				w.follow(s, v)
 			}
 		}
+		w.reviewReliances()
 		w.reviewCarefully()
 		w.drain()
 		if w.settleRefusedKeys(); w.observed == before {

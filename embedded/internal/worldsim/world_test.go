@@ -96,6 +96,9 @@ func (w *world) runSends() {
 	}
 	w.stopFaults()
 	w.awaitLostRequests()
+	if w.traits.hasReturns {
+		w.awaitQueries()
+	}
 	w.listUnaccounted()
 	if w.traits.isUnattended {
 		w.finishUnattended()
