@@ -465,3 +465,17 @@ func TestEventsThatEndAnEffectSayWhoseItIs(t *testing.T) {
 		t.Errorf("events with the right `about` = %q, want %q", got, want)
 	}
 }
+
+func TestCollectedSuccessIsStillFoundByItsReference(t *testing.T) {
+	w := newPayoutFixture(t, "key: request.json.key", "provider_ref: request.json.id")
+	w.succeed()
+	w.Tick(aggregate.ReturnRetention + time.Second)
+	w.mustDo(aggregate.Collect{Limit: 10})
+	evicted := w.State.Branch()
+	evicted.Evict(rehearsal.NewSnapshot(w.State), 0)
+	for name, s := range map[string]*aggregate.State{"in memory": w.State, "evicted": evicted} {
+		if got := s.CollectedWithReference("bill", "a"); s.Effect(w.id) != nil || !slices.Equal(got, []events.EffectID{w.id}) {
+			t.Errorf("%s, the reference finds %v, want the collected effect %s", name, got, w.id)
+		}
+	}
+}

@@ -373,9 +373,21 @@ func (e *Effect) referenceRowID() string {
 // collectedRowSuffix tells the row of a collected effect from the one that its collection deletes.
 const collectedRowSuffix = "\x00"
 
-// IndexedByReference returns the stored effects that a provider reference may identify, including the collected
-// ones that could have been returned.
-func (s *State) IndexedByReference(name events.OperationName, reference string) (all []events.EffectID) {
+// CollectedWithReference returns at least the collected effects with a provider reference that could have been
+// returned. It may include live ones.
+func (s *State) CollectedWithReference(name events.OperationName, reference string) []events.EffectID {
+	all, prefix := s.storedWithReference(name, reference), referencePrefix(name, reference)
+	s.causal.Scan(func(_ string, c *Causal) bool {
+		if strings.HasPrefix(c.ReferenceRow, prefix) {
+			all = append(all, c.EffectID)
+		}
+		return true
+	})
+	return all
+}
+
+// storedWithReference returns the live and collected effects that the snapshot indexes under a provider reference.
+func (s *State) storedWithReference(name events.OperationName, reference string) (all []events.EffectID) {
 	prefix := referencePrefix(name, reference)
 	for r := range s.scanRows(KindReference, prefix) {
 		id, ok := strings.CutPrefix(r.ID, prefix)
@@ -404,7 +416,7 @@ func (s *State) EffectsWithReference(name events.OperationName, reference string
 		}
 		return true
 	})
-	for _, id := range s.IndexedByReference(name, reference) {
+	for _, id := range s.storedWithReference(name, reference) {
 		if e := s.Effect(id); !s.InMemory(id) && matches(e) {
 			found = append(found, e)
 		}

@@ -15,7 +15,7 @@ import (
 
 func webhookWithReturns(subject string) string {
 	return strings.NewReplacer("SUBJECT", subject, "  rules:\n", `  rules:
-    - {when: 'request.json.type == "returned" && payload.amount > 0', outcome: returned, provider_ref: request.json.id, cost: {usd_cents: request.json.fee}}
+    - {when: 'request.json.type == "returned" && payload.account != ""', outcome: returned, provider_ref: request.json.id, cost: {usd_cents: request.json.fee}}
 `).Replace(webhookSectionYAML)
 }
 

@@ -69,16 +69,16 @@ func (h *Handler) recordFor(ctx context.Context, d *delivery, m match) (Result, 
 			"the effect uses", e.Prepared.Binding.OperationVersion)
 	}
 	result, verdict, err := h.classify(ctx, d, e, c)
-	switch {
+	switch isUnusable := verdict.NeedsPayload || verdict.Distrusted || verdict.Nameless != ""; {
 	case err != nil:
 		return "", err
+	case isUnusable && c.Webhook.MayReportReturn(d.request):
+		return h.warnOfReturn(ctx, d, c, e)
 	case verdict.NeedsPayload:
 		step := &e.Prepared.Context
 		return h.warn(ctx, d, c, aggregate.ReportUnapplied{Tenant: e.Tenant, RunID: step.RunID, CausalID: step.CausalID})
 	case verdict.Aborted:
 		return "", fmt.Errorf("%w: %s", errUnreadable, verdict.NoMatch())
-	case (verdict.Distrusted || verdict.Nameless != "") && c.Webhook.MayReportReturn(d.request):
-		return h.warnOfReturn(ctx, d, c, e)
 	case verdict.Distrusted:
 		h.cfg.Logger.Warn("a webhook was not applied", "operation", d.name, "effect_id", e.ID, "error", verdict.NoMatch())
 		return Unmatched, nil

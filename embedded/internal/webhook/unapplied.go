@@ -20,7 +20,8 @@ func (h *Handler) recordForCollected(ctx context.Context, d *delivery) (Result, 
 	result := Unmatched
 	for _, c := range d.verified {
 		key := c.Webhook.Subject(d.request)
-		if key == "" {
+		isIndexed := !c.Webhook.ByReference || c.HasReturnRule()
+		if key == "" || !isIndexed {
 			continue
 		}
 		step, err := h.latestCollected(c, key)
@@ -42,7 +43,7 @@ func (h *Handler) latestCollected(c *operation.Contract, subject string) (_ *agg
 	var ids []events.EffectID
 	if c.Webhook.ByReference {
 		s := h.cfg.Ledger.State().Reading()
-		ids = s.IndexedByReference(c.Name, subject)
+		ids = s.CollectedWithReference(c.Name, subject)
 		err = s.Unread()
 	} else {
 		ids, err = h.cfg.AttemptsWithKey(events.IdempotencyKey(subject))
