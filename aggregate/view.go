@@ -342,12 +342,15 @@ func (s Search) Matches(x *wire.Effect) bool {
 		s.occursIn(x.BusinessKey) || x.Completion != nil && (s.occursIn(x.Completion.ProviderRef) || s.occursIn(x.Completion.Evidence.Reference)) ||
 		s.occursIn(x.Directory) || s.occursIn(x.ShortArguments) ||
 		x.Evidence != nil && s.occursIn(x.Evidence.Reference) ||
+		x.Returned != nil && s.occursIn(x.Returned.ProviderRef) ||
+		slices.ContainsFunc(x.Deferred, func(d events.EvidenceDeferred) bool { return s.occursIn(d.ProviderRef) }) ||
 		slices.ContainsFunc(x.Corrections, func(c wire.Correction) bool { return s.occursIn(c.Evidence.Reference) }) ||
 		slices.ContainsFunc(x.Contradicted, func(c events.Contradicted) bool { return s.occursIn(c.ProviderRef) || s.occursIn(c.Evidence.Reference) })
 }
 
 // OtherReferences returns the references that a [Search] finds in addition to the provider
-// references of the effect's settlement and completion.
+// references of the effect's settlement and completion. A return's is always among them, so that
+// a summary tells a returned effect from a plain success.
 func (e *Effect) OtherReferences() (all []string) {
 	if e.Settled != nil {
 		all = append(all, e.Settled.Evidence.Reference)
@@ -361,6 +364,7 @@ func (e *Effect) OtherReferences() (all []string) {
 	for _, c := range e.Contradicted {
 		all = append(all, c.ProviderRef, c.Evidence.Reference)
 	}
+	all = append(all, e.returnedRef())
 	return slices.DeleteFunc(all, func(ref string) bool { return ref == "" })
 }
 

@@ -175,6 +175,9 @@ func encodeSending(x *wire.Effect) string {
 	if n := len(x.Corrections); n > 0 {
 		corrected = x.Corrections[n-1].At
 	}
+	if x.Returned != nil { // nothing else marks the row once a later attempt has paid the step
+		corrected = max(corrected, x.Returned.At)
+	}
 	f.addUnquoted(formatTime(x.SentAt), formatTime(settled), formatTime(corrected))
 	f.addText(string(x.Fate))
 	return string(f.bytes)
