@@ -5,6 +5,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
@@ -100,7 +101,9 @@ func (a groupAdvice) command(x sample, r wire.Remedy) string {
 		return reconcileAll(a.group.Operation, r.Method).String()
 	case r.ReleaseKey && r.EffectID != "": // that attempt is not the listed one
 		return command(r, r.EffectID).String()
-	case r.Verb != wire.EffectRetry:
+	case r.ReleaseKey && x.hasDeferredReturn():
+		return recordReturn.String()
+	case r.Verb != wire.EffectRetry, isReliedOn(r):
 		return command(r, "EFFECT").String()
 	case isAdmitted && !r.Replace:
 		return retryBacklog(a.group.Operation).String()
@@ -124,9 +127,9 @@ func retryBacklog(name events.OperationName) hint.Command {
 }
 
 // isRunnable reports whether an operator can run the remedy for a whole group without further arguments, once
-// the group's own cause is fixed. After a gap, each step first needs a check at the service.
+// the group's own cause is fixed. After a gap or a reliance, each step first needs a check of its own.
 func (a groupAdvice) isRunnable(r *wire.Remedy) bool {
-	if r == nil || slices.Contains(r.Risks, wire.RiskGap) || a.recommends(isAcknowledged) {
+	if r == nil || slices.Contains(r.Risks, wire.RiskGap) || isReliedOn(*r) || a.recommends(isAcknowledged) {
 		return false
 	}
 	for _, p := range r.After {
@@ -216,6 +219,10 @@ func (a groupAdvice) describe(x sample, r wire.Remedy) choice {
 		c.Text = ifFixedAtService + ", request it again unchanged"
 	case r.Verb == wire.EffectSettle:
 		c.Text = "look each up at the service, and record the outcome"
+	case r.ReleaseKey && x.hasDeferredReturn():
+		first, c.Text = ifReturned, toRecordReturn
+	case isReliedOn(r):
+		first = strings.TrimSuffix("after a review of the effects that rely on the step, "+first, ", ")
 	case r.ReleaseKey && len(r.After) > 0 && r.EffectID == "":
 		c.Text = "allow it to be done again"
 	case x.isCall():

@@ -68,7 +68,7 @@ func (b *builder) describeEffects(advice groupAdvice) Item {
 		Summary: words.Count(int(g.Count), "effect", "effects") + " " + describeCause(g),
 		Details: slices.Concat([]string{b.nameOrigin(g), item.resources}, b.describeDetails(advice), []string{describeGap(advice), b.describeExpiry(g)}),
 		Choices: slices.Concat(b.adviseOnQueries(advice), adviseOnCorrections(g, samples), b.adviseOnPace(g), b.adviseOnDelays(g, samples),
-			advice.adviseOnStall(), advice.adviseOnRefusedRequests(), advice.adviseOnOtherStep(), b.adviseOnGap(advice), advice.room,
+			b.adviseOnReturns(advice), advice.adviseOnStall(), advice.adviseOnRefusedRequests(), advice.adviseOnOtherStep(), b.adviseOnGap(advice), advice.room,
 			b.addMatch(advice, b.addResubmission(advice, advice.continuations())), advice.closings(), []choice{list})}
 	if g.Uncosted == 0 {
 		item.Corrected = g.Corrected
@@ -99,7 +99,11 @@ func (b *builder) describeDetails(a groupAdvice) []string {
 	case causeSuperseded:
 		return b.describeOldRequests(g, a.samples)
 	case wire.AttentionUnknown:
-		return append(describeLastQueries(a.samples), b.describeRunningCalls(a.samples)...)
+		return slices.Concat(describeLastQueries(a.samples), describeDeferred(a.samples), b.describeRunningCalls(a.samples))
+	case wire.AttentionContradicted:
+		return []string{a.describeIf(b.hasUnappliedReturn, "the service seems to have reported a return, which has freed nothing")}
+	case causeKeyReleased:
+		return []string{a.describeIf(sample.isReturned, "the service has reported the return"), "the node makes no further attempt by itself"}
 	case wire.AttentionCharged:
 		if slices.ContainsFunc(a.samples, func(x sample) bool { return x.effect == nil }) {
 			return []string{"the amount omits collected effects, whose history has their charges"}
@@ -224,7 +228,7 @@ const (
 	wasAccepted  = "was already accepted by the service"
 	mayBeDone    = "may have been paid or performed"
 	mayBeLost    = "or a correction that was lost in the log's gap was paid or performed"
-	wasTakenBack = "was taken back by an operator"
+	wasTakenBack = "was taken back or returned"
 	wasNotDone   = "was not paid or performed"
 )
 
@@ -284,7 +288,7 @@ func (b *builder) describeOldRequest(x sample) string {
 
 func (b *builder) isTakenBack(x sample) bool {
 	if x.effect != nil {
-		return len(x.effect.Corrections) > 0
+		return len(x.effect.Corrections) > 0 || x.isReturned()
 	}
 	concern := b.state.EndedConcern(x.id)
 	if concern == nil {

@@ -45,6 +45,9 @@ func (m *Monitor) initCounters(s *aggregate.State) {
 				m.settled.WithLabelValues(name, string(outcome), string(events.ReasonReported))
 			}
 		}
+		if o.Contract.HasReturnRule() {
+			m.returned.WithLabelValues(name)
+		}
 		if o.Contract.Webhook != nil {
 			for _, result := range webhook.Results() {
 				m.webhooks.WithLabelValues(name, string(result))

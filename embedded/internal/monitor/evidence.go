@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/effectd/effectd/aggregate"
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 )
@@ -26,7 +27,8 @@ func (v *View) evidenceFindings(r Reader) (all []Finding) {
 		}
 		release := ""
 		if e.BusinessKey() != "" {
-			release = "; if the action was undone, correct the cost to 0 and add --release-key, so that it can be requested again"
+			release = "; if the action came back and no other one stands, correct the cost to the service's fee or to 0, and add --release-key, " +
+				"so that it can be requested again"
 		}
 		summary := fmt.Sprintf("effect %s (%s) is contradicted by later evidence, so its recorded outcome or cost may be wrong", e.ID, e.Operation())
 		alarm.advice = fmt.Sprintf("to close the alarm, review it with %s, and run either %s or %s%s",
@@ -41,13 +43,14 @@ func (v *View) evidenceFindings(r Reader) (all []Finding) {
 			hasHiddenWarning = hasHiddenWarning || r.oversees(u.Tenant)
 			return true
 		}
-		cause := "the effect had been collected"
-		if u.Cause == events.UnappliedShredded {
-			cause = "its payload had been shredded"
+		ifReturned := ""
+		if u.Cause == events.UnappliedNoReturnRule {
+			ifReturned = "; if the action came back, first run " +
+				r.command(u.Tenant, hint.New("correct", "%s --cost UNIT=FEE --release-key --source TEXT --reference TEXT", u.EffectID))
 		}
 		add(warning, u.Tenant, "evidence for effect %s (%s) arrived at %s and could not be applied, because %s; compare the effect "+
-			"with the service's records, then run %s", u.EffectID, u.Operation, formatTime(v.wallTime(u.Since)), cause,
-			r.command(u.Tenant, acknowledgeCommand(u.EffectID)))
+			"with the service's records, then run %s%s", u.EffectID, u.Operation, formatTime(v.wallTime(u.Since)), words.UnappliedCause(u.Cause),
+			r.command(u.Tenant, acknowledgeCommand(u.EffectID)), ifReturned)
 		return true
 	})
 	alarm.Listed, warning.Listed = false, false // the console lists only effects that the user may read

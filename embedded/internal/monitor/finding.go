@@ -314,6 +314,9 @@ func (v *View) adviseOnLimit(l Limit, r Reader) string {
 	case "prepared_per_principal":
 		return "; " + r.command(l.User.Tenant, attentionCommand) + " shows what fills a full quota; to raise it, edit effectd.yaml and run " + applyCommand.String()
 	case "effect_records", "live_bytes":
+		if slices.ContainsFunc(v.State.Operations(), func(o *aggregate.Operation) bool { return o.Contract.HasReturnRule() }) {
+			return raise + fmt.Sprintf("; a success that can be returned is kept for %d days, even if its task has ended", aggregate.ReturnRetention/day)
+		}
 		return raise
 	case "log_bytes":
 		return raise + v.Space.adviseOnArchive()

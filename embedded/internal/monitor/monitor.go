@@ -28,6 +28,7 @@ type Monitor struct {
 	registry   *prometheus.Registry
 	settled    *prometheus.CounterVec
 	unknown    *prometheus.CounterVec
+	returned   *prometheus.CounterVec
 	refused    *prometheus.CounterVec
 	duplicates *prometheus.CounterVec
 	webhooks   *prometheus.CounterVec
@@ -56,6 +57,8 @@ func New(view func() View) *Monitor {
 	m.settled = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_settled_total", Help: "Number of effects that were settled with a " +
 		"proven outcome."}, []string{"operation", "outcome", "reason"})
 	m.unknown = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_unknown_total", Help: "Number of effects whose outcome became unknown."}, []string{"operation", "reason"})
+	m.returned = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_returned_total", Help: "Number of actions that came back, " +
+		"by a service's report that the ledger has applied."}, []string{"operation"})
 	m.refused = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_refused_total", Help: "Number of requests that were refused, by error code."}, []string{"code"})
 	m.duplicates = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "effectd_duplicates_total", Help: "Number of effects with a duplicate business key, by " +
 		"decision (refused or approved)."}, []string{"operation", "decision"})
@@ -67,7 +70,7 @@ func New(view func() View) *Monitor {
 	m.appends = prometheus.NewHistogram(prometheus.HistogramOpts{Name: "effectd_append_seconds", Help: "Time from appending a log entry until the " +
 		"append is acknowledged.", Buckets: durationBuckets})
 	m.send = prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "effectd_send_seconds", Help: "Time from claiming an effect to recording its result.", Buckets: durationBuckets}, []string{"operation"})
-	m.registry.MustRegister(m.settled, m.unknown, m.refused, m.duplicates, m.webhooks, m.takeovers, m.admit, m.appends, m.send, viewCollector{view},
+	m.registry.MustRegister(m.settled, m.unknown, m.returned, m.refused, m.duplicates, m.webhooks, m.takeovers, m.admit, m.appends, m.send, viewCollector{view},
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
@@ -124,6 +127,10 @@ func (m *Monitor) observeEvent(ev *events.Event) {
 	case events.Unknown:
 		m.unknown.WithLabelValues(string(ev.Operation), string(d.Reason)).Inc()
 		m.observeSend(ev)
+	case events.Returned:
+		if len(d.Charged) == 0 { // otherwise, it only raises the fee of an action that was already undone
+			m.returned.WithLabelValues(string(ev.Operation)).Inc()
+		}
 	default: // other events are reflected in the state gauges
 	}
 }

@@ -92,7 +92,7 @@ func (n *subscriber) isItemReported(v *monitor.View, item attention.Item, findin
 	case item.Cause == wire.AttentionCause(events.ReasonSuperseded): // no other kind reports the correction
 		return false
 	case item.Cause == wire.AttentionUnknown:
-		return n.isEnabled(home.NotifyUnknown)
+		return n.isEnabled(home.NotifyUnknown) && !hasDeferredReturn(v.State, item)
 	case item.Cause == wire.AttentionContradicted: // no other kind reports evidence that could not be applied
 		isReported := n.isEnabled(home.NotifyContradicted)
 		v.State.EachUnapplied(func(u *aggregate.Unapplied) bool {
@@ -111,6 +111,16 @@ func (n *subscriber) isItemReported(v *monitor.View, item attention.Item, findin
 	return item.Count == int64(len(item.Samples)) && !slices.ContainsFunc(item.Samples, func(id events.EffectID) bool {
 		return !n.isEffectReported(s, s.Effect(id))
 	})
+}
+
+// hasDeferredReturn reports whether a return waits for an operator among an item's unknown effects. No other kind
+// reports that.
+func hasDeferredReturn(s *aggregate.State, item attention.Item) (isFound bool) {
+	s.Longest(wire.StateUnknown, func(e *aggregate.Effect, _ events.Instant) bool {
+		isFound = e.Tenant == item.Tenant && e.Operation() == item.Operation && len(e.Deferred) > 0 && e.Acknowledged == nil
+		return !isFound
+	})
+	return isFound
 }
 
 // isEffectReported reports whether the receiver is told that e, which may be nil, was refused or not sent.

@@ -92,6 +92,31 @@ func TestOtherKindsHaveTheRemedy(t *testing.T) {
 	}
 }
 
+// The kind "unknown" has reported the effect, but not that only an operator can now settle it.
+func TestDeferredReturnIsReportedBesideUnknown(t *testing.T) {
+	w := rehearsal.New()
+	w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(rehearsal.Charge(9).Text + `secrets: [HOOK]
+webhook:
+  verify: {scheme: stripe, secret: HOOK}
+  key: request.json.key
+  rules: [{when: request.json.type == "returned", outcome: returned, provider_ref: request.json.id, cost: {usd_cents: request.json.fee}}]
+`)})
+	id := w.Do(rehearsal.Submit(rehearsal.Producer, "charge", `{"account":"a","amount":9}`, "run", "s")).EffectID
+	w.Do(w.Claim(id))
+	w.Do(w.Report(id, events.OutcomeUnknown, nil))
+	s := New(Config{Receivers: []home.NotifyConfig{{On: "attention unknown"}}}).subscribers[0]
+	item := attention.Item{Tenant: "main", AttentionItem: wire.AttentionItem{Cause: wire.AttentionUnknown, Operation: "charge", Count: 1}}
+	if !s.isItemReported(&monitor.View{State: w.State}, item, nil) {
+		t.Error("the unknown effect gets a second notification, want one")
+	}
+	d := w.Do(aggregate.ReportWebhook{EffectID: id, Result: aggregate.Result{Outcome: events.OutcomeReturned, ProviderRef: "ch_1", Cost: events.Amounts{"usd_cents": 9},
+		Evidence: events.Evidence{Source: aggregate.SourceWebhook, Rule: "webhook.rules[0]", At: w.At, SHA256: events.DigestBytes(nil),
+			Named: events.Raw(`{"cost":{"usd_cents":9}}`)}}})
+	if d.Refusal != nil || s.isItemReported(&monitor.View{State: w.State}, item, nil) {
+		t.Errorf("the deferred return gets no notification (refusal: %v), want one", d.Refusal)
+	}
+}
+
 func TestOneFullStoreDoesNotSuppressAnother(t *testing.T) {
 	tiertest.Bubble(t, func(t *testing.T) {
 		w, posts, history := rehearsal.New(), 0, notificationHistory{}

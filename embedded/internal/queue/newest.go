@@ -114,7 +114,7 @@ func (q *Queue) statusBeside(effect *wire.Effect, newest intake.Newest) *wire.Re
 		return q.deniedStatus(d)
 	case d.Replaces != "" && !q.isReplaced(effect, d.Replaces):
 		return q.deniedStatus(d) // whatever the step has done since, it did with the uncorrected payload
-	case effect.Advice == wire.AdviceDone, effect.Advice == wire.AdviceAccepted, effect.Advice == wire.AdviceWait:
+	case effect.Advice == wire.AdviceDone, effect.Advice == wire.AdviceAccepted, effect.Advice == wire.AdviceWait && !effect.IsBeingQueried():
 		return nil // another request has done what the denied retry asked for
 	case d.RetryOf == cmp.Or(effect.LatestAttempt, effect.EffectID):
 		return q.deniedStatus(d)
