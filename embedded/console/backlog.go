@@ -26,6 +26,7 @@ const (
 const (
 	labelRetry   = "Retry"
 	labelReplace = "Request again"
+	labelReopen  = "Let its producer replace it"
 	labelDismiss = "Dismiss"
 )
 
@@ -44,6 +45,8 @@ type backlogPage struct {
 	IDs       string              // oldest first
 	Reviewed  events.Position     // the end of the log before the effects were read
 	Denials   *wire.AttentionItem // set instead of Steps
+	Reliance  *reliance           // set if other effects rely on the only step
+	Reopens   bool                // no attempt will be made, or none was
 }
 
 // notedSteps groups steps by a clause that applies to them.
@@ -74,6 +77,8 @@ func (g *effectGroup) addRequested(x *wire.Effect) {
 // Label returns the name of the action.
 func (p *backlogPage) Label() string {
 	switch {
+	case p.Reopens:
+		return labelReopen
 	case p.IsReplace:
 		return labelReplace
 	case p.IsRetry:
@@ -156,14 +161,20 @@ func (v *userRequest) selectBacklog(p *backlogPage) (refusal *wire.Error) {
 	var ids []string
 	refusal = v.visitSelection(p, func(x *wire.Effect) {
 		verdict := v.verdictOf(x)
+		needsReview := p.IsReplace && isReliedOn(verdict.Remedy(wire.EffectRetry, true))
 		switch why := cmp.Or(p.findObstacle(x, verdict), respelled.reasons[x.EffectID]); {
 		case why != "":
 			p.Skipped.add(x, why)
+		case needsReview && v.formText("effect") == "":
+			p.Skipped.add(x, unreviewedReliance)
 		case len(ids) == maxBacklog:
 			p.Skipped.add(x, "one form cannot hold more; repeat the action, or use the command line to keep their order")
 		default:
 			p.Steps.addRequested(x)
 			ids = append(ids, string(x.EffectID))
+			if needsReview {
+				p.Reliance, p.Reopens = v.newReliance(x), verdict.Remedy(wire.EffectRetry, true).Reopens
+			}
 			for _, text := range p.listCautions(x, verdict) {
 				p.Notes.add(x, text)
 			}
@@ -260,6 +271,9 @@ func (v *userRequest) applyToBacklog(p *backlogPage, ids []string) (refusal *wir
 			return refusal
 		}
 	}
+	if p.IsReplace {
+		ids = v.skipUnreviewedReliances(p, ids)
+	}
 	width := backlogConcurrency
 	if p.IsRetry && len(ids) <= maxOrderedRetries {
 		width = 1
@@ -294,6 +308,9 @@ func (v *userRequest) addBacklogResult(p *backlogPage, id events.EffectID, r act
 	}
 	switch {
 	case !p.IsRetry:
+	case words.IsReopened(id, r.Effect):
+		p.Reopens = true
+		p.Notes.add(r.Effect, words.Reopened)
 	case r.Repeat:
 		p.Notes.add(r.Effect, "a later attempt already existed, so no new one was made")
 	case r.ByCaller:
@@ -312,8 +329,8 @@ func (v *userRequest) retryOrDismiss(p *backlogPage, id events.EffectID) (*wire.
 	}
 	r := wire.RetryRequest{EffectID: id, Replace: p.IsReplace, TaskID: p.Task, UnchangedSince: v.formText(reviewedField)}
 	x, refusal := call[*wire.Effect](v, wire.EffectRetry, r)
-	if refusal != nil {
-		return nil, refusal
+	if refusal != nil || words.IsReopened(id, x) {
+		return x, refusal
 	}
 	return x, words.CheckRetried(x)
 }

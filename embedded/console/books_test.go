@@ -206,9 +206,9 @@ func TestCorrectionIsReviewedAndSigned(t *testing.T) {
 	w.assertText(o.review(x, "correct", "cost.usd_cents", "12,50"), "", "Nothing was recorded: cost in USD")
 	w.assertText(o.review(x, "correct", "cost.usd_cents", "1", "source", " "), "", "Nothing was recorded: enter both a source and a reference")
 	w.assertText(w.newSignedInBrowser("auditor").review(x, "correct", "cost.usd_cents", "1"), "", "auditor role is not allowed")
-	page = o.review(x, "correct", "cost.usd_cents", "12.50", "release_key", "1")
+	page = o.review(x, "correct", "cost.usd_cents", "45.00", "release_key", "1")
 	w.assertText(page, "", "business key cannot be released")
-	w.assertText(o.confirm(x, "correct", page), "", "only at a cost of zero")
+	w.assertText(o.confirm(x, "correct", page), "", "less than its charge")
 
 	page = o.review(x, "correct", "cost.usd_cents", "12.50")
 	stale := o.review(x, "correct", "cost.usd_cents", "30")

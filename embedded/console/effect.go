@@ -19,6 +19,7 @@ type effectPage struct {
 	*wire.Effect
 	Purpose        string   // the operation's description
 	Audit, Cleanup []string // the evidence that the contract requires for a success
+	NeedsReference bool     // a success cannot be recorded without the service's reference
 	Steps          []timelineStep
 	Request        *events.Prepared      // nil if the effect's events cannot be read
 	Allowed        *events.Authorization // nil until the effect is permitted
@@ -80,6 +81,7 @@ func (v *userRequest) serveEffect() {
 	body.Missing = v.loadTimeline(&body)
 	if o := v.state().Operation(x.Operation, x.Version); o != nil {
 		body.Purpose, body.Audit, body.Cleanup = o.Contract.Description, o.Contract.Audit, o.Contract.Cleanup
+		body.NeedsReference = x.ProviderRef == "" && o.Contract.Webhook.FindsReturnsByReference()
 	}
 	body.Fields, body.Call = v.payloadRows(x, body.Payload()), v.newToolCall(x, body.Payload())
 	if mayHaveException(x) && v.checkExceptionAccess() == nil {
@@ -194,7 +196,9 @@ func (p *effectPage) addTimelineStep(units words.Units, item wire.HistoryItem, e
 		s.Kind = outcomeBadge(&wire.Effect{Outcome: d.Outcome, Means: d.Means}).Kind
 	case events.Completed:
 		s.Kind = outcomeBadge(&wire.Effect{Outcome: d.Outcome}).Kind
-	case events.Unknown:
+	case events.Returned:
+		s.Kind = "over"
+	case events.Unknown, events.EvidenceDeferred:
 		s.Kind = "unknown"
 	case events.Contradicted, events.AdmissionRefused, events.EvidenceUnapplied:
 		s.Kind = "bad"
@@ -217,6 +221,9 @@ func (p *effectPage) restoreResult(ev *events.Event) {
 		p.Means, p.Cost, p.ProviderRef = d.Means, d.Cost, d.ProviderRef
 	case events.Completed:
 		p.Completion = &wire.Completion{Outcome: d.Outcome, Evidence: d.Evidence, Cost: d.Cost, Released: d.Released, ProviderRef: d.ProviderRef, At: ev.Time}
+	case events.Returned:
+		first := cmp.Or(p.Returned, &wire.Return{At: ev.Time})
+		p.Returned = &wire.Return{ProviderRef: d.ProviderRef, Cost: d.Cost, Evidence: d.Evidence, At: first.At}
 	case events.Contradicted:
 		p.Contradicted = append(p.Contradicted, d)
 	default: // The timeline shows all other events.
@@ -284,6 +291,11 @@ func (a effectActions) Settles() bool {
 // Corrects reports whether the user may correct the effect's cost.
 func (a effectActions) Corrects() bool {
 	return a.May(wire.EffectCorrect) && a.Effect.IsCorrectable()
+}
+
+// RecordsReturn reports whether the user may record that an unknown effect succeeded and came back.
+func (a effectActions) RecordsReturn() bool {
+	return isUnknown(a.Effect.Effect) && a.Settles() && a.May(wire.EffectCorrect) && a.ReleasesKey() && a.state().Format() >= 9
 }
 
 // ReleasesKey reports whether a correction of the effect can release a key.

@@ -28,6 +28,10 @@ var templateFuncs = template.FuncMap{
 	"marked":          markLookalikes,
 	"about":           words.ApproxDuration,
 	"state":           describeState,
+	"advice":          describeAdvice,
+	"isReturn":        words.IsReturn,
+	"isFree":          words.IsFree,
+	"ifItCameBack":    func() string { return capitalize(words.IfItCameBack) },
 	"plain":           escapeForDisplay,
 	"rows":            flattenJSON,
 	"count":           func(n int, one, many string) string { return words.Count(n, one, many) },
@@ -91,7 +95,10 @@ func amountFuncs(units words.Units) template.FuncMap {
 		"sentence":   func(e *wire.Error) template.HTML { return keepAmountsWhole(formatRefusalSentence(units, e)) },
 		"refused":    func(e *wire.Error) template.HTML { return keepAmountsWhole(describeRefusal(units, e)) },
 		"obstacle":   func(e *wire.AdmitError) template.HTML { return keepAmountsWhole(explainAdmitError(units, e)) },
-		"remarks":    func(x *wire.Effect) []remark { return listRemarks(units, x) },
+		"deferred": func(d events.EvidenceDeferred) template.HTML {
+			return keepAmountsWhole(escapeForDisplay(capitalize(units.Deferred(&d))))
+		},
+		"remarks": func(x *wire.Effect) []remark { return listRemarks(units, x) },
 	}
 }
 
@@ -166,6 +173,8 @@ func outcomeBadge(x *wire.Effect) badge {
 	switch {
 	case x.ContradictionsOpen > 0:
 		return contradictedBadge
+	case x.Undone && x.Returned != nil:
+		return badge{"over", "←", "returned"}
 	case x.Undone:
 		return badge{"over", "←", "undone"}
 	case isCorrectedToZero(x):

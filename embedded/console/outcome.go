@@ -46,8 +46,13 @@ func describeState(x *wire.Effect) string {
 		return subject + " was never sent" + explainEnd(x.Reason) + "."
 	case wire.StateSettled:
 	}
-	if x.Undone {
+	switch {
+	case x.Undone && x.Returned != nil:
+		return subject + " came back: the service performed it, and then returned it."
+	case x.Undone && len(x.Corrections) > 0:
 		return subject + " was undone, according to an operator."
+	case x.Undone: // the view of a collected effect does not tell who has reported that
+		return subject + " came back, or was undone."
 	}
 	tell := func(subject string, outcome events.Outcome) string {
 		if isEarlier && outcome == events.OutcomeNoEffect {
@@ -79,6 +84,19 @@ func describeState(x *wire.Effect) string {
 // returned payment whose business key was not released.
 func isCorrectedToZero(x *wire.Effect) bool {
 	return x.FinalOutcome() == events.OutcomeSucceeded && len(x.Corrections) > 0 && x.ContradictionsOpen == 0 && isUncharged(x)
+}
+
+// describeAdvice returns the meaning of the advice to x's producer. The usual one does not fit an unknown effect
+// that is being queried, nor a step that waits for the review of a reliance.
+func describeAdvice(x *wire.Effect) string {
+	isNotDone := x.Fate == wire.FateUndone || x.Fate == wire.FateNotDone
+	switch {
+	case x.ByCaller, x.IsBeingQueried():
+		return x.Next()
+	case isNotDone && x.Advice == wire.AdviceAskOperator:
+		return "the action does not stand, but only an operator can continue the step; do not submit it under another step"
+	}
+	return x.AdviceOrFallback().Meaning()
 }
 
 // explainEnd returns a clause for the reasons to end an unsent effect that need no further details.
@@ -122,7 +140,8 @@ func describeCharge(units words.Units, x *wire.Effect) string {
 var eventTitles = map[events.Type]string{events.TypePrepared: "requested", events.TypePermitted: "allowed", events.TypeAdmitted: "budget reserved",
 	events.TypeDispatched: "sending began", events.TypeSettled: "outcome recorded", events.TypeUnknown: "outcome unknown",
 	events.TypeAdmissionRefused: "not sent", events.TypeReconcileStarted: "check started", events.TypeReconcileEnded: "check ended",
-	events.TypeCorroborated: "confirmed", events.TypeSpooled: "reported late", events.TypeStepReopened: "may be called again",
+	events.TypeCorroborated: "confirmed", events.TypeSpooled: "reported late", events.TypeStepReopened: "may be requested again",
+	events.TypeReturned: "came back", events.TypeEvidenceDeferred: "evidence left for an operator",
 	events.TypeCallEnded: "function ended", events.TypeKeyReserved: "business key reserved", events.TypeKeyReleased: "business key left free"}
 
 // An outcomeChoice is an outcome that an operator can record, with its consequence.

@@ -27,6 +27,14 @@ func listRemarks(units words.Units, x *wire.Effect) (all []remark) {
 			add(false, units.FormatCost(c.Released)+" was released when the job ended")
 		}
 	}
+	if r := x.Returned; r != nil && words.IsFree(r.Cost) {
+		add(false, "The service returned it, without a fee")
+	} else if r != nil {
+		add(false, "The service returned it, and kept a fee of "+units.FormatCost(r.Cost))
+	}
+	if len(x.Deferred) > 0 {
+		add(true, "The service has reported a return, which only an operator can apply")
+	}
 	for _, c := range listContradictions(x) {
 		add(c.IsOpen, c.Heading()+" (recorded: "+underscoresToSpaces(recorded)+"; later evidence: "+underscoresToSpaces(c.Outcome)+")")
 	}
@@ -115,8 +123,5 @@ func (c contradiction) Heading() string {
 // explainUnapplied returns a sentence that explains a warning about unapplied evidence. The sentence
 // does not end with a period.
 func explainUnapplied(u *wire.Unapplied) string {
-	if u.Cause == events.UnappliedShredded {
-		return "Evidence could not be applied, because the payload was shredded"
-	}
-	return "Evidence could not be applied, because the effect was collected"
+	return "Evidence could not be applied, because " + words.UnappliedCause(u.Cause)
 }

@@ -206,6 +206,8 @@ func (v *userRequest) submitReviewed(id events.EffectID, verb wire.Verb, request
 	switch {
 	case x.Repeat:
 		text = alreadyRecorded
+	case verb == wire.EffectCorrect && x.Undone:
+		text = "The cost is corrected. The action is recorded as undone."
 	case verb == wire.EffectCorrect:
 		text = "The cost is corrected."
 	}

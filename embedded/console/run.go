@@ -68,7 +68,11 @@ type stageTotal struct {
 }
 
 func (t *stageTotal) add(x *wire.Effect) {
-	t.Count, t.Total = t.Count+1, addAmounts(t.Total, shownAmount(x))
+	amount := shownAmount(x)
+	if x.Undone { // the whole action is left to do, whatever fee it has cost
+		amount = x.MaxCost
+	}
+	t.Count, t.Total = t.Count+1, addAmounts(t.Total, amount)
 	if t.filter == "" && t.stage != stageDone && len(t.Examples) < maxSummaryItems {
 		t.Examples = append(t.Examples, x)
 	}

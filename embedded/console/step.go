@@ -69,6 +69,9 @@ func (v *userRequest) summarizeStep(x *wire.Effect) stepSummary {
 		if r.ReleaseKey && target != x.EffectID { // the form on this page would correct another attempt
 			next.Label, next.URL, isListed = "Open that attempt", buildURL("/effects/"+string(target)), r.EffectID != ""
 		}
+		if r.ReleaseKey && target == x.EffectID && isUnknown(x) { // the card about the unknown outcome has that form
+			isListed = false
+		}
 		if isListed {
 			s.Next = append(s.Next, next)
 		}
@@ -107,6 +110,8 @@ func newNextStep(r wire.Remedy, id events.EffectID) (_ nextStep, isListed bool) 
 	switch {
 	case r.Who == events.RoleProducer:
 		next.Command = words.RemedyCommand(r, "")
+	case r.Reopens:
+		next.Label, next.URL = labelReopen, buildURL("/retry", "effect", id, "replace", 1)
 	case r.Verb == wire.EffectRetry && r.Replace:
 		next.Label, next.URL = labelReplace, buildURL("/retry", "effect", id, "replace", 1)
 	case r.Verb == wire.EffectRetry:
@@ -130,6 +135,8 @@ func describeOptions(verdict *wire.StepVerdict) string {
 	}
 	for _, r := range verdict.Remedies {
 		switch {
+		case isReliedOn(&r):
+			return "Can be continued after a review"
 		case r.Verb == wire.EffectRetry && r.Replace:
 			return "Can be requested again"
 		case r.Verb == wire.EffectRetry, r.Retry:
