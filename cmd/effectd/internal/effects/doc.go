@@ -1,3 +1,3 @@
 // Package effects implements the commands that request, show, approve and resolve effects, such as
-// submit, once, list, approve, attention, settle and match.
+// submit, once, list, approve, attention, settle, match and payload shred.
 package effects

@@ -17,35 +17,10 @@ import (
 
 // ListCmd lists effects, newest first, with pagination.
 type ListCmd struct {
-	State     string `enum:",prepared,permitted,refused,admitted,dispatched,unknown,settled" default:"" placeholder:"STATE" help:"Filter by state: prepared, permitted, refused, admitted, dispatched, unknown or settled."`
-	Operation string `short:"o" placeholder:"NAME" help:"Filter by operation."`
-	Task      string `short:"t" placeholder:"ID" help:"Filter by task."`
-	Subtasks  bool   `help:"Also show the effects of the subtasks of --task."`
-	RunID     string `name:"run-id" placeholder:"ID" help:"Filter by run."`
-	Resource  string `placeholder:"TEXT" help:"Filter by resource, as shown by effectd get."`
-	Search    string `placeholder:"TEXT" help:"Show only effects whose resource, step, run, business key or reference contains this text, ignoring case. A reference is the provider's, or one that an operator cited as evidence. A guarded call is also found by its directory and short arguments. To search exposed fields, use --field."`
-	fieldFlags
-	Outcome string `enum:",succeeded,failed,partial,no_effect" default:"" placeholder:"OUTCOME" help:"Filter by outcome: succeeded, failed, partial or no_effect. A job that has completed has its final outcome."`
-	Reason  string `placeholder:"WORD" help:"Filter by reason code, such as \"timeout\". Applies to refused, settled and unknown effects. An unknown effect loses its reason when it settles."`
-	User    string `placeholder:"NAME" help:"Filter by the user who requested the effect."`
-	// ApprovedBy is a pointer so that an empty value is rejected instead of selecting every effect.
-	ApprovedBy *string         `placeholder:"USER" help:"Show only effects that this user has approved."`
-	MinCost    cli.AmountsFlag `sep:"none" placeholder:"UNIT=N" help:"Show only effects that cost at least this amount, such as USD=1000. An effect that is not settled, and a step under --not-done, is compared by its maximum cost."`
-	Subject    string          `placeholder:"WHO" help:"Filter by the subject on whose behalf the effect was requested."`
-	Since      string          `placeholder:"TIME|1h" help:"Show only effects created at or after this time. A duration such as 1h means one hour ago."`
-	Until      string          `placeholder:"TIME|1h" help:"Show only effects created before this time. A duration such as 1h means one hour ago."`
-	Timezone   string          `placeholder:"ZONE" help:"Time zone for a date in --since and --until, such as Europe/Berlin. With --csv, it adds the local time of each effect (default: UTC)."`
-	// Exception is a pointer so that an empty value is rejected instead of selecting every effect.
-	Exception *string `placeholder:"TYPE" help:"Show only unknown calls whose exception has this type, or this TYPE/STATUS, as shown by effectd attention."`
-	// Token is a pointer so that an empty value is rejected instead of selecting every effect.
-	Token        *string             `placeholder:"ID" help:"Show only effects that were requested with this bearer token. Run \"effectd user remove-token NAME\" to list a user's token IDs."`
-	Contradicted bool                `help:"Show only effects with an open contradiction."`
-	Attention    bool                `help:"Show only effects that need attention, with the cause."`
-	Cause        wire.AttentionCause `placeholder:"CAUSE" help:"Like --attention, but for one cause, as shown by effectd attention."`
-	Absent       *bool               `negatable:"" help:"Like --attention, but only the effects that a query has proven absent, or only the rest."`
-	NotDone      bool                `help:"Show each step whose action did not happen although nobody decided that, with the reason and the amount requested."`
-	Dropped      bool                `help:"Like --not-done, but show only the steps that expired or were not retried in the last seven days."`
-	CSV          bool                `name:"csv" help:"Print all matching effects as CSV, for use in a spreadsheet."`
+	filterFlags
+	Reason    string   `placeholder:"WORD" help:"Filter by reason code, such as \"timeout\". Applies to refused, settled and unknown effects. An unknown effect loses its reason when it settles."`
+	ShowField []string `sep:"none" placeholder:"NAME" help:"Add a column with this exposed field, which is field_NAME with --csv, and a member of \"fields\" with --json. Repeatable."`
+	CSV       bool     `name:"csv" help:"Print all matching effects as CSV, for use in a spreadsheet. With --timezone, it adds the local time of each effect."`
 	pagingFlags
 	cli.PastFlags
 	cli.FromLogFlag
@@ -105,7 +80,7 @@ func (c *ListCmd) Run(e *cli.Env) error {
 		}
 		c.noteOmissions(e, r, outcome)
 		if outcome.isEmpty {
-			explainEmptyList(e, r, c.Tenant(), c.lookUpFacts(ctx, l, r))
+			explainEmptyList(e, r, c.Tenant(), lookUpFacts(ctx, l, r, c.LocalUsers()))
 			c.noteEarlierStates(e, r)
 			if c.Exception != nil {
 				e.Note("note: --exception matches only a whole type, with or without its /STATUS; to see the types, run: %s", hint.New("list", "--state unknown"))
@@ -202,71 +177,21 @@ func (c *ListCmd) export(e *cli.Env, each func(use func(*wire.List[wire.Effect])
 	})
 }
 
-func (c *ListCmd) selectsNotDone() bool { return c.NotDone || c.Dropped }
-
-func (c *ListCmd) selectsAttention() bool { return c.Attention || c.Cause != "" || c.Absent != nil }
-
 func (c *ListCmd) buildRequest(e *cli.Env) (wire.ListRequest, error) {
-	r := wire.ListRequest{State: c.State, Operation: events.OperationName(c.Operation), TaskID: events.TaskID(c.Task),
-		Subtasks: c.Subtasks, Search: c.Search, Limit: c.Limit, MinPosition: c.MinPosition, EffectFilter: wire.EffectFilter{RunID: events.RunID(c.RunID), Resource: c.Resource,
-			Outcome: events.Outcome(c.Outcome), Reason: events.Reason(c.Reason), Principal: c.PrincipalOf(c.User), Subject: c.Subject, Contradicted: c.Contradicted,
-			NotDone: c.NotDone, Dropped: c.Dropped, Attention: c.selectsAttention(), Cause: c.Cause, Absent: c.Absent}}
-	if r.Attention && c.AsOf != "" {
-		return r, clierr.Usage("--attention and --cause cannot be used with --as-of, because the log does not record every wait", "for a past state, use --not-done")
+	switch {
+	case c.AsOf == "":
+	case c.selectsAttention():
+		return wire.ListRequest{}, clierr.Usage("--attention and --cause cannot be used with --as-of, because the log does not record every wait", "for a past state, use --not-done")
+	case c.Exception != nil:
+		return wire.ListRequest{}, clierr.Usage("--exception cannot be used with --as-of, because the log does not record exceptions", "")
 	}
-	if err := c.addTo(&r); err != nil {
-		return r, err
-	}
-	if c.Exception != nil {
-		if err := c.checkException(); err != nil {
-			return r, err
-		}
-		r.State = string(wire.StateUnknown)
-	}
-	if c.Token != nil {
-		r.TokenID = *c.Token
-		if _, _, isSecret := wire.UserOfToken(r.TokenID); isSecret || r.TokenID == "" {
-			return r, clierr.UsageWithCommand("--token takes the ID of a token, not the token itself or an empty value", "to list a user's token IDs, run:", hint.New("user remove-token", "NAME"))
-		}
-	}
-	if c.ApprovedBy != nil {
-		r.ApprovedBy = c.PrincipalOf(*c.ApprovedBy)
-		if r.ApprovedBy == "" {
-			return r, clierr.Usage("the value of --approved-by is empty", "specify a user, or omit the flag")
-		}
-	}
-	if c.Subtasks && c.Task == "" {
-		return r, clierr.Usage("--subtasks requires --task", "specify a task, or omit the flag to list the effects of all tasks")
-	}
-	least, err := c.MinCost.Resolve(e, "min-cost")
-	if err != nil {
-		return r, err
-	}
-	if least != nil {
-		r.MinCost = &least
-	}
-	zone, err := cli.ParseZone(c.Timezone)
+	r, err := c.buildFilter(e, c.PrincipalOf)
 	if err != nil {
 		return r, err
 	}
 	if c.CSV {
 		e.WarnAboutMinutes("since", c.Since)
 	}
-	if r.Since, err = cli.ParsePastTime("since", c.Since, e.Now(), zone); err != nil {
-		return r, err
-	}
-	r.Until, err = cli.ParsePastTime("until", c.Until, e.Now(), zone)
-	return r, err
-}
-
-func (c *ListCmd) checkException() error {
-	switch {
-	case *c.Exception == "":
-		return clierr.Usage("the value of --exception is empty", "specify a type, or omit the flag")
-	case c.AsOf != "":
-		return clierr.Usage("--exception cannot be used with --as-of, because the log does not record exceptions", "")
-	case c.State != "" && c.State != string(wire.StateUnknown):
-		return clierr.Usage("--exception selects only unknown calls", "omit --state")
-	}
-	return nil
+	r.Reason, r.Limit, r.MinPosition = events.Reason(c.Reason), c.Limit, c.MinPosition
+	return r, c.addShownFields(&r)
 }

@@ -26,7 +26,7 @@ type filterFacts struct {
 	areFieldsForbidden bool
 }
 
-func (c *ListCmd) lookUpFacts(ctx context.Context, l *client.Client, r wire.ListRequest) (f filterFacts) {
+func lookUpFacts(ctx context.Context, l *client.Client, r wire.ListRequest, users []events.User) (f filterFacts) {
 	if r.Operation != "" || r.MinCost != nil || r.HasFieldFilter() {
 		f.operations = cli.ListOperations(ctx, l)
 	}
@@ -35,7 +35,7 @@ func (c *ListCmd) lookUpFacts(ctx context.Context, l *client.Client, r wire.List
 		var refusal *wire.Error
 		f.isTaskMissing = errors.As(err, &refusal) && refusal.Code == wire.UnknownTask
 	}
-	f.users, f.areFieldsForbidden = c.LocalUsers(), areFieldsForbidden(ctx, l)
+	f.users, f.areFieldsForbidden = users, areFieldsForbidden(ctx, l)
 	return f
 }
 

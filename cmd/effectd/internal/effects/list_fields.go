@@ -11,17 +11,18 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// fieldFlags holds the flags of list that concern exposed fields.
-type fieldFlags struct {
-	Field     []string `sep:"none" placeholder:"NAME=VALUE" help:"Show only effects whose exposed field has exactly this value, or is an array that contains it. The name * stands for any field. It also finds collected effects. Repeat the flag to require several values."`
-	ShowField []string `sep:"none" placeholder:"NAME" help:"Add a column with this exposed field, which is field_NAME with --csv, and a member of \"fields\" with --json. Repeatable."`
-}
-
-func (f *fieldFlags) addTo(r *wire.ListRequest) error {
-	for _, text := range slices.Concat(f.Field, f.ShowField) {
+func checkUTF8(texts []string) error {
+	for _, text := range texts {
 		if !utf8.ValidString(text) {
 			return clierr.Usage(fmt.Sprintf("%q is not valid UTF-8", text), "exposed fields contain only UTF-8 text")
 		}
+	}
+	return nil
+}
+
+func (f *filterFlags) addFieldConditions(r *wire.ListRequest) error {
+	if err := checkUTF8(f.Field); err != nil {
+		return err
 	}
 	fields := wire.FieldFilter{}
 	for _, condition := range f.Field {
@@ -30,8 +31,15 @@ func (f *fieldFlags) addTo(r *wire.ListRequest) error {
 		}
 		r.Fields = &fields
 	}
+	return nil
+}
+
+func (c *ListCmd) addShownFields(r *wire.ListRequest) error {
+	if err := checkUTF8(c.ShowField); err != nil {
+		return err
+	}
 	var names []string
-	for _, name := range f.ShowField {
+	for _, name := range c.ShowField {
 		if name == "" || name == wire.AnyField {
 			return clierr.UsageWithCommand("--show-field takes the name of one field", "to see each operation's exposed fields, run:", hint.New("operation list", "--json"))
 		}
@@ -40,7 +48,7 @@ func (f *fieldFlags) addTo(r *wire.ListRequest) error {
 		}
 		r.ShowFields = &names
 	}
-	f.ShowField = names
+	c.ShowField = names
 	return nil
 }
 

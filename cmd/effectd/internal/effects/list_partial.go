@@ -50,6 +50,17 @@ func (c *ListCmd) noteOmissions(e *cli.Env, r wire.ListRequest, o listOutcome) {
 
 func (c *ListCmd) remedyFor(e *cli.Env, o wire.Omission, r wire.ListRequest) string {
 	switch {
+	case o != wire.OmitsCollected:
+	case c.IsCopy() && c.selectsNotDone():
+		return "; use an earlier --as-of"
+	case c.AsOf != "" && !c.IsCopy():
+		return "; use an earlier --as-of, or --field NAME=VALUE without --as-of"
+	}
+	return remedyForOmission(e, o, r, c.AsOf)
+}
+
+func remedyForOmission(e *cli.Env, o wire.Omission, r wire.ListRequest, asOf string) string {
+	switch {
 	case o == wire.OmitsRestricted:
 		return `; to see the others, use --as NAME with a user whom the policy permits "observe"`
 	case o == wire.OmitsFields:
@@ -60,14 +71,10 @@ func (c *ListCmd) remedyFor(e *cli.Env, o wire.Omission, r wire.ListRequest) str
 		return "; to check the archive, run: " + e.Suggest(hint.New("doctor", ""))
 	case o != wire.OmitsCollected:
 		return ""
-	case c.IsCopy() && c.selectsNotDone():
-		return "; use an earlier --as-of"
-	case c.AsOf != "" && !c.IsCopy():
-		return "; use an earlier --as-of, or --field NAME=VALUE without --as-of"
 	case r.HasFieldFilter():
 		return "; --field finds them without --search, --reason and --approved-by"
 	}
-	return "; to find them by an exposed field, run: " + e.Suggest(addFlag(hint.New("list", "--field NAME=VALUE"), "as-of", c.AsOf))
+	return "; to find them by an exposed field, run: " + e.Suggest(addFlag(hint.New("list", "--field NAME=VALUE"), "as-of", asOf))
 }
 
 // areFieldsForbidden reports whether the policy keeps the caller from using --field.

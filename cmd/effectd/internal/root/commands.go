@@ -81,7 +81,7 @@ type Commands struct {
 	Operation owner.OperationCmd `cmd:"" group:"owner" help:"List, check, test and retire operations."`
 	Policy    owner.PolicyCmd    `cmd:"" group:"owner" help:"Show, check, test and apply the policy."`
 	User      owner.UserCmd      `cmd:"" group:"owner" help:"Manage users and their keys, passkeys and tokens."`
-	Payload   owner.PayloadCmd   `cmd:"" group:"owner" help:"Shred protected payloads."`
+	Payload   effects.PayloadCmd `cmd:"" group:"owner" help:"Shred protected payloads."`
 	Chaos     lab.ChaosCmd       `cmd:"" group:"owner" users:"anyone" help:"Test an operation by injecting faults at every stage of an effect, and produce a signed report."`
 
 	Join       node.JoinCmd        `cmd:"" group:"node" users:"owner" help:"Create a data directory for a new node, so that it can join a ledger on an external NATS server."`

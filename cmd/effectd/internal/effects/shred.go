@@ -1,10 +1,14 @@
-package owner
+package effects
 
 import (
 	"context"
 	"fmt"
+	"reflect"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
+	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
@@ -13,7 +17,7 @@ import (
 
 // PayloadCmd groups the commands for protected payloads.
 type PayloadCmd struct {
-	Shred payloadShredCmd `cmd:"" help:"Erase an effect's stored responses. If the effect is terminal, also erase its protected payload. The log records who erased it."`
+	Shred payloadShredCmd `cmd:"" help:"Erase the stored responses and protected payload of an effect, or of the finished effects that the filters of list select."`
 }
 
 // remainingCopiesNotice names the places that an erasure does not reach.
@@ -21,23 +25,61 @@ const remainingCopiesNotice = "The disk's sectors are not overwritten, so use an
 	"replication logs, on a replica that was down, in files under JetStream's encryption, in backups, and in the object versions that a bucket keeps. " +
 	"A payload that had already expired on an external NATS server was only deleted, and its ciphertext may remain in that server's files."
 
-// payloadShredCmd erases an effect's protected payload and stored responses. The name of a step
-// selects all of its attempts.
+// payloadShredCmd erases protected payloads and stored responses. The name of a step selects all of
+// its attempts.
 type payloadShredCmd struct {
 	cli.Target
-	cli.EffectRef
-	Reason string `placeholder:"TEXT" help:"Reason for erasing the data, written only to the node's diagnostic log."`
-	cli.YesFlag
+	Effect string `arg:"" optional:"" help:"Effect ID, idempotency key or intent_sha256 digest. Without it, the flags select the effects."`
+	Step   string `aliases:"causal-id" placeholder:"ID" help:"With --run-id: select only this step."`
+	filterFlags
+	Reason string `placeholder:"TEXT" help:"Reason for erasing the data, written only to the node's diagnostic log. It is not a filter."`
+	Yes    bool   `short:"y" help:"Do not ask for confirmation."`
+}
+
+// Validate refuses an empty value, with which an unset shell variable would widen the selection. It is
+// called by kong.
+func (c *payloadShredCmd) Validate(parsed *kong.Context) error {
+	for _, given := range parsed.Path {
+		switch {
+		case given.Positional != nil && c.Effect == "":
+			return clierr.Usage("the effect ID is empty", "specify an ID, or omit the argument")
+		case given.Flag != nil && given.Flag.Name != "reason" && given.Flag.Target.Equal(reflect.ValueOf("")):
+			return clierr.Usage("the value of --"+given.Flag.Name+" is empty", "specify a value, or omit the flag")
+		}
+	}
+	return nil
 }
 
 // Run implements the command.
 func (c *payloadShredCmd) Run(e *cli.Env) error {
+	r, err := c.buildFilter(e, c.PrincipalOf)
+	if err != nil {
+		return err
+	}
+	if c.Effect+c.Step != "" {
+		return c.shredNamed(e, r)
+	}
+	if r == (wire.ListRequest{}) {
+		return clierr.Usage("specify an effect ID, --run-id and --step, or at least one filter", "for example, use --field to=alice")
+	}
+	return c.Call(e, events.RoleOperator, func(_ context.Context, l *client.Client) error { return c.shredMatches(e, l, r) })
+}
+
+func (c *payloadShredCmd) shredNamed(e *cli.Env, r wire.ListRequest) error {
+	ref := cli.EffectRef{Effect: c.Effect, RunID: c.RunID, CausalID: c.Step}
+	if err := ref.Validate(); err != nil {
+		return err
+	}
+	r.RunID = ""
+	if r != (wire.ListRequest{}) {
+		return clierr.Usage("an effect ID or --step cannot be combined with filters", "")
+	}
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		attempts, err := c.ResolveAll(ctx, l)
+		attempts, err := ref.ResolveAll(ctx, l)
 		if err != nil {
 			return err
 		}
-		if err := c.Ask(e, "Erase the data?", func(p *cli.Page) {
+		if err := (cli.YesFlag{Yes: c.Yes}).Ask(e, "Erase the data?", func(p *cli.Page) {
 			for _, id := range attempts {
 				p.Field("erases", "the stored responses and the protected payload of effect "+string(id)+", which the ledger loses permanently")
 			}
