@@ -35,7 +35,7 @@ func (r *restoreTarget) copyUserKeys(from string) {
 	}
 }
 
-// The ledger is created as on the production page, with a file that names neither its profile nor its size.
+// The ledger is created as in once-production.md, with a file that names neither its profile nor its size.
 func TestRestoreKeepsLimitsThatTheFileOmits(t *testing.T) {
 	t.Parallel()
 	config, backup := t.TempDir(), t.TempDir()

@@ -32,7 +32,7 @@ import (
 
 const oneDay = 24 * time.Hour
 
-// An agingSite is a server that is set up as on the production page, with an archive and small
+// An agingSite is a server that is set up as in once-production.md, with an archive and small
 // stores. All its processes share a wall clock that the test moves forward while the node is stopped,
 // so credentials have their real lifetimes, and no step of a test races with an expiry.
 type agingSite struct {
@@ -252,7 +252,7 @@ func (s *agingSite) status() wire.Status {
 	return decodeJSON[wire.Status](s.T, s.run("ledger", "status", "--json"))
 }
 
-// configureNode writes the settings, and returns the arguments of the production page's command.
+// configureNode writes the settings, and returns the arguments of once-production.md's command.
 func (s *agingSite) configureNode(payloadKeep time.Duration, flags ...string) []string {
 	s.Helper()
 	s.write(agingRules+"/effectd.yaml", fmt.Sprintf(`

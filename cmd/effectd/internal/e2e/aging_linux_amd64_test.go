@@ -89,7 +89,7 @@ func (l *agingLedger) report(format string, args ...any) {
 	l.faults = append(l.faults, fmt.Sprintf("day %d: ", time.Duration(l.elapsed.Load())/oneDay)+fmt.Sprintf(format, args...))
 }
 
-// newAgingLedger follows the production page, and turns archiving on. It leaves the node stopped.
+// newAgingLedger follows once-production.md, and turns archiving on. It leaves the node stopped.
 func newAgingLedger(s *agingSite) *agingLedger {
 	l := &agingLedger{agingSite: s}
 	add := func(name, pattern string, days float64, start, renew func(time.Duration)) *lease {

@@ -60,17 +60,19 @@ for key, cents, error in [("1042", 2500, TimeoutError), ("1043", 900, TimeoutErr
 // localizeProductionPage replaces the server's paths and addresses with the test's own.
 func localizeProductionPage(t *testing.T, page string) string {
 	t.Helper()
-	dir, port := t.TempDir(), porttest.Free(t)
+	dir, port, natsPort := t.TempDir(), porttest.Free(t), porttest.Free(t)
 	authority, url := certtest.New(t), fmt.Sprintf("https://127.0.0.1:%d", port)
 	authority.Issue(t, dir, "server", time.Now().AddDate(1, 0, 0))
 	writeFileInDir(t, dir, "outage.py", fmt.Sprintf(outageProgram, authority.File, url))
 	return strings.NewReplacer("/etc/ssl/effectd/ca.pem", authority.File, "/etc/ssl/effectd", dir, "/mnt/backup", t.TempDir(),
+		"tls://ledger.example.org:4222", fmt.Sprintf("tls://127.0.0.1:%d --tls-ca %s", natsPort, authority.File),
+		"0.0.0.0:4222", fmt.Sprint("0.0.0.0:", natsPort), "curl ", "curl --cacert "+authority.File+" ",
 		"https://ledger.example.org:8443", url, ":8443", fmt.Sprint(":", port), "../outage.py", filepath.Join(dir, "outage.py")).Replace(page)
 }
 
 func TestProductionNodeTakesFiveCommands(t *testing.T) {
 	t.Parallel()
-	blocks := parseShellBlocks(readDocPage(t, "production.md"))
+	blocks := parseShellBlocks(readDocPage(t, "once-production.md"))
 	clone := slices.IndexFunc(blocks, func(b docShellBlock) bool { return b.mark == "clone" })
 	call := slices.IndexFunc(blocks, func(b docShellBlock) bool { return strings.Contains(b.text, "EFFECTD_URL") })
 	if got := call - clone - 1; clone < 0 || got != 5 {

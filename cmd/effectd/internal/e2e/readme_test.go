@@ -114,7 +114,7 @@ func TestDocumentedCommandsRun(t *testing.T) {
 			if strings.Contains(string(text), "\nnats-server ") || strings.Contains(string(text), "--listen 127.0.0.1:4222") {
 				text = bytes.ReplaceAll(text, []byte("4222"), []byte(strconv.Itoa(porttest.Free(t))))
 			}
-			if filepath.Base(file) == "production.md" {
+			if strings.HasSuffix(file, "production.md") {
 				text = []byte(localizeProductionPage(t, string(text)))
 			}
 			dir := t.TempDir()

@@ -154,7 +154,7 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 		}
 		if errors.Is(err, home.ErrNotLedger) && dev.IsClone(c.Data) {
 			return clierr.Hint(err, "the directory has only rules, and a new ledger runs every key again; if the ledger exists elsewhere, "+
-				"pass its directory to --data, and this one to --config; see docs/start/production.md")
+				"pass its directory to --data, and this one to --config; see docs/start/once-production.md")
 		}
 		if errors.Is(err, syscall.EADDRINUSE) && errors.Is(err, embedded.ErrAPIListen) {
 			return clierr.Hint(err, "another program or listener is already using that address; pass --api 127.0.0.1:0 to "+
