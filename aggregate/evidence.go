@@ -212,8 +212,11 @@ func (s *State) ReportsOtherJob(e *Effect, r Result) bool {
 
 // recordedTestimony returns what one of e's contradictions states.
 func recordedTestimony(c events.Contradicted, e *Effect) testimony {
-	return testimony{outcome: c.Outcome, accepted: c.Means == events.MeansAccepted, providerRef: c.ProviderRef, stated: c.StatedCost,
-		defaulted: e.Prepared.Binding.MaxCost}
+	was := testimony{outcome: c.Outcome, accepted: c.Means == events.MeansAccepted, providerRef: c.ProviderRef, stated: c.StatedCost}
+	if c.Outcome != events.OutcomeReturned { // a fee defaults to zero
+		was.defaulted = e.Prepared.Binding.MaxCost
+	}
+	return was
 }
 
 // namedTestimony returns what a contradiction from before log format 4 states. Such an event has its

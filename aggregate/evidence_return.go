@@ -64,11 +64,15 @@ func (e *Effect) hasRecordedReturn(r Result) bool {
 	return more == nil
 }
 
-// keptCost returns the total cost of the settled effect e after the clear return r.
+// keptCost returns the total cost of the settled effect e after the clear return r. A report can lack the fee, so
+// it never lowers one that an earlier report or an operator has stated.
 func (e *Effect) keptCost(r Result) events.Amounts {
 	kept := e.currentCost()
-	for u := range kept {
+	for u, charge := range kept {
 		kept[u] = r.Cost[u]
+		if e.isUndone() {
+			kept[u] = max(kept[u], charge)
+		}
 		if e.Returned != nil {
 			kept[u] = max(kept[u], e.Returned.Cost[u])
 		}
@@ -252,7 +256,9 @@ func (tx *draft) applyDeferred(id events.EffectID, deferred []events.EvidenceDef
 func (tx *draft) endWithReturn(e *Effect, c EndAttempt) {
 	running := e.Running()
 	if running == nil || running.AttemptID != c.AttemptID {
-		tx.recordReturn(tx.s.evidenceOwner(e, c.Result), events.SystemActor, c.Result, "")
+		if e.MayHaveBeenSent() {
+			tx.recordReturn(tx.s.evidenceOwner(e, c.Result), events.SystemActor, c.Result, "")
+		}
 		return
 	}
 	evidence := trimInconclusive(c.Result).Evidence

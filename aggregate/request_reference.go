@@ -120,7 +120,7 @@ func (s *State) canOverruleReliance(e *Effect) bool {
 // awaitsRelianceReview reports whether only an operator can continue e, the latest attempt of its step, because
 // another effect relies on it. e may be nil.
 func (s *State) awaitsRelianceReview(e *Effect, at events.Instant) bool {
-	return e != nil && s.canOverruleReliance(e) && s.replaceObstacleForOperator(e, at) == ""
+	return e != nil && s.canOverruleReliance(e) && !s.wasDeadEnd(e) && s.replaceObstacleForOperator(e, at) == ""
 }
 
 // needsReopening reports whether e awaits that review, and only its producer has a request that can be sent.

@@ -117,8 +117,10 @@ func (a *Audit) checkDifferences(e *effectRecord, d events.Contradicted) {
 			differs, mayDiffer = differs || amount > earlier, mayDiffer || amount < earlier
 		}
 	}
-	// A fee is not the action's cost, and a success that only its return has shown has no cost to compare with.
-	hasNoCost := d.Outcome == events.OutcomeReturned || isReturned && e.IsImplied && len(want) == 0
+	// A fee is not the action's cost, and the cost of an action that has come back no longer matters.
+	mayBeSame := e.hasReference(d.ProviderRef) || len(stated) == 0
+	isSameSuccess := isReturned && mayBeSame && len(want) == 0
+	hasNoCost := d.Outcome == events.OutcomeReturned || isSameSuccess
 	if !isLateAcceptance && !hasNoCost && (differs || mayDiffer && slices.Contains(d.Differs, events.DiffersInCost)) {
 		want = append(want, events.DiffersInCost)
 	}

@@ -61,7 +61,11 @@ func (a *Audit) checkDeferredApplied(e *effectRecord, s events.Settled) {
 		}
 		switch d := a.later[i].Data.(type) {
 		case events.Contradicted:
-			known = append(known, events.EvidenceDeferred{Outcome: d.Outcome, ProviderRef: d.ProviderRef, StatedCost: overlay(e.Prepared.Binding.MaxCost, d.StatedCost)})
+			cost := d.StatedCost
+			if d.Outcome != events.OutcomeReturned {
+				cost = overlay(e.Prepared.Binding.MaxCost, cost)
+			}
+			known = append(known, events.EvidenceDeferred{Outcome: d.Outcome, ProviderRef: d.ProviderRef, StatedCost: cost})
 		case events.Corroborated:
 			known[0].ProviderRef = cmp.Or(known[0].ProviderRef, d.ProviderRef)
 		case events.Returned:
@@ -71,6 +75,9 @@ func (a *Audit) checkDeferredApplied(e *effectRecord, s events.Settled) {
 		}
 	}
 	for _, d := range e.Deferred {
+		if isReturned && d.Outcome == events.OutcomeSucceeded {
+			d.StatedCost = nil // only its reference can be news
+		}
 		isFailure := d.Outcome == events.OutcomeFailed || d.Outcome == events.OutcomeNoEffect
 		agreesWithReturn := isReturned && isFailure && isFree(d.StatedCost)
 		isLateAcceptance := d.Means == events.MeansAccepted && s.Outcome != events.OutcomeNoEffect

@@ -151,8 +151,6 @@ type effectRecord struct {
 	// ReturnedRef and Fee are the reference and the cost of the latest return.
 	ReturnedRef string         `json:"returned_ref,omitzero"`
 	Fee         events.Amounts `json:"fee,omitempty"`
-	// IsImplied is set if only a return has shown the effect's success.
-	IsImplied bool `json:"implied,omitzero"`
 	// Lowered is the net amount by which corrections and returns have lowered the charge.
 	Lowered  events.Amounts            `json:"lowered,omitempty"`
 	Deferred []events.EvidenceDeferred `json:"deferred,omitempty"`

@@ -69,7 +69,6 @@ func (a *Audit) checkImpliedSuccess(e *effectRecord, s events.Settled, d *events
 	a.check(ruleTransitions, isPlain && s.ProviderRef == d.ProviderRef, OutcomeUnfounded, "a return implies only a final success with its own reference")
 	a.check(ruleBudget, len(s.StatedCost) == 0 && !s.CostInvalid, CostMismatch, "a return states no cost for the success that it implies")
 	a.checkClear(e, a.checkReturnEvidence(e, &d.Evidence, d.ProviderRef, d.Cost))
-	e.IsImplied = true
 }
 
 // checkReturned checks that a return is clear and new, and lowers the effect's charge to the fee.
@@ -83,8 +82,11 @@ func (a *Audit) checkReturned(e *effectRecord, d events.Returned) {
 	want := zeroAmounts(e.Charged)
 	for u := range want {
 		want[u] = max(r.fee[u], e.Fee[u])
+		if e.KeyOverride == overrideUndone {
+			want[u] = max(want[u], e.Charged[u])
+		}
 	}
-	a.check(ruleBudget, maps.Equal(d.Cost, want), CostMismatch, "the cost of a return must be the highest fee that the service has stated")
+	a.check(ruleBudget, maps.Equal(d.Cost, want), CostMismatch, "the cost of a return must be the highest fee that has been stated")
 	a.noteRelease(e)
 	a.adjustCost(e, d.Charged, d.Released, overlay(e.Charged, d.Cost))
 	e.ReturnedRef, e.Fee = d.ProviderRef, d.Cost
