@@ -44,6 +44,7 @@
 //   - changes to the outcome, provider reference or measured cost of a settlement together with its
 //     evidence, if another response or a custom adapter could have produced the result, because the
 //     service's response is not in the log (changes to what an operator signed are detected);
+//   - likewise, a return whose evidence names no rule, if the operation has a rule for a return;
 //   - changes to a payload field that no schema, cost, resource or policy reads, if every digest
 //     from payload_sha256 to intent_sha256 is recomputed;
 //   - a protected payload that violates its schema or cost bound, because it is not in the log (its

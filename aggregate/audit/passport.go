@@ -218,7 +218,8 @@ func (a *Audit) applyPassportEvent(ev *events.Event, e *effectRecord) *effectRec
 	default: // Other event types only need the state transition check.
 	}
 	a.checkAbout(ev, e, ev.Type == events.TypeReturned) // the other events may be older than log format 9
-	if e.advance(ev.Type); e.EndedIn == 0 && e.hasEnded() {
+	e.advance(ev.Type)
+	if e.EndedIn == 0 && e.hasEnded() {
 		e.EndedIn = a.at.Seq
 	}
 	return e

@@ -10,7 +10,6 @@ import (
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/audit"
-	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/aggregate/rehearsal"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -91,13 +90,7 @@ func (r *randomPayouts) command() aggregate.Command {
 		end := r.End(r.pick(wire.StateUnknown).ID, oneOf(r, "", events.OutcomeNoEffect, events.OutcomeSucceeded), false)
 		end.Unanswered = r.IntN(2) == 0
 		if body := r.body(); r.IntN(2) == 0 {
-			found, err := r.contract.RunQuery(r.input(), func(operation.Call) (operation.Response, error) {
-				return operation.Response{Status: 200, Body: []byte(body)}, nil
-			})
-			if err != nil {
-				panic(err)
-			}
-			end.Result = r.result(found.Verdict, "query", 200, body)
+			end.Result = r.queryResult(body)
 		}
 		return end
 	case 27:
@@ -120,7 +113,7 @@ func (r *randomPayouts) command() aggregate.Command {
 			return aggregate.RetireOperation{Name: "payout", Version: int64(r.version)}
 		}
 		r.version++
-		return aggregate.RegisterOperation{Contract: rehearsal.Contract(fmt.Sprintf(payoutContract, r.version, key))}
+		return aggregate.RegisterOperation{Contract: r.compile(r.version, key)}
 	case 36:
 		r.Tick(oneOf(r, time.Second, time.Minute, 4*time.Minute, 4*time.Minute, 20*time.Minute, 23*time.Hour))
 		return aggregate.Collect{Limit: 10}
@@ -160,27 +153,75 @@ func TestRandomPayoutsVerify(t *testing.T) {
 		} else {
 			r.resume(t, rehearsal.Resume(oneOf(r, recorded...).Entries))
 		}
-		for range 250 {
-			if c := r.command(); c != nil {
-				if d := r.Do(c); slices.ContainsFunc(d.Events, func(ev events.Event) bool { return ev.Type == events.TypePrepared }) {
-					r.effects = append(r.effects, r.State.Effect(d.EffectID))
-				}
+		r.play(run, r.command)
+	}
+}
+
+// The same holds for a service that reports returns.
+func TestRandomReturnsVerify(t *testing.T) {
+	seed := tiertest.Seed(t)
+	for run := range tiertest.Pick[uint64](3, 100, 1000) {
+		r := &randomPayouts{Rand: rand.New(rand.NewPCG(run, 4*seed)), version: 2}
+		unique := oneOf(r, "", uniqueInvoice)
+		r.payouts = newPayouts(t, events.NewestLogFormat, unique)
+		r.text = returningContract
+		r.register(2, unique)
+		r.addCommittee()
+		r.play(run, r.commandWithReturns)
+	}
+}
+
+// commandWithReturns is like command, but a third of the commands concern a return.
+func (r *randomPayouts) commandWithReturns() aggregate.Command {
+	if len(r.effects) == 0 || r.IntN(3) > 0 {
+		return r.command()
+	}
+	e, operator := r.pick(oneOf(r, wire.StateSettled, wire.StateUnknown, wire.StateDispatched)), rehearsal.Operator
+	body := returnBody(oneOf(r, "po_1", "po_1", "po_2"), oneOf(r, "0", "3", "3", "5", "100", "130", `"x"`))
+	live := r.State.Effect(e.ID)
+	switch n := r.IntN(16); {
+	case live == nil || live.Prepared.Binding.OperationVersion == 1:
+	case n < 7:
+		return r.delivery(e.ID, body)
+	case n < 9:
+		r.Do(r.Start(operator, e.ID, events.MethodQuery))
+		end := r.End(e.ID, "", false)
+		end.Result = r.queryResult(body)
+		return end
+	case n < 11:
+		return r.delivery(e.ID, r.body())
+	case n < 13:
+		return r.Correct(operator, e.ID, cents(oneOf[int64](r, 0, 3, 100)), r.IntN(4) > 0)
+	case n < 15:
+		return r.Settle(operator, e.ID, oneOf(r, events.OutcomeSucceeded, events.OutcomeSucceeded, events.OutcomeFailed, events.OutcomeNoEffect))
+	}
+	c := e.Prepared.Context
+	return aggregate.ReportUnapplied{Tenant: "main", RunID: c.RunID, CausalID: c.CausalID, Operation: "payout", Fingerprint: events.ZeroDigest, IsReturn: true}
+}
+
+// play decides random commands, and then verifies the log whole, resumed, and in passports.
+func (r *randomPayouts) play(run uint64, command func() aggregate.Command) {
+	t := r.t
+	for range 250 {
+		if c := command(); c != nil {
+			if d := r.Do(c); slices.ContainsFunc(d.Events, func(ev events.Event) bool { return ev.Type == events.TypePrepared }) {
+				r.effects = append(r.effects, r.State.Effect(d.EffectID))
 			}
 		}
-		if f := runAudit(r.Entries).First; f != nil {
-			t.Errorf("run %d: finding %+v, want none", run, *f)
-			continue
-		}
-		cut := 1 + r.IntN(len(r.Entries)-1)
-		if f := saveAndResume(t, r.Entries[:cut], r.Entries[cut-1:]).First; f != nil {
-			t.Fatalf("run %d, resumed after entry %d: finding %+v, want none", run, cut, *f)
-		}
-		x := newPassportIssuer(t, r.Entries)
-		for range 3 {
-			id := oneOf(r, r.effects...).ID
-			if f := audit.Passport(x.buildPassport(id, false), x.key.Verifier).First; f != nil {
-				t.Fatalf("run %d, passport of %s: finding %+v, want none", run, id, *f)
-			}
+	}
+	if f := runAudit(r.Entries).First; f != nil {
+		t.Errorf("run %d: finding %+v, want none", run, *f)
+		return
+	}
+	cut := 1 + r.IntN(len(r.Entries)-1)
+	if f := saveAndResume(t, r.Entries[:cut], r.Entries[cut-1:]).First; f != nil {
+		t.Fatalf("run %d, resumed after entry %d: finding %+v, want none", run, cut, *f)
+	}
+	x := newPassportIssuer(t, r.Entries)
+	for range 3 {
+		id := oneOf(r, r.effects...).ID
+		if f := audit.Passport(x.buildPassport(id, false), x.key.Verifier).First; f != nil {
+			t.Fatalf("run %d, passport of %s: finding %+v, want none", run, id, *f)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package audit_test
 
 import (
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"strings"
@@ -62,6 +63,7 @@ type payouts struct {
 	*rehearsal.World
 	t        *testing.T
 	contract *operation.Contract
+	text     string // replaces [payoutContract] in later versions
 }
 
 func newPayouts(t *testing.T, format int, sections string) *payouts {
@@ -72,8 +74,12 @@ func newPayouts(t *testing.T, format int, sections string) *payouts {
 }
 
 func (p *payouts) register(version int, sections string) {
-	p.contract = rehearsal.Contract(fmt.Sprintf(payoutContract, version, sections))
+	p.contract = p.compile(version, sections)
 	p.do(aggregate.RegisterOperation{Contract: p.contract})
+}
+
+func (p *payouts) compile(version int, sections string) *operation.Contract {
+	return rehearsal.Contract(fmt.Sprintf(cmp.Or(p.text, payoutContract), version, sections))
 }
 
 func (p *payouts) do(c aggregate.Command) events.EffectID {
@@ -123,6 +129,16 @@ func (p *payouts) webhook(id events.EffectID, body string) {
 func (p *payouts) delivery(id events.EffectID, body string) aggregate.ReportWebhook {
 	v, _ := p.contract.ClassifyWebhook(operation.NewWebhookRequest(nil, []byte(body)), p.input())
 	return aggregate.ReportWebhook{EffectID: id, Result: p.result(v, aggregate.SourceWebhook, 0, body)}
+}
+
+func (p *payouts) queryResult(body string) aggregate.Result {
+	found, err := p.contract.RunQuery(p.input(), func(operation.Call) (operation.Response, error) {
+		return operation.Response{Status: 200, Body: []byte(body)}, nil
+	})
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	return p.result(found.Verdict, "query", 200, body)
 }
 
 func (p *payouts) input() operation.Input {

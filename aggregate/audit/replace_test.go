@@ -63,8 +63,12 @@ func (p *payouts) relabel(format int) *tamperedLog {
 
 // submitReceipt requests an effect that relies on a payout.
 func (p *payouts) submitReceipt(payout events.EffectID) events.EffectID {
+	return p.submitReliant(payout, "")
+}
+
+func (p *payouts) submitReliant(payout events.EffectID, sections string) events.EffectID {
 	text := strings.Replace(refundContract, ", body: references.charge.provider_ref", "", 1)
-	p.do(aggregate.RegisterOperation{Contract: rehearsal.Contract(text +
+	p.do(aggregate.RegisterOperation{Contract: rehearsal.Contract(text + sections +
 		"conditions: [{when: references.charge.operation == 'payout', message: Not a payout.}]\n")})
 	return p.do(rehearsal.Submit(rehearsal.Producer, "refund", fmt.Sprintf(`{"charge":%q}`, payout), "run", "receipt"))
 }
