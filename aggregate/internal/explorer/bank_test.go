@@ -23,6 +23,10 @@ type model struct {
 	wasDenied  bool // by an approver, or revoked
 	hand       handPayment
 
+	// These are used only for the returns that the bank reports.
+	comebacks       [maxAttempts]comeback // by idempotency key
+	mayNeedOperator bool
+
 	// These are used only for calls.
 	functions   [maxAttempts]function
 	secrets     int // the number of secrets that have won an attempt
@@ -79,7 +83,9 @@ func (w *world) noteSend(i int) {
 	if a.isSuperseded {
 		w.fail("a superseded request is sent")
 	}
-	if t := w.transfers[a.key]; !a.isSent && t.isReported && !t.stands() {
+	known := w.transfers[a.key]
+	isSpent := known.isReturned || known.isReported && !known.stands()
+	if isSpent && !a.isSent {
 		w.fail("the bank will swallow the payment, because it remembers a decline or a return for the key")
 	}
 	a.isSent = true

@@ -21,7 +21,7 @@ type handPayment struct {
 	requested int // the number of attempts before it
 }
 
-var byHand = subject{false, setUpSends, judgeHandPayment, handMoves(), []string{
+var byHand = subject{setUp: setUpSends, judge: judgeHandPayment, moves: handMoves(), situations: []string{
 	"a request meets the key of a payment by hand",
 	"paid again after a payment by hand, with an approval",
 	"paid again after a payment by hand, on a request after `within`",

@@ -1,13 +1,14 @@
 // Package explorer has only tests. They search every history of one invoice, up to a bound, with the
 // ledger's real rules, and a model of the bank judges each history.
 //
-// There are four searches. Each has a file for what can happen, and one for what must not:
+// There are five searches. Each has a file for what can happen, and one for what must not:
 //
 //   - sends, in several steps: moves_test.go and bank_test.go
 //   - calls, which their producers perform: callmoves_test.go and function_test.go
 //   - one step, with its corrections and its operators: stepmoves_test.go and office_test.go, with
 //     remedies_test.go for the remedies that are tried in every state
 //   - a payment by hand, and the key that its revocation reserves: byhand_test.go has both
+//   - the returns that the bank reports, and those that an operator records: returns_test.go has both
 //
 // Read bounds_test.go for the bounds, and fingerprint_test.go for which states count as equal.
 //
@@ -41,6 +42,13 @@
 // TestEveryShortHistoryOfAPaymentByHand fails if the invoice is sent again without an approval, a
 // release or the end of `within`, or if a request that meets the reserved key needs no attention.
 //
+// TestEveryShortHistoryOfAReturn has the checks of the first search, and also fails in these cases:
+//
+//   - The task's spending differs from the bank's payments and fees, although nothing is in doubt.
+//   - The order or the repetition of clear reports raises an alarm.
+//   - An unclear return undoes a payment that stands, or a return makes the ledger pay again.
+//   - An operator cannot record a return with its fee.
+//
 // TestEveryShortHistoryOfCalls fails if a function can start while an earlier one runs, may have
 // paid, or has left work or a request behind.
 //
@@ -57,8 +65,8 @@
 // When the rules change:
 //
 //   - If you add a way to create, send or settle an attempt, add a row to the table in
-//     `moves_test.go`, `callmoves_test.go` or `stepmoves_test.go`. If you add a remedy or a
-//     prerequisite to the verdict, carry it out in `remedies_test.go`.
+//     `moves_test.go`, `callmoves_test.go`, `stepmoves_test.go` or `returns_test.go`. If you add a
+//     remedy or a prerequisite to the verdict, carry it out in `remedies_test.go`.
 //   - `bank_test.go` lists every reason for which a second payment is acceptable. Add one only if
 //     no evidence could have prevented the payment, and state that limit in the specification.
 //   - Likewise, `noteRead` lists when a refused correction may leave the old request in force, and
@@ -87,6 +95,9 @@
 //
 // For `kind: caller`, the default tier has two attempts and one rare event or change. The soak tier
 // has two of each, or three attempts and one rare event.
+//
+// The search of returns has two attempts. The default tier has one rare event, and about 250 states. The
+// system tier has two, and about 7,000. The soak tier has three, or three attempts and one rare event.
 //
 // In the search of one step, a "rare event" is a second or unaffordable correction, a lost request
 // or response, a return, a stale list, a late revocation, or a request that is only prepared or has

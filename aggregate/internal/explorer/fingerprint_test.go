@@ -91,6 +91,25 @@ func (w *world) appendEffect(b []byte, e *aggregate.Effect) []byte {
 	for _, c := range e.Contradicted {
 		b = fmt.Appendln(b, c.Outcome, c.Differs)
 	}
+	return w.appendReturn(b, e)
+}
+
+// appendReturn adds what the rules read only if the operation has a rule for a return.
+func (w *world) appendReturn(b []byte, e *aggregate.Effect) []byte {
+	if !w.hasReturnRule {
+		return b
+	}
+	v := w.State.View(e, w.At)
+	b = fmt.Appendln(b, v.Charged, v.Reason == events.ReasonOperatorEstablished, len(e.Attempts), e.MayBeReturned, v.Unapplied != nil)
+	if e.Returned != nil {
+		b = fmt.Appendln(b, e.Returned.Cost, e.Returned.ProviderRef)
+	}
+	for _, d := range e.Deferred {
+		b = fmt.Appendln(b, d.Outcome, d.Means, d.ProviderRef, d.StatedCost, d.CostInvalid)
+	}
+	for _, c := range e.Contradicted {
+		b = fmt.Appendln(b, c.ProviderRef, c.StatedCost, c.Cost)
+	}
 	return b
 }
 

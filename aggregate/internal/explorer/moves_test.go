@@ -249,7 +249,7 @@ func claim(w *world, i int) {
 func (w *world) tell(i int, r *aggregate.Result) {
 	w.noteReport(i, r.Outcome)
 	if r.Outcome != events.OutcomeUnknown {
-		r.ProviderRef, r.Cost = fmt.Sprint("transfer-", w.attempts[i].key), w.cost(i, r.Outcome)
+		r.ProviderRef, r.Cost = reference(w.attempts[i].key), w.cost(i, r.Outcome)
 	}
 }
 

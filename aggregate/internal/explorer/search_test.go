@@ -19,16 +19,16 @@ type bounds struct{ attempts, rare, changes int }
 
 // A subject is a kind of operation, with everything that can happen to it.
 type subject struct {
-	isByCaller   bool
-	setUp, judge func(*world) // for the first world, and for each new one
-	moves        []move
-	situations   []string
+	isByCaller, hasReturnRule bool
+	setUp, judge              func(*world) // for the first world, and for each new one
+	moves                     []move
+	situations                []string
 }
 
 var (
-	sends = subject{false, setUpSends, judgeSends, moves, situations}
-	calls = subject{true, setUpCalls, judgeCalls, callMoves, callSituations}
-	steps = subject{false, setUpStep, judgeStep, stepMoves, stepSituations}
+	sends = subject{setUp: setUpSends, judge: judgeSends, moves: moves, situations: situations}
+	calls = subject{isByCaller: true, setUp: setUpCalls, judge: judgeCalls, moves: callMoves, situations: callSituations}
+	steps = subject{setUp: setUpStep, judge: judgeStep, moves: stepMoves, situations: stepSituations}
 )
 
 type configuration struct {
@@ -165,6 +165,9 @@ webhook:
   key: request.json.key
   rules: [{when: request.json.failed, outcome: failed, final: true}, {when: request.json.paid, outcome: succeeded}]
 `
+	if s.hasReturnRule {
+		text = strings.Replace(text, "rules: [{when: request", "rules: ["+returnRule+"{when: request", 1)
+	}
 	if s.keepsTrying {
 		text += "keep_trying: true\n"
 	}
