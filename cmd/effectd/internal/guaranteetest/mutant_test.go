@@ -16,7 +16,7 @@ import (
 )
 
 // mutatedSections lists the sections in which every guarantee needs a mutant.
-var mutatedSections = []string{"At-most-once sending", "Retries", "Replacements", "Calls", "Duplicates", "Budgets and authority"}
+var mutatedSections = []string{"At-most-once sending", "Retries", "Replacements", "Returns", "Calls", "Duplicates", "Budgets and authority"}
 
 // A mutant is a change to the source that violates a guarantee. testdata/mutants.yaml describes the
 // fields.

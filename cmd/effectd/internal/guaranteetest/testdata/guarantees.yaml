@@ -760,13 +760,53 @@
       code: [aggregate/request_binding.go]
       tests: [aggregate.TestEveryKeyOfAStepIsRecognizedAsAlreadySent]
 
-    - guarantee: An attempt on which a claimed effect relies is not replaced
-      code: [aggregate/replacement.go, aggregate/request_reference.go]
-      tests: [aggregate.TestReplacementMeetsReferences]
+    - guarantee: An attempt on which a claimed effect relies is not replaced without an operator, unless that effect is a notice
+      code: [aggregate/replacement.go, aggregate/request_reference.go, aggregate/audit/reissue.go]
+      tests:
+        - aggregate.TestReplacementMeetsReferences
+        - aggregate.TestSentRefundLeavesAReturnedStepToAnOperator
+        - aggregate/audit.TestAuditDetectsIgnoredReliance
 
     - guarantee: An attempt that ended before log format 6 is replaced only if it has a business key
       code: [aggregate/replacement.go]
       tests: [aggregate.TestAttemptFromBeforeFormat6NeedsABusinessKey]
+
+- section: Returns
+  guarantees:
+    - guarantee: A return frees a key and a budget only if it is about the step's only action, and keeps less than its charge
+      code: [aggregate/evidence_return.go, aggregate/audit/return.go]
+      tests:
+        - aggregate.TestReturnFreesOnlyIfItIsClear
+        - aggregate.TestFeeIsBelowTheChargeInItsLargestUnit
+        - aggregate.TestQueryThatDoesNotNameTheEffectProvesNoReturn
+        - aggregate/audit.TestAuditDetectsUnclearReturns
+        - aggregate/internal/explorer.TestEveryShortHistoryOfAReturn (system)
+
+    - guarantee: A returned step costs its fee, in whatever order the reports arrive, and the ledger never pays it again by itself
+      code: [aggregate/evidence_return.go, aggregate/evidence.go]
+      tests:
+        - aggregate.TestOrderOfEvidenceDoesNotChangeAReturn
+        - aggregate.TestLateSuccessAtAnotherCostLeavesTheReturn
+        - aggregate.TestLateReturnKeepsTheOperatorsFee
+        - aggregate.TestReturnedStepIsPaidAgainOnlyByItsProducer
+        - aggregate/audit.TestAuditDetectsAlteredReturns
+        - aggregate/internal/explorer.TestEveryPlainHistoryOfAReturn
+
+    - guarantee: A second payment after a return is charged, and stops the replacement
+      code: [aggregate/evidence.go]
+      tests: [aggregate.TestReturnFreesOnlyIfItIsClear, aggregate.TestSecondPaymentAfterAReturnStopsTheReplacement]
+
+    - guarantee: After an unclear return, only an operator settles an unknown effect, and no evidence is dropped
+      code: [aggregate/evidence_return.go, aggregate/result.go, aggregate/audit/deferred.go]
+      tests: [aggregate.TestOnlyAnOperatorSettlesAfterAnUnclearReturn, aggregate/audit.TestAuditDetectsForgedDeferrals]
+
+    - guarantee: An operator's release keeps no more than a fee
+      code: [aggregate/evidence_correct.go, aggregate/audit/correct.go]
+      tests: [aggregate.TestOperatorRecordsAReturn, aggregate/audit.TestAuditDetectsForgedReturnsByAnOperator]
+
+    - guarantee: A success that can be returned is not collected for 90 days
+      code: [aggregate/collection.go, aggregate/audit/collect.go]
+      tests: [aggregate.TestSuccessThatCanBeReturnedIsKeptFor90Days, aggregate/audit.TestAuditDetectsAlteredReturns]
 
 - section: The step as a unit
   guarantees:
@@ -1606,12 +1646,13 @@
       tests: [aggregate.TestPayloadCanReferOnlyToVisibleEffects]
 
     - guarantee: >-
-        An effect meets its operation's conditions, and is not sent once an effect that it relies on is contradicted or
-        corrected
+        An effect meets its operation's conditions, and is not sent once an effect that it relies on is contradicted,
+        corrected or returned
       code: [aggregate/request_reference.go, aggregate/operation/condition.go]
       tests:
         - aggregate.TestUnmetConditionRefusesWithoutUsingTheStep
         - aggregate.TestRevisedReferenceStopsTheEffect
+        - aggregate.TestReturnStopsAWaitingRefundOrNotice
         - aggregate/audit.TestAuditChecksConditions
 
     - guarantee: An effect is not sent if its authorization ends before it is claimed

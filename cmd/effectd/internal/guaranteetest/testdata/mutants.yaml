@@ -758,8 +758,8 @@ settled during a resubmission:
 key released during a resubmission:
   guarantee: An operator cannot record that an effect failed or did not happen
   file: aggregate/evidence_correct.go
-  old: refusal != nil && c.ReleaseKey
-  new: refusal != nil && false
+  old: underway != nil && c.ReleaseKey
+  new: underway != nil && false
   test: aggregate.TestKeyIsNotReleasedDuringResubmission
 
 key released while a job is running:
@@ -1171,6 +1171,92 @@ older attempt without a key is replaced:
   old: "case s.mayHaveOtherName(e):"
   new: "case false:"
   test: aggregate.TestAttemptFromBeforeFormat6NeedsABusinessKey
+
+# Returns
+
+return of another payment frees the key:
+  guarantee: A return frees a key
+  file: aggregate/evidence_return.go
+  old: "case e.ProviderRef() != \"\" && !e.hasSuccessWith(r.ProviderRef):"
+  new: "case false:"
+  test: aggregate.TestReturnFreesOnlyIfItIsClear
+
+return in spite of other evidence frees the key:
+  guarantee: A return frees a key
+  file: aggregate/evidence_return.go
+  old: "case s.hasOtherEvidence(e):"
+  new: "case false:"
+  test: aggregate.TestReturnFreesOnlyIfItIsClear
+
+return under a shared key frees the key:
+  guarantee: A return frees a key
+  file: aggregate/evidence_return.go
+  old: "case e.ProviderRef() == \"\" && s.maySharePayment(e):"
+  new: "case false:"
+  test: aggregate.TestReturnFreesOnlyIfItIsClear
+
+whole amount passes for a fee:
+  guarantee: A return frees a key
+  file: aggregate/evidence_return.go
+  old: "return largest == 0 || !slices"
+  new: "return largest >= 0 || !slices"
+  test: aggregate.TestFeeIsBelowTheChargeInItsLargestUnit
+
+blind query proves a return:
+  guarantee: A return frees a key
+  file: aggregate/evidence_step.go
+  old: "if s.mayBeOtherReturn(e, c.Result) {"
+  new: "if false {"
+  test: aggregate.TestQueryThatDoesNotNameTheEffectProvesNoReturn
+
+late fee of a return is ignored:
+  guarantee: A returned step costs its fee
+  file: aggregate/evidence_return.go
+  old: "\treturn more == nil\n"
+  new: "\treturn len(more) >= 0\n"
+  test: aggregate.TestOrderOfEvidenceDoesNotChangeAReturn
+
+second payment after a return is not charged:
+  guarantee: A second payment after a return
+  file: aggregate/evidence.go
+  old: "case slices.Contains(values, events.DiffersInProviderRef):"
+  new: "case false:"
+  test: aggregate.TestReturnFreesOnlyIfItIsClear
+
+service settles after an unclear return:
+  guarantee: After an unclear return
+  file: aggregate/result.go
+  old: "if len(e.Deferred) > 0 && r.Evidence.Source != sourceOperator {"
+  new: "if false {"
+  test: aggregate.TestOnlyAnOperatorSettlesAfterAnUnclearReturn
+
+deferred evidence is dropped:
+  guarantee: After an unclear return
+  file: aggregate/result.go
+  old: "tx.applyDeferred(e.ID, e.Deferred)"
+  new: "tx.applyDeferred(e.ID, nil)"
+  test: aggregate.TestOnlyAnOperatorSettlesAfterAnUnclearReturn
+
+operator releases at the whole cost:
+  guarantee: An operator's release keeps
+  file: aggregate/evidence_correct.go
+  old: "case !canBeFee:"
+  new: "case false:"
+  test: aggregate.TestOperatorRecordsAReturn
+
+success is collected before its return:
+  guarantee: A success that can be returned
+  file: aggregate/collection.go
+  old: "if s.CanBeReturned(e) {"
+  new: "if false {"
+  test: aggregate.TestSuccessThatCanBeReturnedIsKeptFor90Days
+
+refund is sent after a return:
+  guarantee: An effect meets its operation's conditions
+  file: aggregate/request_reference.go
+  old: " || e.Returned != nil || e.MayBeReturned"
+  new: " || e.MayBeReturned"
+  test: aggregate.TestReturnStopsAWaitingRefundOrNotice
 
 # The step as a unit
 
