@@ -38,6 +38,7 @@ type attempt struct {
 	isReissuable               bool // an operator can request it again
 	isDuplicate                bool // refused because of its business key, and never sent
 	isAlreadySent              bool // refused, because the owner has listed its key
+	isUndone                   bool
 }
 
 func (a *attempt) isNotDone() bool {
@@ -58,7 +59,7 @@ func (t *terms) newAttempt(x *wire.Effect) *attempt {
 		resource: x.Resource, updatedAt: x.UpdatedAt, isDismissed: x.Dismissed != nil,
 		obstacle: x.NotReplaceable, isReplaceable: x.Replaceable, isWithdrawn: x.Reason == events.ReasonWithdrawn || x.StepEnded != nil}
 	a.isDuplicate = x.Reason == events.ReasonDuplicate && a.advice == wire.AdviceStop && !x.AlreadySent
-	a.isAlreadySent = x.AlreadySent
+	a.isAlreadySent, a.isUndone = x.AlreadySent, x.Undone
 	a.isRevoked = x.Reason == events.ReasonRevoked || x.StepEnded != nil && x.StepEnded.Reason == events.ReasonRevoked
 	a.fate, a.key, a.next, a.hasLaterAttempt = x.Fate, x.BusinessKey, nextStep(x), x.LatestAttempt != ""
 	isCorrectedTooLate := x.Verdict != nil && x.Verdict.Attention == wire.AttentionCause(events.ReasonSuperseded)

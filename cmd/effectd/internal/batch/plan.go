@@ -89,6 +89,8 @@ type Summary struct {
 	Revertible int         `json:"revertible,omitzero"`
 	// Repeated lists the rows that Again submits although another step has, or may have, performed them.
 	Repeated []Remark `json:"repeated,omitempty"`
+	// Repaid lists the rows that are sent again because their step was undone.
+	Repaid []Remark `json:"repaid,omitempty"`
 	// Done counts the rows whose step was done or accepted earlier, and DoneRows names some of them.
 	Done     int      `json:"already_done,omitzero"`
 	DoneRows []Remark `json:"already_done_rows,omitempty"`
@@ -172,6 +174,9 @@ func (p *Plan) summarize(task wire.Task) {
 		}
 		if r.found != nil && p.maySend(r) {
 			s.Resumed++
+			if r.found.isUndone {
+				s.Repaid = append(s.Repaid, Remark{r.line, r.step, "effect " + string(r.found.id) + " came back or was undone"})
+			}
 		}
 		if p.maySend(r) {
 			p.terms.addTo(s.Total, r.cost)
@@ -235,7 +240,7 @@ func (p *Plan) isRetry(r *row) bool {
 		return false
 	}
 	if r.found.advice == wire.AdviceNewStep { // also the advice for a retryable step whose task has ended
-		return p.isInOtherTask(r.found)
+		return p.isInOtherTask(r.found) && !r.found.isUndone
 	}
 	return r.found.advice == wire.AdviceRetry
 }

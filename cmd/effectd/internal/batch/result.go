@@ -32,6 +32,7 @@ type result struct {
 	next            string // see [nextStep]
 	shortfall       *events.Shortfall
 	isReplaceable   bool
+	isUndone        bool
 }
 
 // A Result is the state of a row.
@@ -49,6 +50,7 @@ type Result struct {
 	Message     string            `json:"message,omitzero"`
 	Shortfall   *events.Shortfall `json:"shortfall,omitzero"`
 	Replaceable bool              `json:"replaceable,omitzero"`
+	Undone      bool              `json:"undone,omitzero"` // the action does not stand, whatever Outcome is
 
 	next string
 }
@@ -91,7 +93,8 @@ func (p *Plan) Results(yield func(Result) bool) {
 		}
 		if !yield(Result{Line: r.line, Step: r.step, Existing: r.found != nil, Advice: cmp.Or(x.advice, NotSubmitted), EffectID: x.id,
 			State: x.state, Outcome: x.outcome, ProviderRef: x.reference, MaxCost: p.terms.amounts(r.cost),
-			Reason: cmp.Or(string(x.code), string(x.reason)), Message: x.note, Shortfall: x.shortfall, Replaceable: x.isReplaceable, next: x.next}) {
+			Reason: cmp.Or(string(x.code), string(x.reason)), Message: x.note, Shortfall: x.shortfall, Replaceable: x.isReplaceable,
+			Undone: x.isUndone, next: x.next}) {
 			return
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -150,7 +151,7 @@ func (p *Plan) record(r *row, x *wire.Effect, err error) error {
 
 func (p *Plan) recordEffect(r *row, x *wire.Effect) {
 	r.result = result{id: x.EffectID, state: x.State, outcome: x.Outcome, advice: x.AdviceOrFallback(), reason: x.Reason, reference: x.ProviderRef,
-		note: r.result.note, shortfall: r.result.shortfall, isReplaceable: x.Replaceable, next: nextStep(x)}
+		note: r.result.note, shortfall: r.result.shortfall, isReplaceable: x.Replaceable, isUndone: x.Undone, next: nextStep(x)}
 	if r.skipped != "" {
 		r.result.advice, r.result.note = NotReplaced, r.skipped
 	} else if x.ReplacedBy != "" { // the ledger's advice concerns the other request
@@ -161,8 +162,13 @@ func (p *Plan) recordEffect(r *row, x *wire.Effect) {
 		r.result.note = supersededNote
 	} else if x.IsBeingQueried() {
 		r.result.note = "the outcome is unknown, and " + display.NextQuery(x)
+	} else if len(x.Deferred) > 0 {
+		r.result.note = "the service has reported a return, which an operator must review"
 	} else if x.NotReplaceable != "" {
 		r.result.note = "the step cannot be replaced, because " + x.NotReplaceable
+	}
+	if x.Undone {
+		r.result.note = strings.TrimSuffix(p.describeUndone(x)+"; "+r.result.note, "; ")
 	}
 	if x.Completion != nil {
 		r.result.outcome = x.Completion.Outcome

@@ -57,6 +57,15 @@ func nextStep(x *wire.Effect) string {
 	return text
 }
 
+// describeUndone says who has undone x, and what that has cost.
+func (p *Plan) describeUndone(x *wire.Effect) string {
+	text := "not paid or done, because " + x.Caveat()
+	if x.HasCost() {
+		text += ", less a fee of " + p.options.Units.FormatCost(words.Charged(x))
+	}
+	return text
+}
+
 func describeRerun(x *wire.Effect, r wire.Remedy) string {
 	text := runAgain
 	switch {
@@ -119,7 +128,7 @@ func (r Return) describeWayBack() string {
 		return "; these values cannot be requested again now; to see what can be done, run: effectd get " + string(x.EffectID)
 	case isStoppedPayload(r.Refusal):
 		return "; to request these values instead, run: " + r.Command
-	case x.Outcome == events.OutcomeSucceeded:
+	case x.Outcome == events.OutcomeSucceeded && !x.Undone:
 		return "; if these values are right, pay or recover the difference separately"
 	}
 	return "; to record these values as a correction, so that the request is not sent again, run: " + r.Command

@@ -167,6 +167,9 @@ func describeEnd(x *wire.Effect) string {
 		text = "a correction has stopped this request, which is not sent unless its producer returns to it"
 	case x.Undone:
 		text = "the action no longer stands"
+	case x.Reason == events.ReasonConditionUnmet && x.Replaceable:
+		text = "an effect that it refers to has been returned, replaced, contradicted or corrected, so this payload is never sent; " +
+			"if you still need the action, refer to the effect that has taken its place"
 	case advice == wire.AdviceRetry:
 		text = describeRetryable(x)
 	case x.Replaceable:
@@ -260,7 +263,7 @@ func (e *Env) stopDetail(x *wire.Effect) string {
 		return duplicate + "to see the outcome of the earlier effect, run: " + e.Suggest(hint.New("get", "%s", x.DuplicateOf))
 	case x.Reason == events.ReasonDuplicate:
 		return duplicate + "an operator can find the earlier effect by running: " + e.Suggest(forOperator(hint.New("get", "%s", x.EffectID)))
-	case x.Undone && x.BusinessKey != "":
+	case x.Undone && x.BusinessKey != "" && x.StepEnded == nil:
 		return "; another effect may have replaced it; to list the effects with its business key, run: " + e.Suggest(hint.New("list", "--search %s", x.BusinessKey))
 	case x.Reason == events.ReasonPolicyDenied:
 		return "; " + e.adviceForDenial()

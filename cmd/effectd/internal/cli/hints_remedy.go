@@ -135,19 +135,31 @@ func QueryOutlooks(effects []wire.Effect) (all []wire.QueryOutlook) {
 	return all
 }
 
+// AwaitsNode reports whether no query can prove the absence of x until the node that sent it has restarted, which
+// may never happen.
+func AwaitsNode(x wire.Effect) bool {
+	return x.Verdict != nil && x.Verdict.Query != nil && x.Verdict.Query.Node != ""
+}
+
 // PrintUnknownListingHint prints the hint for a listing that contains the given unknown effects.
 func (e *Env) PrintUnknownListingHint(effects ...wire.Effect) {
 	if e.JSON {
 		return
 	}
 	text := "effects in the unknown state may have happened, so do not submit them as new requests; "
+	settle := e.Suggest(hint.New("settle", "EFFECT --outcome OUTCOME --source TEXT --reference TEXT"))
 	switch _, wait := words.DescribeQueries(QueryOutlooks(effects)); {
+	case !slices.ContainsFunc(effects, func(x wire.Effect) bool { return !x.IsBeingQueried() }) && len(wait) > 0:
+		text += "the node is still asking; " + strings.Join(wait, "; ")
 	case CanReconcile(events.MethodQuery, effects):
 		text += "an operator can query the services: " + e.Suggest(hint.New("reconcile", "--all"))
 	case len(wait) > 0:
 		text += strings.Join(wait, "; ")
+		if slices.ContainsFunc(effects, AwaitsNode) {
+			text += "; to record a proven outcome, run: " + settle
+		}
 	default:
-		text += "an operator can record the proven outcome: " + e.Suggest(hint.New("settle", "EFFECT --outcome OUTCOME --source TEXT --reference TEXT"))
+		text += "an operator can record the proven outcome: " + settle
 	}
 	if CanReconcile(events.MethodResubmitSameKey, effects) {
 		text += "; or resend the requests with the same keys, if their contracts allow it: " +

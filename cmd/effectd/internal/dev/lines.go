@@ -3,6 +3,7 @@ package dev
 import (
 	"slices"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -61,7 +62,25 @@ func statusAfter(ev *events.Event) string {
 		return string(d.Outcome)
 	case events.Contradicted:
 		return "contradicted"
+	case events.Returned:
+		return "returned by the service" + describeFee(d.Cost)
+	case events.EvidenceDeferred:
+		return "unknown: an operator must review a reported return"
+	case events.EvidenceUnapplied:
+		return "evidence not applied: " + string(d.Cause)
+	case events.Corrected:
+		if d.ReleaseKey {
+			return "undone by an operator" + describeFee(d.Cost)
+		}
+		return ""
 	default:
 		return ""
 	}
+}
+
+func describeFee(kept events.Amounts) string {
+	if words.IsFree(kept) {
+		return ""
+	}
+	return ", less a fee of " + words.Units{}.FormatCost(kept)
 }

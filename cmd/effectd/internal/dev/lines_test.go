@@ -23,3 +23,17 @@ func TestLineNamesTheProcessOfAnUnreportedCall(t *testing.T) {
 		}
 	}
 }
+
+// A return that settles an unknown effect shares its entry with the success.
+func TestLineOfAReturnDoesNotSaySucceeded(t *testing.T) {
+	for want, d := range map[string]events.Data{
+		"returned by the service, less a fee of USD 3.00": events.Returned{Cost: events.Amounts{"usd_cents": 300}},
+		"undone by an operator":                           events.Corrected{ReleaseKey: true},
+	} {
+		var s events.Stored
+		s.Events = []events.Event{{EffectID: "E", Data: events.Settled{Outcome: events.OutcomeSucceeded}}, {EffectID: "E", Data: d}}
+		if got := (Processes{}).Lines(&s); len(got) != 1 || got[0].Status != want {
+			t.Errorf("lines = %+v, want one with the status %q", got, want)
+		}
+	}
+}

@@ -68,14 +68,14 @@ func TestCorrectingAnUnknownPaymentLeadsToPayingItAgain(t *testing.T) {
 	t.Parallel()
 	b := openBooks(t, uniqueInvoice, "")
 	id := b.pay("a", "A", http.StatusBadGateway)
-	correct := withEvidence("return 1", "correct", id, "--cost", "USD=0", "--release-key", "--yes")
-	r := b.do(correct...).wantStderr(t, "returned has succeeded", "then repeat this command")
-	settle := findHint(t, r, `effectd (settle [^;]*)`)
-	if slices.Contains(settle, "--cost") {
+	settle := withEvidence("1", "settle", id, "--outcome", "succeeded", "--cost", "USD=0")
+	b.do(settle...).want(t, 1).wantStderr(t, "a success counts as done", "--release-key", "nothing was signed")
+	r := b.do(withEvidence("return 1", "correct", id, "--cost", "USD=0", "--yes")...).want(t, 1).wantStderr(t, "only if nothing came back")
+	if settle := findHint(t, r, `effectd (settle [^;]*)`); slices.Contains(settle, "--cost") {
 		t.Fatalf("hint = %q, want no --cost", settle)
 	}
-	effectd(t, strings.Fields(strings.NewReplacer("OUTCOME", "succeeded", "TEXT", "bank").Replace(strings.Join(settle, " ")))...).want(t, 0)
-	b.do(correct...).want(t, 0)
+	effectd(t, append(fillHint(t, r, "correct"), "--yes")...).want(t, 0)
+	b.wantSpent(0)
 	b.do("list", "--not-done").want(t, 0).wantStdout(t, id)
 }
 

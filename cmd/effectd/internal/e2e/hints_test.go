@@ -232,7 +232,7 @@ func TestHintForDuplicateOfChargedFailure(t *testing.T) {
 		t.Helper()
 		return do(append([]string{"correct", "--run-id", "first", "--step", "first", "--source", "bank", "--reference", "statement", "--yes"}, args...)...)
 	}
-	correct("--release-key").want(t, 1).wantStderr(t, "only at a cost of zero")
+	correct("--release-key", "--cost", "usd_cents=5").want(t, 1).wantStderr(t, "less than its charge")
 	correct("--cost", "usd_cents=0").want(t, 0).wantStderr(t, "until an operator releases it", "--release-key")
 	do(buildSubmitArgsForStep("early", "a")...).want(t, 1).wantStderr(t, "duplicate_effect", "--release-key")
 	correct("--release-key").want(t, 0)

@@ -100,19 +100,20 @@ func TestMatchWarnsThatAPaidStepCanStillBeSent(t *testing.T) {
 	b.do(withEvidence("1", "correct", id, "--cost", "USD=50", "--yes")...).want(t, 0)
 }
 
-func TestMatchDoesNotSuggestACostForAFee(t *testing.T) {
+func TestMatchLeadsToRecordingAFee(t *testing.T) {
 	t.Parallel()
 	b := openBooks(t, uniqueInvoice, "")
-	b.do(withEvidence("return", "correct", b.pay("a", "INV-1", http.StatusCreated), "--cost", "USD=0", "--release-key", "--yes")...).want(t, 0)
+	returned := b.pay("a", "INV-1", http.StatusCreated)
+	b.do(withEvidence("return", "correct", returned, "--cost", "USD=0", "--release-key", "--yes")...).want(t, 0)
 	b.pay("b", "INV-1", http.StatusCreated)
 	b.pay("c", "INV-2", http.StatusCreated)
-	const statement, feeHint = "Text,Amount\nINV-1,-50.00\nINV-1,45.00\nINV-1,-50.00\n", "do not record it with --cost"
+	const statement, feeHint = "Text,Amount\nINV-1,-50.00\nINV-1,45.00\nINV-1,-50.00\n", "record that fee"
 
-	r := b.match(statement+"INV-2,-50.00\n", "--json=false").want(t, 1).wantStdout(t, "USD 5.00").wantStderr(t, feeHint)
-	if strings.Contains(r.err, "effectd correct") {
-		t.Errorf("hints = %s, want no correction", r.err)
-	}
 	b.match(statement+"INV-2,-60.00\n", "--json=false").want(t, 1).wantStderr(t, feeHint, "changes a cost")
+	r := b.match(statement+"INV-2,-50.00\n", "--json=false").want(t, 1).wantStdout(t, "USD 5.00").wantStderr(t, feeHint).wantUnsaid(t, "changes a cost", "whole action came back")
+	effectd(t, append(fillHint(t, r, "correct"), "--yes")...).want(t, 0).wantStdout(t, returned)
+	b.match(statement+"INV-2,-50.00\n").want(t, 0)
+	b.wantSpent(10500)
 }
 
 // A statementBank books every request, even a repeated one. It loses the first response for every

@@ -20,7 +20,7 @@ type AcknowledgeCmd struct {
 // Run implements the command.
 func (c *AcknowledgeCmd) Run(e *cli.Env) error {
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		id, err := resolveForEvidence(e, &c.EffectRef, l, nil)
+		id, err := resolveForEvidence(e, &c.EffectRef, l, nil, false)
 		if err != nil {
 			return err
 		}

@@ -82,6 +82,10 @@ type backlogStep struct {
 	isCall  bool
 	remark  string // about the result
 
+	reliedOnBy []events.EffectID
+	relying    []string // describes each of reliedOnBy
+	isReopened bool     // the retry has made no attempt, and lets the producer replace the step
+
 	spelling   spelling.Step
 	hasEnded   bool
 	respelling string // why it may repeat another step
@@ -90,7 +94,7 @@ type backlogStep struct {
 func newBacklogStep(x *wire.Effect, read events.Position) *backlogStep {
 	return &backlogStep{EffectID: x.EffectID, RunID: x.RunID, Step: display.OriginalCausalID(x), operation: x.Operation, concern: concernOf(x),
 		cost: x.MaxCost, reviewed: cmp.Or(x.Position, read), dismissal: x.Dismissed, key: x.BusinessKey,
-		task: x.TaskID, verdict: x.Verdict, isCall: x.ByCaller,
+		task: x.TaskID, verdict: x.Verdict, isCall: x.ByCaller, reliedOnBy: x.ReliedOnBy,
 		spelling: spelling.StepOf(x), hasEnded: x.State.Terminal()}
 }
 

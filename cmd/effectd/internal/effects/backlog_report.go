@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/cmd/effectd/internal/view"
@@ -17,6 +18,8 @@ type BacklogResult struct {
 	Count   int64          `json:"count"` // what was retried or dismissed
 	Amounts events.Amounts `json:"amounts,omitempty"`
 	Skipped backlog        `json:"skipped"`
+	// Reopened counts the steps that got no new attempt, and that their producers can now replace.
+	Reopened int `json:"reopened,omitzero"`
 	// Unconfirmed counts the steps that got no reply, or were not requested after that.
 	Unconfirmed int `json:"unconfirmed,omitzero"`
 }
@@ -65,10 +68,14 @@ func (b backlog) confirm(e *cli.Env, yes bool, question string, printConsequence
 // report prints the result of [backlog.apply], which returned err. It fails if a requested step is
 // skipped, or if every step is.
 func (b backlog) report(e *cli.Env, label string, err error) error {
-	done := b.done()
-	r := BacklogResult{Count: int64(len(done)), Amounts: done.sum(), Skipped: b.skipped(), Unconfirmed: len(b.open())}
+	done := b.done().where(func(s *backlogStep) bool { return !s.isReopened })
+	reopened := b.where(func(s *backlogStep) bool { return s.isReopened })
+	r := BacklogResult{Count: int64(len(done)), Amounts: done.sum(), Reopened: len(reopened), Skipped: b.skipped(), Unconfirmed: len(b.open())}
 	e.Show(r, func(p *cli.Page) {
 		p.Field(label, done.describe(p))
+		if len(reopened) > 0 {
+			p.Field("reopened", reopened.describe(p)+": "+words.Reopened)
+		}
 		b.printSkipped(e, p, "skipped")
 		if r.Unconfirmed > 0 {
 			p.Field("unconfirmed", b.open().describe(p))
@@ -79,7 +86,7 @@ func (b backlog) report(e *cli.Env, label string, err error) error {
 		return clierr.Hint(err, "once the cause is fixed, run the same command again; it never performs an action twice")
 	case len(r.Skipped) > 0:
 		e.Note("  → to see what to do about a skipped step, run: %s", hint.New("get", "EFFECT"))
-		if len(done) == 0 || slices.ContainsFunc(r.Skipped, func(s *backlogStep) bool { return s.isRequested }) {
+		if len(b.done()) == 0 || slices.ContainsFunc(r.Skipped, func(s *backlogStep) bool { return s.isRequested }) {
 			return cli.ExitRefused
 		}
 	}

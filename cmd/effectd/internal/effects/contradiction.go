@@ -12,9 +12,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// printLaterEvidence shows an effect's contradictions, its corrections, and any evidence that could
+// printLaterEvidence shows an effect's return, its contradictions, its corrections, and any evidence that could
 // not be applied.
 func printLaterEvidence(p *cli.Page, x *wire.Effect, now time.Time) {
+	if r := x.Returned; r != nil {
+		p.Field("returned", "reported by the service, "+p.AllUnits().Return(r)+", "+cli.FormatTime(r.At, now))
+	}
+	printDeferred(p, x)
 	for i := range x.Contradicted {
 		status := "closed: "
 		if i >= len(x.Contradicted)-x.ContradictionsOpen {
@@ -38,8 +42,14 @@ func printLaterEvidence(p *cli.Page, x *wire.Effect, now time.Time) {
 		p.Field("job", "reported after the settlement, and has no result yet")
 	}
 	if u := x.Unapplied; u != nil {
-		why := map[events.UnappliedCause]string{events.UnappliedCollected: "the effect had been collected", events.UnappliedShredded: "the payload had been shredded"}
-		p.Field("not applied", "evidence arrived after "+why[u.Cause]+", "+cli.FormatTime(u.Since, now))
+		p.Field("not applied", "later evidence, because "+words.UnappliedCause(u.Cause)+", "+cli.FormatTime(u.Since, now))
+	}
+}
+
+// printDeferred shows the evidence that waits for an operator to settle x.
+func printDeferred(p *cli.Page, x *wire.Effect) {
+	for i := range x.Deferred {
+		p.Field("deferred", p.AllUnits().Deferred(&x.Deferred[i]))
 	}
 }
 
@@ -58,10 +68,15 @@ func printAlarmHints(e *cli.Env, x *wire.Effect) {
 	case x.ContradictionsOpen > 0:
 		e.Note("  → later evidence contradicts this effect; an operator must check the service's records; then effectd correct " +
 			"changes the cost, and effectd acknowledge keeps it")
-		e.Note("  → if the action was undone, such as a returned payment, correct the cost to 0 and add --release-key, so that it can be requested again")
+		e.Note("  → "+onlyIfReturned, suggestReturn(x.EffectID))
 		if same := cmp.Or(x.BusinessKey, x.Resource); same != "" {
 			e.Note("  → another step may have performed the same action; to check, run: %s", hint.New("list", "--search %s", same))
 		}
+	case len(x.Deferred) > 0:
+		e.Note("  → the service has reported a return that proves nothing by itself, so only an operator can record the outcome")
+	case x.Unapplied != nil && x.Unapplied.Cause == events.UnappliedNoReturnRule && !x.Undone && !x.Collected:
+		e.Note("  → the action may have come back; an operator must check the service's records, record any return, and then acknowledge the warning")
+		e.Note("  → "+onlyIfReturned, suggestReturn(x.EffectID))
 	case x.Unapplied != nil:
 		e.Note("  → the recorded outcome may be wrong; an operator must check the service's records, and then acknowledge the warning")
 	case x.LateJob:
@@ -88,7 +103,7 @@ func printCurrentCost(e *cli.Env, id events.EffectID) {
 }
 
 func hasLaterEvidence(x *wire.Effect) bool {
-	return len(x.Contradicted)+len(x.Corrections) > 0 || x.Completion != nil || x.Unapplied != nil
+	return len(x.Contradicted)+len(x.Corrections)+len(x.Deferred) > 0 || x.Completion != nil || x.Unapplied != nil || x.Returned != nil
 }
 
 // printLaterState is [printCurrentCost] without the hints.

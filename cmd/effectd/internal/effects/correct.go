@@ -20,12 +20,12 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// CorrectCmd signs a correction of the cost of a settled effect.
+// CorrectCmd signs a correction of the cost of a settled effect, or records a return.
 type CorrectCmd struct {
 	cli.Target
 	cli.EffectRef
-	Cost        cli.AmountsFlag `sep:"none" placeholder:"UNIT=N" help:"The effect's new total cost in a unit. Other units keep their cost. Money can be written in its currency, as in USD=12.50."`
-	ReleaseKey  bool            `help:"Record that the action does not stand, so that its step, or its key of once, can be requested again. Also releases a business key. Requires a cost of zero."`
+	Cost        cli.AmountsFlag `sep:"none" placeholder:"UNIT=N" help:"The effect's new total cost in a unit. Other units keep their cost, or are zero with --release-key. Money can be written in its currency, as in USD=12.50."`
+	ReleaseKey  bool            `help:"Record that the action does not stand, so that its step, or its key of once, can be requested again. Also releases a business key. --cost is then the fee that the service has kept. An unknown effect is recorded as performed and returned."`
 	JobFinished bool            `help:"State that a job that the service reported after the settlement has finished. Use this only if its result does not arrive, and you have checked the service's records."`
 	Source      string          `required:"" placeholder:"TEXT" help:"Source of the evidence, such as the service's dashboard or records."`
 	Reference   string          `required:"" placeholder:"TEXT" help:"Identifier of the evidence in that source, such as a transaction ID."`
@@ -57,7 +57,7 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 	}
 	operator := events.ActorOf(who.Tenant, who.Principal)
 	evidence := wire.OperatorEvidence{Who: cmp.Or(c.Who, string(operator)), Source: c.Source, Reference: c.Reference}.Document()
-	id, err := resolveForEvidence(e, &c.EffectRef, l, evidence)
+	id, err := resolveForEvidence(e, &c.EffectRef, l, evidence, c.ReleaseKey)
 	if err != nil {
 		return err
 	}
@@ -65,14 +65,7 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 	if err != nil {
 		return err
 	}
-	r := wire.CorrectRequest{EffectID: x.EffectID, Cost: cost, ReleaseKey: c.ReleaseKey, JobFinished: c.JobFinished, Evidence: evidence}
-	if len(r.Cost) == 0 { // the other flags alone confirm the current cost
-		r.Cost = events.Amounts{}
-		for unit := range x.MaxCost {
-			r.Cost[unit] = x.Charged[unit]
-		}
-		delete(r.Cost, aggregate.UnitEffects)
-	}
+	r := wire.CorrectRequest{EffectID: x.EffectID, Cost: c.completeCost(cost, &x), ReleaseKey: c.ReleaseKey, JobFinished: c.JobFinished, Evidence: evidence}
 	var refusal *wire.Error
 	x.Repeat, refusal = words.CheckCorrection(&x, r)
 	if refusal != nil {
@@ -100,10 +93,30 @@ func (c *CorrectCmd) correct(e *cli.Env, who connect.Identity, l *client.Client)
 	r.Statement, r.Signature, r.PublicKey = signed.Statement, signed.Signature, signed.PublicKey
 	corrected, err := client.Call[wire.CorrectRequest, wire.Effect](e.Ctx, l, wire.EffectCorrect, r)
 	if corrected.Fate == wire.FateDone && isPartlyTakenBack(words.ForecastCorrectRequest(&x, r)) {
-		defer e.Note("  → the step still counts as paid; "+onlyIfReturned, suggestReturn(&x))
+		defer e.Note("  → the step still counts as paid; only if the whole payment came back, and this cost is the service's fee, run this, "+
+			"and then again with that --cost: %s", suggestReturn(x.EffectID))
 	}
 	defer pointToWayPastGap(e, &corrected, status.Gaps)
 	return showEffect(e, &corrected, explainCorrection(cli.MarkOutcomeUnknown(err), &x), false)
+}
+
+// completeCost adds the units that a release sets to zero. Without a cost, --job-finished confirms the current one.
+func (c *CorrectCmd) completeCost(stated events.Amounts, x *wire.Effect) events.Amounts {
+	if len(stated) > 0 && !c.ReleaseKey {
+		return stated
+	}
+	cost := events.Amounts{}
+	for _, units := range []events.Amounts{x.MaxCost, x.Cost, x.Charged} {
+		for unit := range units {
+			cost[unit] = x.Charged[unit]
+			if c.ReleaseKey {
+				cost[unit] = 0
+			}
+		}
+	}
+	delete(cost, aggregate.UnitEffects)
+	maps.Copy(cost, stated)
+	return cost
 }
 
 // isPartlyTakenBack reports whether a correction lowers a cost, but not to zero.
@@ -116,15 +129,11 @@ func isPartlyTakenBack(f words.Forecast) bool {
 	return false
 }
 
-const onlyIfReturned = "only if the whole payment came back, less any fee, run this and then pay it again: %s"
+const onlyIfReturned = "only if the whole action came back, record that, with --cost for any fee that the service has kept: %s"
 
-// suggestReturn returns the command that records the return of x.
-func suggestReturn(x *wire.Effect) hint.Command {
-	c := hint.New("correct", "%s", x.EffectID)
-	for _, u := range slices.Sorted(maps.Keys(words.Charged(x))) {
-		c = c.With("--cost %s", string(u)+"=0")
-	}
-	return c.With("--release-key --source TEXT --reference TEXT")
+// suggestReturn returns the command that records the return of an effect.
+func suggestReturn(id events.EffectID) hint.Command {
+	return hint.New("correct", "%s --release-key --source TEXT --reference TEXT", id)
 }
 
 // explainUncorrectable adds the next step to an error of [words.CheckCorrection].
@@ -133,9 +142,8 @@ func explainUncorrectable(refusal *wire.Error, x *wire.Effect) error {
 	case x.Operation == "":
 		return clierr.Hint(refusal, "to see what was recorded, run: %s", hint.New("history", "%s", x.EffectID))
 	case x.State == wire.StateUnknown:
-		// With a cost of zero in the settlement, a returned payment would count as done.
-		return clierr.Hint(refusal, "first record the proven outcome, without --cost (a payment that was later returned has succeeded): %s; "+
-			"then repeat this command, unless the outcome is no_effect", hint.New("settle", "%s --outcome OUTCOME --source TEXT --reference TEXT", x.EffectID))
+		return clierr.Hint(refusal, onlyIfReturned+"\n  → only if nothing came back, record the proven outcome: %s", suggestReturn(x.EffectID),
+			hint.New("settle", "%s --outcome OUTCOME --source TEXT --reference TEXT", x.EffectID))
 	case refusal.Code == wire.RevisionMismatch:
 		return clierr.Hint(refusal, "review the effect with %s; to record this cost again, pass a new --reference", hint.New("get", "%s", x.EffectID))
 	}
@@ -149,10 +157,18 @@ func explainCorrection(err error, x *wire.Effect) error {
 		return err
 	}
 	if refusal.Code == wire.InvalidRequest && refusal.Field == "release_key" {
-		return clierr.Hint(err, onlyIfReturned, suggestReturn(x))
+		return clierr.Hint(err, onlyIfReturned, suggestReturn(x.EffectID))
+	}
+	if refusal.Code == wire.IllegalTransition && refusal.Field == "" && x.State == wire.StateUnknown { // as in log format 8
+		// With a cost of zero in the settlement, a returned payment would count as done.
+		return clierr.Hint(err, "first record the success, without --cost: %s; then repeat this command",
+			hint.New("settle", "%s --outcome succeeded --source TEXT --reference TEXT", x.EffectID))
 	}
 	switch refusal.Code {
 	case wire.PolicyDenied:
+		if x.State == wire.StateUnknown {
+			return clierr.Hint(err, `for an unknown effect, the policy must permit both Action::"correct" and Action::"settle"; ask the ledger's owner`)
+		}
 		return clierr.Hint(err, `a policy that was created before 0.4.0 lacks this action; the owner can add Action::"correct" to the `+
 			`actions of "operators-oversee" in policy.cedar, and then run: %s`, hint.New("policy apply", ""))
 	case wire.RevisionMismatch:
@@ -168,8 +184,18 @@ func printCorrection(p *cli.Page, s *policy.Correction, x *wire.Effect, r wire.C
 	f := words.ForecastCorrectRequest(x, r)
 	p.Field("correction", strconv.Itoa(s.Number)+" of "+string(x.Operation)+" "+x.Resource)
 	p.Field("state", words.State(x))
-	p.Field("old cost", p.Cost(f.Before))
-	p.Field("new cost", p.Cost(f.After))
+	printDeferred(p, x)
+	if x.State == wire.StateUnknown {
+		f.Before = x.MaxCost
+		p.Field("maximum cost", p.Cost(f.Before))
+	} else {
+		p.Field("old cost", p.Cost(f.Before))
+	}
+	if r.ReleaseKey && !words.IsFree(f.After) {
+		p.Field("new cost", p.Cost(f.After)+", a fee; the action itself does not stand")
+	} else {
+		p.Field("new cost", p.Cost(f.After))
+	}
 	for _, u := range slices.Sorted(maps.Keys(s.Cost)) {
 		if s.Cost[u] != f.Before[u] {
 			p.Field("change", p.UnitsFor(u).FormatChange(u, f.Before[u], s.Cost[u]))
@@ -178,6 +204,7 @@ func printCorrection(p *cli.Page, s *policy.Correction, x *wire.Effect, r wire.C
 	if s.JobFinished {
 		p.Field("job", "has finished, and can no longer perform the action")
 	}
+	p.Field("WARNING", f.Caution)
 	printOverrunWarnings(p, x, f)
 	printKeyForecast(p, x, f)
 	if r.ReleaseKey && x.BusinessKey == "" {

@@ -113,6 +113,9 @@ func printRetryInfo(p *cli.Page, x *wire.Effect) {
 	p.Field("replaces", string(x.Replaces))
 	p.Field("replaced by", string(x.ReplacedBy))
 	p.Field("latest attempt", string(x.LatestAttempt))
+	for _, id := range x.ReliedOnBy {
+		p.Field("relied on by", string(id))
+	}
 	switch {
 	case x.Retryable && x.RetryAfterMS > 0:
 		p.Field("retryable", "yes, after "+words.Duration(time.Duration(x.RetryAfterMS)*time.Millisecond))
@@ -168,7 +171,10 @@ func describePreview(shown events.Raw, read *events.Previewed) string {
 // the reserved amount instead.
 func printCost(p *cli.Page, x *wire.Effect) {
 	switch charged := words.Charged(x); {
-	case (x.Completion != nil || len(x.Contradicted)+len(x.Corrections) > 0) && !words.IsSameCost(charged, x.Cost):
+	case x.Undone && !words.IsFree(charged):
+		p.Field("cost", p.Cost(charged)+", a fee; the action does not stand (first settled at "+p.Cost(x.Cost)+")")
+		return
+	case hasLaterEvidence(x) && !words.IsSameCost(charged, x.Cost):
 		p.Field("cost", p.Cost(charged)+" (first settled at "+p.Cost(x.Cost)+")")
 		return // the settlement's overrun is outdated too
 	case x.State == wire.StateSettled && x.CostInvalid:
@@ -269,7 +275,7 @@ func OutcomeExitCode(x *wire.Effect) error {
 	switch {
 	case x.State == wire.StateUnknown:
 		return cli.ExitUnknown
-	case x.State == wire.StateRefused, x.State == wire.StateSettled && x.Outcome != events.OutcomeSucceeded,
+	case x.Undone, x.State == wire.StateRefused, x.State == wire.StateSettled && x.Outcome != events.OutcomeSucceeded,
 		x.Completion != nil && x.Completion.Outcome != events.OutcomeSucceeded:
 		return cli.ExitRefused
 	case x.AdmitError != nil:

@@ -15,7 +15,8 @@ import (
 // resolveForEvidence is like [cli.EffectRef.ResolveLatest], but reports its choice, because
 // evidence can concern any attempt. It refuses a document that an earlier attempt cites: a repeated
 // command would otherwise settle or release the attempt that has followed. The document may be nil.
-func resolveForEvidence(e *cli.Env, ref *cli.EffectRef, l *client.Client, document events.Raw) (events.EffectID, error) {
+// For the same reason, it refuses to release the key after the service has returned an earlier attempt.
+func resolveForEvidence(e *cli.Env, ref *cli.EffectRef, l *client.Client, document events.Raw, releasesKey bool) (events.EffectID, error) {
 	all, err := ref.ResolveAll(e.Ctx, l)
 	earlier, latest := all[:len(all)-1], all[len(all)-1]
 	if err != nil || len(earlier) == 0 {
@@ -30,6 +31,8 @@ func resolveForEvidence(e *cli.Env, ref *cli.EffectRef, l *client.Client, docume
 			err = fmt.Errorf("nothing was recorded, because the evidence may concern the step's earlier attempt %s, which has been collected", x.EffectID)
 		case cites(&x, document):
 			err = fmt.Errorf("nothing was recorded, because the step's earlier attempt %s already has this source and reference", x.EffectID)
+		case releasesKey && x.Returned != nil:
+			err = fmt.Errorf("nothing was recorded, because the evidence may concern the step's earlier attempt %s, whose return the service has reported", x.EffectID)
 		default:
 			continue
 		}

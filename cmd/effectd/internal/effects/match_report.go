@@ -10,6 +10,7 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/match"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 )
 
@@ -84,7 +85,7 @@ func (c *MatchCmd) report(e *cli.Env, result *match.Result, settled int) error {
 		return nil
 	}
 	if !e.JSON {
-		c.printHints(e, summary.Counts, result.Findings)
+		c.printHints(e, result.Unit, summary.Counts, result.Findings)
 	}
 	return cli.ExitRefused
 }
@@ -153,7 +154,7 @@ func isUnknownCall(f match.Finding) bool {
 	return f.Class == match.StillUnknown && f.Entries[0].IsCall || slices.ContainsFunc(f.ToAskAbout(), func(e *match.Entry) bool { return e.IsCall })
 }
 
-func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int, findings []match.Finding) {
+func (c *MatchCmd) printHints(e *cli.Env, unit events.Unit, counts map[match.Class]int, findings []match.Finding) {
 	if counts[match.Resolvable] > 0 && !c.Settle {
 		e.Note("  → to record the resolvable effects as succeeded, add --settle")
 	}
@@ -171,23 +172,36 @@ func (c *MatchCmd) printHints(e *cli.Env, counts map[match.Class]int, findings [
 		e.Note("  → check whether a row that is older than its effect paid the same thing; if not, match a statement that begins after it, " +
 			"because --since leaves out no rows; if its date is not the booking date, pass --date-column")
 	}
-	fees := 0
-	for _, f := range findings {
-		if f.MayBeFee {
-			fees++
-		}
-	}
-	if fees > 0 {
-		e.Note("  → a fee belongs in your accounts; do not record it with --cost, which would count the returned payment as paid")
-	}
-	if counts[match.Differs]+counts[match.Duplicated]+counts[match.Ambiguous] > fees {
+	if fees := printFeeHints(e, unit, findings); counts[match.Differs]+counts[match.Duplicated]+counts[match.Ambiguous] > fees {
 		e.Note("  → check each difference with the service; effectd settle records an unknown outcome, and effectd correct changes a cost")
 	}
 	if slices.ContainsFunc(findings, match.Finding.MayLackReturn) {
-		e.Note("  → if a payment with a business key was returned in full, less any fee, run: %s",
-			hint.New("correct", "EFFECT --cost UNIT=0 --release-key --source TEXT --reference TEXT"))
+		e.Note("  → "+onlyIfReturned, suggestReturn("EFFECT"))
 	}
 	if counts[match.OnlyInLedger] > 0 && c.Since+c.Until == "" {
 		e.Note("  → to expect only the effects of the statement's period, add --since and --until")
 	}
+}
+
+// printFeeHints returns the number of findings that differ only in a fee. Its commands name the effect that came
+// back, because the step's name would select a later payment.
+func printFeeHints(e *cli.Env, unit events.Unit, findings []match.Finding) (fees int) {
+	hasOthers := false
+	for _, f := range findings {
+		if f.Fee == nil {
+			continue
+		}
+		fees++
+		if f.Fee.Of == "" || fees > maxShownFindings {
+			hasOthers = true
+			continue
+		}
+		e.Note("  → if the service has kept %s of a return, record that fee: %s", e.Units().FormatCost(events.Amounts{unit: f.Fee.Amount}),
+			hint.New("correct", "%s --cost %s=%s --release-key --source TEXT --reference TEXT", f.Fee.Of, unit, f.Fee.Amount))
+	}
+	if hasOthers {
+		e.Note("  → to record a fee, name the effect that came back, and never a later payment: %s",
+			hint.New("correct", "EFFECT --cost UNIT=N --release-key --source TEXT --reference TEXT"))
+	}
+	return fees
 }

@@ -155,10 +155,11 @@ func (c *ReconcileCmd) printHintForUnknownEffects(e *cli.Env, items []reconcileR
 	e.Note("  → %s", text)
 }
 
-// needsOperator reports whether the unknown effect x has a remedy now, apart from waiting for a query.
+// needsOperator reports whether the unknown effect x has a remedy now, apart from waiting for a query, or if that
+// wait may never end.
 func needsOperator(x wire.Effect) bool {
 	remedies := cli.Remedies(&x)
-	return len(remedies) == 0 || !slices.Contains(remedies[0].After, wire.AfterWait)
+	return len(remedies) == 0 || cli.AwaitsNode(x) || !slices.Contains(remedies[0].After, wire.AfterWait)
 }
 
 // listUnknown returns the effects that are currently unknown.

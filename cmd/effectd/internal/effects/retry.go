@@ -88,6 +88,9 @@ func (c *RetryCmd) selectSteps(e *cli.Env, l *client.Client) (backlog, error) {
 		*s = *newBacklogStep(&latest, latest.Position)
 		s.EffectID, s.isRequested = id, true
 	}
+	if err := c.readRelying(e, l, b); err != nil {
+		return nil, err
+	}
 	return b, c.checkSpellings(e.Ctx, l, b)
 }
 
@@ -115,6 +118,10 @@ func (c *RetryCmd) retry(ctx context.Context, l *client.Client, s *backlogStep) 
 	x, err := client.Call[wire.RetryRequest, wire.Effect](ctx, l, wire.EffectRetry, r)
 	if err != nil {
 		return err
+	}
+	if c.Replace && words.IsReopened(s.EffectID, &x) {
+		s.isReopened = true
+		return nil
 	}
 	if refusal := words.CheckRetried(&x); refusal != nil {
 		return refusal

@@ -24,10 +24,11 @@ type caution struct{ label, text string }
 
 // printConsequences shows each caution once, with the steps to which it applies.
 func (c *RetryCmd) printConsequences(p *cli.Page, open backlog) {
-	if slices.ContainsFunc(open, func(s *backlogStep) bool { return !s.isCall }) {
+	if slices.ContainsFunc(open, func(s *backlogStep) bool { return !s.isCall && !c.remedyFor(s).Reopens }) {
 		p.Field("note", "each is sent as its producer requested it, with the current credential, and passes the policy, approval and budget again")
 	}
 	p.Field("to task", c.ToTask)
+	printRelying(p, open)
 	var order []caution
 	groups := map[caution]backlog{}
 	for _, s := range open {
@@ -50,6 +51,9 @@ func (c *RetryCmd) listCautions(s *backlogStep) (all []caution) {
 	}
 	if s.isCall && r.Replace {
 		all = append(all, caution{"note", "nothing is sent for a call; the command will only " + words.FreesKey})
+	}
+	if r.Reopens {
+		all = append(all, caution{"note", "nothing is sent; the command will only " + words.RemedyPurpose(r)})
 	}
 	if r.Version != 0 {
 		all = append(all, caution{"version", fmt.Sprintf("the new attempt takes version %d of %s, if that accepts its payload", r.Version, s.operation)})

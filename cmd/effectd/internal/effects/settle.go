@@ -109,7 +109,7 @@ func (c *SettleCmd) settle(e *cli.Env, who connect.Identity, l *client.Client) e
 	if err != nil {
 		return err
 	}
-	if request.EffectID, err = resolveForEvidence(e, &c.EffectRef, l, request.Evidence); err != nil {
+	if request.EffectID, err = resolveForEvidence(e, &c.EffectRef, l, request.Evidence, false); err != nil {
 		return err
 	}
 	// An operator who may settle but not observe can still send an unsigned settlement.
@@ -143,7 +143,15 @@ func (c *SettleCmd) settle(e *cli.Env, who connect.Identity, l *client.Client) e
 	if err == nil {
 		defer c.warnAboutDefaultCost(e, &x)
 	}
+	if needsProviderRef(err) {
+		return clierr.Hint(err, "repeat the command with --provider-ref and the service's ID for the action")
+	}
 	return showEffect(e, &x, cli.MarkOutcomeUnknown(err), false)
+}
+
+func needsProviderRef(err error) bool {
+	refusal, isRefusal := errors.AsType[*wire.Error](err)
+	return isRefusal && refusal.Code == wire.InvalidRequest && refusal.Field == "provider_ref"
 }
 
 // warnAboutDefaultCost warns if x is charged for a failure only because --cost was omitted.
@@ -229,6 +237,10 @@ func printSettlementForecast(p *cli.Page, x *wire.Effect, outcome events.Outcome
 	if f.ChargesFailureInFull(wire.SettleRequest{Outcome: outcome, Cost: stated}) {
 		p.Field("WARNING", "the failure is charged in full; if it cost nothing, pass --cost UNIT=0, and if nothing happened at all, use --outcome no_effect")
 	}
+	if outcome == events.OutcomeSucceeded && words.IsFree(f.After) && !words.IsFree(x.MaxCost) {
+		p.Field("WARNING", "a success counts as done, even at no cost; if the action came back, use effectd correct --release-key instead")
+	}
+	printDeferred(p, x)
 	p.Field("WARNING", f.Caution)
 	printOverrunWarnings(p, x, f)
 	printKeyForecast(p, x, f)

@@ -54,6 +54,9 @@ func (s *batchSettler) settle(review match.Review, r wire.SettleRequest, isSigne
 		r.Statement, r.Signature, r.PublicKey = signed.Statement, signed.Signature, signed.PublicKey
 	}
 	_, err = s.ledger.Settle(s.env.Ctx, r)
+	if needsProviderRef(err) {
+		return wire.FieldError(wire.InvalidRequest, "provider_ref", "a return can find the effect only by the service's ID, so settle it alone, with --provider-ref"), nil
+	}
 	if errors.As(err, &refusal) && cli.ExitCodeForRefusal(&wire.Error{Code: refusal.Code}) == cli.ExitRefused {
 		return refusal, nil
 	}

@@ -95,7 +95,7 @@ func (c *SettleCmd) reviewBatch(e *cli.Env, s *batchSettler, rows []match.Listed
 			e.Note("nothing was settled, because the effect in line %d cannot be read", row.Line)
 			return nil, err
 		}
-		if x.Outcome == r.Outcome && len(x.Contradicted) == 0 {
+		if x.Outcome == r.Outcome && len(x.Contradicted) == 0 && !x.Undone {
 			counts.Already++
 			continue
 		}
@@ -149,6 +149,8 @@ func checkRow(x *wire.Effect, review match.Review, outcome events.Outcome, f wor
 	switch {
 	case review.Position.IsZero():
 		return wire.NewError(wire.IllegalTransition, "the effect was not unknown when the file was written")
+	case len(x.Deferred) > 0:
+		return wire.NewError(wire.IllegalTransition, "the service has reported a return, so review the effect alone: effectd get "+string(x.EffectID))
 	case !isAsReviewed(x, review):
 		return wire.StaleReview()
 	case freesKey && x.DescribeRunning() != "":

@@ -44,6 +44,9 @@ func printRowSummary(p *cli.Page, s batch.Summary) {
 	for _, r := range s.Repeated {
 		remark("ONCE MORE", r.Line, r.Step, r.Message)
 	}
+	for _, r := range s.Repaid {
+		remark("sent again", r.Line, r.Step, r.Message)
+	}
 	for _, r := range s.DoneRows {
 		remark("already done", r.Line, r.Step, r.Message)
 	}
@@ -111,6 +114,9 @@ func printNotableRows(p *cli.Page, plan *batch.Plan) {
 			n++
 			if n <= view.MaxRowsShown {
 				cause := cmp.Or(r.Reason, string(r.Outcome), string(r.State), "existing")
+				if r.Undone {
+					cause = string(wire.FateUndone)
+				}
 				message := p.AddConnectionFlags(p.AllUnits().Refusal("", r.Message, r.Shortfall))
 				p.Line(strings.TrimSuffix(fmt.Sprintf("line %d, step %q: %s (%s): %s", r.Line, r.Step, r.Advice, cause, message), ": "))
 			}

@@ -12,6 +12,7 @@ import (
 type movements struct {
 	payments, returns, void, unclear []*Row
 	net                              int64
+	fees                             int64 // see [Result.withoutFees]
 }
 
 func (r *Result) sortRows(rows []*Row) (m movements) {
@@ -49,8 +50,10 @@ func addAmounts(a, b int64) int64 {
 
 // classifyRows compares the effects of a key with all of its rows.
 func (r *Result) classifyRows(g *group) Finding {
-	m := r.sortRows(g.rows)
 	candidates := slices.DeleteFunc(slices.Clone(g.entries), func(e *Entry) bool { return e.standing == notPerformed })
+	m := r.sortRows(g.rows)
+	fee, feeDetail := r.compareFees(candidates, m)
+	m = r.withoutFees(candidates, m)
 	f := Finding{Entries: candidates, Rows: g.rows}
 	if len(candidates) == 0 {
 		f.Entries = g.entries
@@ -59,7 +62,7 @@ func (r *Result) classifyRows(g *group) Finding {
 	if !isRepayment(candidates, m) {
 		declines = r.describeDeclines(g, candidates, m)
 	}
-	switch split, fee := r.describeSplitReturn(candidates, m), r.findFee(candidates, m); {
+	switch split := r.describeSplitReturn(candidates, m); {
 	case g.isShared:
 		f.Class, f.Detail = Ambiguous, "another row names this key together with other keys"
 	case len(candidates) > 1 && isRepayment(candidates, m):
@@ -71,9 +74,8 @@ func (r *Result) classifyRows(g *group) Finding {
 		f.Class, f.Detail = Agrees, declines
 	case split != "":
 		f.Class, f.Detail = Agrees, split
-	case fee > 0:
-		f.Class, f.Detail = Differs, "the return is recorded, with a difference of "+r.Units.FormatCost(events.Amounts{r.Unit: fee})+" that may be a fee"
-		f.MayBeFee = true
+	case fee != nil:
+		f.Class, f.Detail, f.Fee = Differs, feeDetail, fee
 	case len(candidates) > 1:
 		f.Class, f.Detail = Ambiguous, fmt.Sprintf("%d effects with this key were or may have been performed", len(candidates))
 		if len(m.void) > 0 {
@@ -93,6 +95,9 @@ func (r *Result) classifyRows(g *group) Finding {
 		f.Class, f.Detail = Duplicated, fmt.Sprintf("on the statement %d times", len(m.payments))
 	default:
 		f.Class, f.Detail = r.classifyOne(candidates[0], m)
+	}
+	if f.Class == Agrees && slices.ContainsFunc(candidates, (*Entry).isReturned) {
+		f.Class, f.Detail = r.checkReturns(candidates, m, f.Detail)
 	}
 	if f.Class == Resolvable {
 		f.Rows = append(m.payments, m.void...)
@@ -157,12 +162,12 @@ func (r *Result) classifyOne(e *Entry, m movements) (Class, string) {
 		return Differs, m.void[0].remark
 	case isReturned && e.standing == unknown:
 		return Differs, "paid and returned, while the outcome is unknown"
-	case isReturned && m.net != e.Amount:
+	case isReturned && m.net != e.payment():
 		return Differs, "a return that the ledger does not reflect"
 	case isReturned:
 		return Agrees, "returned according to both"
 	case e.standing == reversed:
-		return Differs, "on the statement without a return, but not charged; if the return is on a later statement, pass --until, and if this row is the return, --sign"
+		return Differs, "on the statement without a return, but recorded as not paid; if the return is on a later statement, pass --until, and if this row is the return, --sign"
 	case e.standing == failedInFull:
 		return Differs, "on the statement, but recorded as failed"
 	case m.net != e.Amount:
@@ -180,6 +185,8 @@ func (r *Result) classifyOne(e *Entry, m movements) (Class, string) {
 func (r *Result) checkProof(e *Entry, m movements, others int) (Class, string) {
 	row := m.payments[0]
 	switch word := r.findReturnWord(e, row); {
+	case e.isDeferred:
+		return Differs, "not settled from a statement, because the service has reported a return; see effectd get " + string(e.ID)
 	case len(m.void) > others:
 		return Differs, m.void[0].remark
 	case word != "":

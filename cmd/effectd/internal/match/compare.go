@@ -60,8 +60,8 @@ type Finding struct {
 	Entries []*Entry
 	Rows    []*Row
 	Detail  string
-	// MayBeFee is set if the only difference is what the service has kept of a recorded return.
-	MayBeFee bool
+	// Fee is set if the only difference is what the service has kept of a recorded return.
+	Fee *Fee
 	// HasOldRow is set if a row is older than every effect with its key.
 	HasOldRow bool
 

@@ -20,6 +20,7 @@
 //	    warning names them. Only a person can tell whether they are one invoice.
 //	T10 A failed row accounts for one attempt, and only if it does not seem to be the failure of the latest.
 //	T11 A row that is older than every effect with its key is the payment of none, but may have paid the same thing.
+//	T12 An undone effect is not paid, whatever its charge. That charge is a fee, which the statement must show.
 //
 // By business key, T1 also counts an effect with the same amount whose key is missing or does not
 // fit the current template.

@@ -30,7 +30,7 @@ func (r *Result) chargedPayments(f *Finding) []*Row {
 	if f.Class != Agrees || !slices.ContainsFunc(f.Entries, func(e *Entry) bool { return e.standing == charged }) {
 		return nil
 	}
-	m := r.sortRows(f.Rows)
+	m := r.withoutFees(f.Entries, r.sortRows(f.Rows))
 	return slices.DeleteFunc(m.payments, func(row *Row) bool {
 		isReturned := len(m.returns) > 0 && row.isMarked && hasReturnStem(r.statement.columns[row.markColumn]+" "+row.cells[row.markColumn])
 		return isReturned || row.refunded > 0

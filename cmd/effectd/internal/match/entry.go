@@ -22,7 +22,7 @@ const (
 	unknown
 	charged
 	failedInFull // failed, and charged as much as a success
-	reversed     // was or may have been performed, and is not charged
+	reversed     // was or may have been performed, and is charged at most a fee
 )
 
 // An Entry is the part of an effect that a comparison needs.
@@ -44,6 +44,9 @@ type Entry struct {
 	parts              []string // the values of Key, if they are searched separately
 	returned           int64    // the part of the payment that the ledger records as returned
 	returnedAt         events.Instant
+	fee                int64   // Amount, if the effect is undone
+	paid               []int64 // the costs that an undone effect has had
+	isDeferred         bool    // evidence waits for an operator
 	requested          int64
 	maxCost            string // in all units
 	businessKey        string
@@ -82,12 +85,7 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 			}
 		}
 	}
-	if e.standing == reversed || len(x.Corrections) > 0 {
-		e.returned = max(0, cmp.Or(x.Cost[o.Unit], e.requested)-e.Amount)
-	}
-	if len(x.Corrections) > 0 {
-		e.returnedAt = x.Corrections[0].At
-	}
+	e.noteReturn(x, o.Unit)
 	switch o.By {
 	case ByKey:
 		e.Key = keySent
@@ -176,9 +174,11 @@ func settledStanding(x *wire.Effect, unit events.Unit) standing {
 	isRevised := len(x.Contradicted)+len(x.Corrections) > 0
 	hasHappened := outcome == events.OutcomeSucceeded || outcome == events.OutcomePartial
 	switch {
+	case x.Undone:
+		return reversed
 	case hasCost && outcome == events.OutcomeFailed && !isRevised && x.Charged[unit] == x.MaxCost[unit]:
 		return failedInFull
-	case hasCost, hasHappened && isFree && !x.Undone:
+	case hasCost, hasHappened && isFree:
 		return charged
 	case hasHappened, isRevised, x.Completion != nil, x.Unapplied != nil, x.LateJob:
 		return reversed

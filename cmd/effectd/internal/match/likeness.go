@@ -153,7 +153,7 @@ func (r *Result) examplesIn(groups []*group, rowsOf func(*group) []*Row) (exampl
 		if len(rows) == 0 || r.classify(&group{entries: g.entries, rows: rows, isShared: g.isShared}).Class != Agrees {
 			continue
 		}
-		for _, row := range r.sortRows(rows).payments {
+		for _, row := range r.withoutFees(g.entries, r.sortRows(rows)).payments {
 			if !row.isMarked && row.refunded == 0 {
 				examples = append(examples, row)
 			}

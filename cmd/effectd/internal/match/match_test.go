@@ -60,6 +60,12 @@ func newEffect(fate, invoice string, cents int64) wire.Effect {
 	case "returned":
 		settle(events.OutcomeSucceeded, nil)
 		x.Undone, x.Cost, x.Corrections = true, cost, []wire.Correction{{Cost: events.Amounts{"eur_cents": 0}, ReleaseKey: true, At: sent}}
+	case "fee": // the service has reported the return, and kept EUR 5
+		kept := events.Amounts{"eur_cents": 500}
+		settle(events.OutcomeSucceeded, kept)
+		x.Undone, x.Cost, x.Returned = true, cost, &wire.Return{Cost: kept, At: sent + 10}
+	case "deferred":
+		x.Deferred = []events.EvidenceDeferred{{Outcome: events.OutcomeReturned}}
 	case "failed":
 		settle(events.OutcomeFailed, cost)
 	case "declined":

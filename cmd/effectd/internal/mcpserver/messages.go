@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -82,6 +83,8 @@ func meaningOfAdvice(x *wire.Effect) string {
 func describeSettled(x *wire.Effect) (what string) {
 	name := cmp.Or(string(x.Operation), "The effect")
 	switch c := x.Completion; {
+	case x.Undone && x.Returned != nil:
+		what = "NOT done: the service performed " + name + ", but has since reported that all of it came back."
 	case x.Undone:
 		what = name + " was recorded as " + string(x.Outcome) + ", but an operator has since recorded that it was undone."
 	case len(x.Contradicted) > 0:
@@ -89,6 +92,8 @@ func describeSettled(x *wire.Effect) (what string) {
 		for _, later := range x.Contradicted {
 			what += " Later evidence contradicts that record, and reports the outcome " + string(later.Outcome) + "."
 		}
+	case x.Unapplied != nil && x.Unapplied.Cause == events.UnappliedNoReturnRule:
+		what = name + " was recorded as " + string(x.Outcome) + ", but the service may since have reported that it came back."
 	case x.StepInDoubt:
 		what = "This attempt at " + name + " was recorded as " + string(x.Outcome) + ", but another request for the same step may have taken effect."
 	case c != nil && c.Outcome == events.OutcomeSucceeded:
@@ -115,7 +120,9 @@ func describeSettled(x *wire.Effect) (what string) {
 	if x.ProviderRef != "" {
 		what += " Reference: " + x.ProviderRef + "."
 	}
-	if cost := x.Charged; len(cost) > 0 {
+	if x.Undone && x.HasCost() {
+		what += " The service has kept a fee of " + formatAmounts(words.Charged(x)) + "."
+	} else if cost := x.Charged; len(cost) > 0 {
 		what += " The effect cost " + formatAmounts(cost) + "."
 	}
 	if len(x.Corrections) > 0 {
@@ -172,7 +179,7 @@ func describeIdentity(x *wire.Effect) (text string) {
 	if x.Repeat {
 		text += " This call repeats an earlier call."
 	}
-	if caveat := x.Caveat(); caveat != "" && len(x.Contradicted) == 0 { // describeSettled reports contradictions
+	if caveat := x.Caveat(); caveat != "" && len(x.Contradicted) == 0 && !x.Undone { // describeSettled reports those
 		text += " Note that " + caveat + "."
 	}
 	return text
@@ -218,6 +225,9 @@ func describeUnknown(x *wire.Effect) string {
 	what := "The outcome is unknown: the action may have happened."
 	if held := reservedAmounts(x); len(held) > 0 {
 		what += " The budget for this effect (" + formatAmounts(held) + ") remains reserved."
+	}
+	if len(x.Deferred) > 0 {
+		what += " The service has reported a return, which proves nothing by itself."
 	}
 	if x.IsBeingQueried() {
 		return what + " No person is needed yet, because " + display.NextQuery(x) + "."

@@ -122,6 +122,8 @@ func TestMessagesTellWhetherTheActionMayHaveHappened(t *testing.T) {
 	queried := wire.Effect{State: wire.StateUnknown, Advice: wire.AdviceWait, Fate: wire.FateUnknown,
 		Verdict: &wire.StepVerdict{Query: &wire.QueryOutlook{Automatic: true, At: at}}}
 	reliedOn := wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeNoEffect, Advice: wire.AdviceAskOperator, Fate: wire.FateNotDone}
+	returned := wire.Effect{State: wire.StateSettled, Outcome: events.OutcomeSucceeded, Advice: wire.AdviceNewStep, Fate: wire.FateUndone,
+		Undone: true, Replaceable: true, Returned: &wire.Return{}, Charged: events.Amounts{"effects": 1, "usd_cents": 300}}
 	earlier := queried
 	earlier.State, earlier.LatestAttempt = wire.StateRefused, "F"
 	for name, c := range map[string]struct {
@@ -131,6 +133,7 @@ func TestMessagesTellWhetherTheActionMayHaveHappened(t *testing.T) {
 		"queried":               {describeEffect(&queried), "will ask the service at 2026-03-17T09:00:00Z", "operator"},
 		"queried, mismatch":     {newMismatchResult("s", &wire.Error{Effect: &queried}), "could happen twice", "replaces"},
 		"later attempt queried": {newRefusedResult("s", &wire.Error{Code: wire.Expired, Effect: &earlier}), "could happen twice", "new task"},
+		"returned":              {describeEffect(&returned), "came back. The service has kept a fee of", "operator"},
 		"relied on":             {describeEffect(&reliedOn), "an operator must review", "may have happened"},
 		"relied on, mismatch":   {newMismatchResult("s", &wire.Error{Effect: &reliedOn}), "an operator must review", "happen twice"},
 	} {

@@ -74,6 +74,7 @@ type Result struct {
 	Charged      events.Amounts  `json:"charged,omitempty"`
 	Contradicted []Contradiction `json:"contradicted,omitempty"`
 	Corrections  []Correction    `json:"corrections,omitempty"`
+	Undone       bool            `json:"undone,omitzero"`
 
 	// Response is the text of the service's stored response, for clients that show only structured
 	// content.
@@ -134,6 +135,7 @@ func describeEffect(x *wire.Effect) Result {
 	r := Result{State: x.State, Outcome: x.Outcome, Means: x.Means, EffectID: x.EffectID, Step: events.CausalID(display.OriginalCausalID(x)), Repeat: x.Repeat, Reference: x.ProviderRef, Cost: x.Cost,
 		Resource: x.Resource, Result: x.Result, Retryable: x.Retryable, RetryAfterMS: x.RetryAfterMS, RetryNumber: x.RetryNumber, HeldBy: x.HeldBy}
 	r.Refusal, r.DuplicateOf, r.Replaceable = x.Refusal, x.DuplicateOf, x.Replaceable
+	r.Undone = x.Undone
 	r.Advice, r.Fate, r.Next, r.Charged = x.AdviceOrFallback(), x.Fate, describeAdvice(x), x.Charged
 	for _, c := range x.Contradicted {
 		r.Contradicted = append(r.Contradicted, Contradiction{Outcome: c.Outcome})

@@ -67,7 +67,7 @@ type Commands struct {
 	Reconcile   effects.ReconcileCmd   `cmd:"" group:"people" help:"Query the service for the outcome of one unknown effect, or of all of them."`
 	Match       effects.MatchCmd       `cmd:"" group:"people" users:"without --settle: auditor" help:"Compare an operation's effects with the service's statement, and settle the unknown ones that it proves."`
 	Settle      effects.SettleCmd      `cmd:"" group:"people" help:"Record the outcome of an unknown effect or of a job, with evidence."`
-	Correct     effects.CorrectCmd     `cmd:"" group:"people" help:"Correct the cost of a settled effect with your signature. Its outcome does not change. To correct a request, use submit --replace."`
+	Correct     effects.CorrectCmd     `cmd:"" group:"people" help:"Correct the cost of a settled effect, or record a return, with your signature. To correct a request, use submit --replace."`
 	Acknowledge effects.AcknowledgeCmd `cmd:"" group:"people" help:"Accept the risk of an unknown effect, or close the alarms of a settled one. Its outcome does not change."`
 	Ledger      node.LedgerCmd         `cmd:"" group:"people" help:"Inspect and maintain the ledger."`
 

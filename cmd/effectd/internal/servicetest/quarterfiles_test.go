@@ -518,6 +518,6 @@ func (q *fileQuarter) judge(situations ...string) {
 		"gap: paid in the gap", "gap: approved in the gap", "gap: declined before the gap, and corrected in it", "gap: stopped before the gap, and paid in it",
 		"gap: corrected and paid in the gap", "gap: returned before the gap, and paid again in it",
 		"reported: returned less a fee", "reported: returned after the restore", "reported: returned less a fee after the restore",
-		"reported: returned before the gap", "reported: paid in the gap, and returned", "printed: the return less a fee", "printed: a lost correction",
+		"reported: returned before the gap", "reported: paid in the gap, and returned", "printed: a lost correction",
 		"printed: retry", "printed: --not-sent", "printed: a new step")...)
 }

@@ -24,19 +24,14 @@ func (q *fileQuarter) listUnpaid() []*bill {
 	return slices.DeleteFunc(slices.Clone(q.bills), func(b *bill) bool { return b.isCancelled || q.bank.hasPaid(b) })
 }
 
-// recordReturns lets the bank return payments. The clerk takes a fee for the payment's remaining cost.
+// recordReturns lets the bank return payments. The clerk records each with its fee.
 func (q *fileQuarter) recordReturns(bills []*bill, fee int64) {
 	for _, b := range bills {
 		q.bank.returnPayment(b, fee)
 		out := q.shell("effectd correct --run-id suppliers --step %s --cost EUR=%s --release-key --source statement --reference return --yes",
 			words.ShellWord(b.step), formatEuros(fee))
-		switch command := out.command("--release-key"); {
-		case out.code == 0:
-		case command == "":
-			q.t.Fatalf("the return of %s is refused, want a command that records it:\n%s", b, out.text)
-		default:
-			q.follow(command)
-			q.seen.add("printed: the return less a fee")
+		if out.code != 0 {
+			q.t.Fatalf("the return of %s is refused, want it recorded:\n%s", b, out.text)
 		}
 	}
 }
@@ -66,9 +61,15 @@ func (q *fileQuarter) wantReported(unpaid []*bill) {
 }
 
 func (q *fileQuarter) wantFees(count int) {
+	fees := slices.DeleteFunc(q.list(""), func(e map[string]string) bool { return e["amount_spent"] != formatEuros(returnFee) })
+	if len(fees) != count {
+		q.t.Errorf("the ledger has %d fees, want %d", len(fees), count)
+	}
 	out := q.match("--json")
-	if got := strings.Count(out.text, "a difference of EUR "+formatEuros(returnFee)); got != count {
-		q.t.Errorf("match reports %d fees, want %d:\n%s", got, count, out.text)
+	for _, e := range fees {
+		if strings.Contains(out.text, e["effect_id"]) {
+			q.t.Errorf("match reports the effect %s, want its return less the fee to agree:\n%s", e["effect_id"], out.text)
+		}
 	}
 }
 
