@@ -135,6 +135,7 @@ func assembleNode(ctx context.Context, d *site.Directory) (*Node, error) {
 	n.health = n.newHealth(attention, consumers, growth)
 	n.notifier = n.newNotifier(consumers)
 	n.queries = projector.NewQueries(projection, n.store.Reader(), n.standing())
+	n.queries.FollowDenials(n.queue.DenialSource())
 	n.api = api.New(api.Config{Self: n.self.Incarnation, Dir: d, Connections: n.connections, Ledger: n.ledger, Store: n.store,
 		Queries: n.queries, Queue: n.queue, Rules: n.rules, Monitor: n.monitor, Tracer: tracer(d.Options),
 		HasStoppedWork: n.life.hasStoppedWork, AwaitsBackup: n.backups.awaitsGeneration, ConsoleHealth: n.health.describeForConsole})

@@ -31,27 +31,34 @@ func (d shortDigest) forUser(s *aggregate.State, c aggregate.Caller) shortDigest
 	return d
 }
 
-// A changeCursor records how far a producer has followed its changes. It refers only to the log, so
+// A changeCursor records how far a producer has followed its changes. It refers only to streams, so
 // it means the same on every node and after every rebuild.
 type changeCursor struct {
 	through events.Position // the changes up to this position have been returned
 	// seq and digest identify the last entry of the state from which they were returned, and the user.
 	seq    uint64
 	digest shortDigest
+	// denials is zero in a cursor from before log format 9, and is then not encoded.
+	denials DenialCursor
 }
 
-// changeCursorLabel is part of a cursor's checksum. A new encoding needs a new label, and must
-// still accept the cursors that producers have stored.
+// changeCursorLabel is part of a cursor's checksum. A new encoding must still accept the cursors
+// that producers have stored.
 const changeCursorLabel = "effect.changes/1"
+
+const cursorChecksumBytes = 8
 
 // encode returns the cursor as text. Its checksum binds it to a ledger and a producer, to detect
 // mistakes. The checksum has no key, because a cursor grants no access.
 func (c changeCursor) encode(ledger events.LedgerID, producer aggregate.Caller) string {
 	b := binary.AppendUvarint(bytes.Clone(c.digest[:]), c.seq)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, c.through.Seq), uint64(c.through.Index))
+	if d := c.denials; d != (DenialCursor{}) {
+		b = binary.AppendUvarint(binary.AppendUvarint(binary.AppendUvarint(b, d.Seq), uint64(d.Stream)), uint64(d.Sum))
+	}
 	sum := sha256.Sum256(append(makeKey(0, changeCursorLabel, string(ledger), string(producer.Actor())), b...))
 	// The letter keeps a command line from reading the cursor as a flag.
-	return "c" + base64.RawURLEncoding.EncodeToString(append(b, sum[:8]...))
+	return "c" + base64.RawURLEncoding.EncodeToString(append(b, sum[:cursorChecksumBytes]...))
 }
 
 // parseChangeCursor returns the zero cursor for an empty text. It refuses a malformed cursor and a
@@ -70,6 +77,9 @@ func parseChangeCursor(text string, ledger events.LedgerID, producer aggregate.C
 	c.seq = next()
 	c.through.Seq = next()
 	c.through.Index = int(next())
+	if len(b) > cursorChecksumBytes {
+		c.denials = DenialCursor{Seq: next(), Stream: uint32(next()), Sum: uint32(next())}
+	}
 	if c.through.Seq > c.seq || c.through.Index < 0 || c.encode(ledger, producer) != text {
 		return changeCursor{}, wire.FieldError(wire.InvalidRequest, "after", "is not a cursor that this ledger gave to this user; pass the "+
 			"cursor of the previous page unchanged, or omit it to start from the beginning")

@@ -17,6 +17,9 @@ func FuzzChangeCursor(f *testing.F) {
 	producer := aggregate.Caller{Tenant: "main", Principal: "producer"}
 	f.Fuzz(func(t *testing.T, a, b uint64, index uint16, at, removed uint8, inserted string) {
 		want := changeCursor{through: events.Position{Seq: min(a, b), Index: int(index)}, seq: max(a, b), digest: shortDigest{at, removed}}
+		if index%2 == 1 || a > 0 {
+			want.denials = DenialCursor{Seq: b, Stream: uint32(a) | 1, Sum: uint32(index)}
+		}
 		text := want.encode("ledger", producer)
 		if got, refusal := parseChangeCursor(text, "ledger", producer); got != want || refusal != nil {
 			t.Fatalf("cursor %q = %+v, %v; want %+v", text, got, refusal, want)

@@ -25,11 +25,11 @@ const (
 	logEndGrace = time.Second
 )
 
-// changes handles `effect.changes` requests (invariant P12).
+// changes handles `effect.changes` requests (invariants P12 and P17).
 func (q *Queries) changes(ctx context.Context, c aggregate.Caller, r wire.ChangesRequest) (any, *wire.Error) {
 	waiting, cancel := context.WithTimeout(ctx, wire.WaitFor(r.TimeoutMS))
 	defer cancel()
-	p := q.projection
+	p, began := q.projection, time.Now()
 	if refusal := q.requireEntry(ctx, q.node.Acknowledged()); refusal != nil {
 		return nil, refusal
 	}
@@ -45,6 +45,7 @@ func (q *Queries) changes(ctx context.Context, c aggregate.Caller, r wire.Change
 		cursor = changeCursor{}
 	}
 	limit := int(min(cmp.Or(r.Limit, defaultChangesPageSize), maxPageSize))
+	denials := denialReader{Queries: q, producer: c}
 	var woken <-chan struct{}
 	for {
 		list, err := p.changesAfter(c, cursor.through, limit)
@@ -57,21 +58,35 @@ func (q *Queries) changes(ctx context.Context, c aggregate.Caller, r wire.Change
 		if user, _ := list.state.User(c.Actor()); user.Role != events.RoleProducer {
 			return nil, wire.NewError(wire.Forbidden, "only a producer can follow the changes of its effects")
 		}
-		var page *wire.Changes
-		if page, cursor, err = p.renderChanges(c, cursor, list, limit); err != nil {
+		page, err := p.renderChanges(c, cursor, list, limit)
+		if err != nil {
 			return nil, newUnavailableError(err)
 		}
 		page.Incomplete = page.Incomplete || isLost
+		hasMore := page.isCut
+		var unread *wire.Error
+		if q.denials != nil && list.state.Format() >= formatWithDenials {
+			page.Denied, page.DeniedIncomplete = []wire.DeniedRequest{}, isLost || page.hasGap
+			if !page.isCut && !page.isFull() {
+				hasMore, unread = denials.fill(ctx, page)
+			}
+		}
+		cursor = page.next
+		page.Cursor = cursor.encode(list.state.Head().LedgerID, c)
 		switch {
-		case len(page.Items) > 0 || page.Incomplete:
-			return page, nil
+		case !page.IsEmpty(): // the cursor has not passed any unread denial
+			return &page.Changes, nil
+		case unread != nil:
+			return nil, unread
 		case waiting.Err() != nil && ctx.Err() != nil:
 			return nil, newUnavailableError(ctx.Err())
 		case waiting.Err() != nil && p.stopped.Load():
 			return nil, wire.NewError(wire.LedgerUnavailable, "this node has stopped reading the log, so it cannot report further changes")
+		case hasMore && !page.isCut && time.Since(began) < denialTimeout: // an empty page would hide the remaining denials
+			continue
 		case waiting.Err() != nil:
-			return page, nil
-		case list.isCut: // the effects belong to an earlier user of the name
+			return &page.Changes, nil
+		case hasMore: // everything so far was omitted, such as the effects of an earlier user of the name
 			continue
 		case woken == nil:
 			var leave func()
@@ -155,42 +170,91 @@ func (p *Projection) remainingDelay(list changeList) time.Duration {
 	return changeDelay - max(0, time.Duration(p.now(list.state)-list.changes[0].time))
 }
 
-// renderChanges builds the page that follows a cursor, and returns it along with its own cursor.
-func (p *Projection) renderChanges(c aggregate.Caller, from changeCursor, list changeList, limit int) (*wire.Changes, changeCursor, error) {
+// A changePage is a page of changes that is being built.
+type changePage struct {
+	wire.Changes
+	next   changeCursor
+	limit  int
+	size   int64
+	isCut  bool // further changes of effects follow
+	hasGap bool // the log has recorded a gap since the request's cursor was made
+}
+
+func (page *changePage) isFull() bool {
+	return len(page.Items)+len(page.Denied) >= page.limit || page.size >= maxPageBytes
+}
+
+// A changeItem is the view of a live or collected effect, with an estimate of its size.
+type changeItem struct {
+	*wire.Effect
+	size int64
+}
+
+func (page *changePage) add(item changeItem) {
+	page.Items, page.size = append(page.Items, item.Effect), page.size+item.size
+}
+
+// findItem returns an item without an effect if the producer has no such effect.
+func (p *Projection) findItem(s *aggregate.State, c aggregate.Caller, id events.EffectID, now events.Instant) (changeItem, error) {
+	if e := s.Effect(id); e != nil {
+		if !s.MaySee(c, e) {
+			return changeItem{}, nil
+		}
+		return changeItem{s.View(e, now), e.Size}, nil
+	}
+	left, err := p.findCollectedRecord(s, id)
+	if err != nil || left == nil || !s.OwnsCollected(c, left) {
+		return changeItem{}, err
+	}
+	return changeItem{s.CollectedView(left), int64(collectedViewBytes + len(left.RunID) + len(left.CausalID))}, nil
+}
+
+// renderChanges builds the items of the page that follows a cursor.
+func (p *Projection) renderChanges(c aggregate.Caller, from changeCursor, list changeList, limit int) (*changePage, error) {
 	s := list.state.Reading()
 	head, now := s.Head(), p.now(s)
-	page := &wire.Changes{Items: []*wire.Effect{}, Position: head.Last, Incomplete: head.Gap != nil && head.Gap.Position.Seq > from.seq}
-	next := changeCursor{through: from.through, seq: head.Seq, digest: shorten(head.SHA256).forUser(s, c)}
-	collected := map[events.EffectID]bool{}
-	var size int64
+	page := &changePage{limit: limit, isCut: list.isCut, hasGap: head.Gap != nil && head.Gap.Position.Seq > from.seq,
+		next: changeCursor{through: from.through, seq: head.Seq, digest: shorten(head.SHA256).forUser(s, c), denials: from.denials}}
+	page.Changes = wire.Changes{Items: []*wire.Effect{}, Position: head.Last, Incomplete: page.hasGap}
+	listed := map[events.EffectID]bool{}
 	for _, change := range list.changes {
-		if len(page.Items) == limit || size >= maxPageBytes {
-			list.isCut = true
+		if page.isFull() {
+			page.isCut = true
 			break
 		}
-		next.through = change.at
-		if e := s.Effect(change.effect); e != nil {
-			if !change.at.Less(e.Position) && s.MaySee(c, e) {
-				page.Items, size = append(page.Items, s.View(e, now)), size+e.Size
-			}
-			continue
-		}
-		if collected[change.effect] {
-			continue
-		}
-		collected[change.effect] = true
-		left, err := p.findCollectedRecord(s, change.effect)
+		items, err := p.findChangedAttempts(s, c, change, listed, now)
 		if err != nil {
-			return nil, from, err
+			return nil, err
 		}
-		if left != nil && s.OwnsCollected(c, left) {
-			page.Items, page.Incomplete = append(page.Items, s.CollectedView(left)), true
-			size += int64(collectedViewBytes + len(left.RunID) + len(left.CausalID))
+		// A cursor cannot divide a change, so a page with a limit of 1 can have two items.
+		if len(page.Items) > 0 && len(page.Items)+len(items) > limit {
+			page.isCut = true
+			break
+		}
+		page.next.through = change.at
+		for _, item := range items {
+			page.add(item)
+			listed[item.EffectID], page.Incomplete = true, page.Incomplete || item.Collected
 		}
 	}
-	if !list.isCut {
-		next.through = head.Last
+	if !page.isCut {
+		page.next.through = head.Last
 	}
-	page.Cursor = next.encode(head.LedgerID, c)
-	return page, next, s.Unread()
+	return page, s.Unread()
+}
+
+// findChangedAttempts returns the items that a change adds to a page: its effect, and the step's latest
+// attempt, whose advice depends on the earlier ones. It omits an attempt that has a later change.
+func (p *Projection) findChangedAttempts(s *aggregate.State, c aggregate.Caller, x change, listed map[events.EffectID]bool, now events.Instant) (items []changeItem, _ error) {
+	for id := x.effect; id != "" && !listed[id]; {
+		if e := s.Effect(id); e != nil && x.at.Less(e.Position) {
+			break
+		}
+		item, err := p.findItem(s, c, id, now)
+		if item.Effect == nil {
+			return items, err
+		}
+		items, id = append(items, item), item.LatestAttempt
+	}
+	return items, nil
 }

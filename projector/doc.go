@@ -38,7 +38,7 @@
 //	    one that does not exist.
 //	P8  A caller that is waiting for an effect is woken only by entries that refer to that
 //	    effect. Waiting for a live effect does not read or write any rows. A producer that is
-//	    waiting for changes is woken only by entries that refer to its own effects.
+//	    waiting for changes is woken only by its own effects' entries and its own denials.
 //	P9  The backlog is bounded. It is discarded if the store has failed.
 //	P10 A trace of the resulting state is stored for every entry. If two folds of a log diverge,
 //	    their traces match before the first diverging entry and differ from there on.
@@ -49,9 +49,10 @@
 //	    hours, or if the policy has to be evaluated for each effect.
 //	P12 Every effect, including a collected one, has one row at the position of its last change.
 //	    A row only moves forward, so a producer that reads its rows in order sees every effect
-//	    again after its last change. A page is marked incomplete if, and only if, it contains a
-//	    collected effect, the log has recorded a gap since the cursor was made, or the log no
-//	    longer contains the entry from which the cursor was made.
+//	    again after its last change, and a step's latest attempt after the last change of any of
+//	    its attempts. A page is marked incomplete if, and only if, it lists a collected effect for a
+//	    change, the log has recorded a gap since the cursor was made, or the log no longer contains
+//	    the entry from which the cursor was made.
 //	P13 A step has a row in table L if, and only if, it is not done or only a decision about its
 //	    task says otherwise. Lists and counts of such steps read no other step's rows.
 //	P14 An effect has a row in table ! if, and only if, it has ended without an alarm, and needs
@@ -63,6 +64,9 @@
 //	P16 A checkpoint is a copy of the store after some entry, made of hard links. It is used only if
 //	    the log has that entry, and is removed together with the projection. The files that only
 //	    checkpoints keep are pruned to the size of the store, and to nothing if the disk is nearly full.
+//	P17 A page's cursor passes a denial only if the page has it, says that it may have been dropped,
+//	    or the step has an effect that stands for the request. A denial without an effect ID precedes
+//	    every item of its step. One with an effect ID follows the last change that its step has had.
 //
 // Entries are not synced individually, and Pebble's write-ahead log is disabled. A crash loses the
 // backlog and any unflushed data, which are then replayed from the log.

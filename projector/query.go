@@ -45,6 +45,7 @@ type Queries struct {
 	log        reader
 	node       node
 	explainer  replay.Explainer
+	denials    DenialSource // may be nil
 }
 
 // NewQueries returns the read handlers for a projection. They read event histories from l.

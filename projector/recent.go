@@ -122,6 +122,17 @@ func (r *recentChanges) watch(c aggregate.Caller) (woken <-chan struct{}, leave 
 	}
 }
 
+// wakeProducer signals the requests that wait for one producer.
+func (r *recentChanges) wakeProducer(c aggregate.Caller) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if own := r.producers[c]; own != nil {
+		for ch := range own.waiting {
+			signal(ch)
+		}
+	}
+}
+
 // wake signals the requests that wait for the producers of the given changes (invariant P8).
 func (r *recentChanges) wake(changes []ownedChange) {
 	r.mu.Lock()

@@ -19,24 +19,30 @@ const nc = await connect({
 // The cursor is stored together with the statuses, so that it is never ahead of them.
 const stored = existsSync("state.json") ? JSON.parse(readFileSync("state.json", "utf8")) : {};
 const statuses = new Map(Object.entries(stored.status ?? {}));
-const unpublished = new Set(process.argv.slice(2).filter((step) => !statuses.has(step) || statuses.get(step) === "repeat"));
+const unpublished = process.argv.slice(2).filter((step) => !statuses.has(step) || statuses.get(step) === "repeat");
 
+let mayBeLost = true; // a queued request, or its denial
 for (let cursor = stored.cursor; ; ) {
   // Publishing in portions keeps a large burst from delaying the results.
-  for (const step of [...unpublished].slice(0, 200)) await publish(step);
+  for (const step of unpublished.splice(0, 200)) await publish(step);
   const page = await call("effect.changes", { after: cursor, limit: 500, timeout_ms: 1000 });
-  for (const effect of page.items) {
-    if (effect.run_id !== run || effect.latest_attempt) continue;
-    // The second attempt of STEP is named STEP#2.
-    const step = effect.retry_number ? effect.causal_id.replace(/#\d+$/, "") : effect.causal_id;
-    if (unpublished.has(step)) continue;
-    // Until the newest request is known to be accepted, the effect may belong to an earlier one.
-    if (/^(queued|denied)/.test(statuses.get(step))) await lookUp(step, page.incomplete);
-    else record(step, effect.advice);
+  const { items, denied = [] } = page;
+  for (const effect of items) {
+    // After a binding mismatch, the effect belongs to a different request.
+    if (effect.run_id !== run || effect.latest_attempt || statuses.get(effect.step) === "denied: binding_mismatch") continue;
+    record(effect.step, effect.request ? describe(effect.request) : effect.advice);
   }
+  for (const denial of denied) {
+    // Keep the status of a step that has an effect, or had one before a restore.
+    if (denial.run_id !== run || denial.effect_id || statuses.get(denial.causal_id) === "done") continue;
+    record(denial.causal_id, describe(denial));
+  }
+  mayBeLost ||= page.denied_incomplete;
+  const checksQueued = mayBeLost && items.length + denied.length === 0;
   for (const [step, status] of statuses) {
-    if (page.incomplete || (page.items.length === 0 && status === "queued")) await lookUp(step, page.incomplete);
+    if (page.incomplete || (checksQueued && status === "queued")) await lookUp(step, page.incomplete);
   }
+  if (checksQueued) mayBeLost = false;
   cursor = page.cursor;
   writeFileSync("state.new", JSON.stringify({ cursor, status: Object.fromEntries(statuses) }));
   renameSync("state.new", "state.json");
@@ -52,8 +58,7 @@ async function publish(step) {
     try {
       const ack = await jetstream(nc).publish("effects.requests.main.producer", JSON.stringify(request), { timeout });
       if (ack.stream !== "EFFECT_REQUESTS") throw new Error("the acknowledgement is from another stream");
-      unpublished.delete(step);
-      return record(step, "queued");
+      return record(step, statuses.get(step) ?? "queued"); // a repeat may cause no change
     } catch (error) {
       if (error.code === 10054) throw error; // the request is too large
       await pause(error.message);
@@ -61,18 +66,17 @@ async function publish(step) {
   }
 }
 
-// Finds denials, which create no effect and are therefore not among the changes.
+// Asks about a step whose ending the changes may lack.
 async function lookUp(step, incomplete) {
   const reply = await call("effect.get", { run_id: run, causal_id: step, wait: "admitted", timeout_ms: 100 });
   const effect = reply.error ? reply.error.effect : reply;
-  if (effect && (effect.run_id !== run || ![effect.causal_id, effect.causal_id.replace(/#\d+$/, "")].includes(step))) {
+  if (effect && (effect.run_id !== run || effect.step !== step)) {
     await pause("the reply is about another step");
     return lookUp(step, incomplete);
   }
   const { request } = effect ?? reply.error;
   if (!effect && statuses.get(step) !== "queued") return; // keep a result that the ledger no longer has
-  if (request?.advice) return record(step, request.advice); // it may have happened in spite of the denial
-  if (request) return record(step, request.state === "denied" ? `denied: ${request.code}` : "queued");
+  if (request) return record(step, request.state === "denied" ? describe(request) : "queued");
   if (!effect && incomplete) return record(step, "ask_operator"); // the ledger may have lost its effect
   if (!effect) return publish(step); // nothing is proven
   record(step, effect.advice);
@@ -90,6 +94,11 @@ async function call(verb, request) {
     if (!["ledger_unavailable", "quota_exceeded", "wait_timeout"].includes(code)) throw new Error(`${verb}: ${code}: ${message}`);
     await pause(message);
   }
+}
+
+// A denial has advice if the step may have happened nevertheless.
+function describe(denial) {
+  return denial.advice ?? `denied: ${denial.code}`;
 }
 
 function record(step, status) {

@@ -17,12 +17,12 @@ import (
 // changesPageSize is the number of effects that [Client.Changes] requests at a time.
 const changesPageSize = 500
 
-// Changes follows the producer's own effects. It yields each page of effects that have changed
-// after the cursor `after`, or from the beginning if that is empty, and then waits for the next.
+// Changes follows the producer's own effects, and the denials of its queued requests. It yields each
+// page after the cursor `after`, or from the beginning if that is empty, and then waits for the next.
 //
-// Store a page's Cursor once you have handled its items, and pass it to Changes after a restart. No
-// final state is then missed, unless a page is marked Incomplete. An effect appears again whenever
-// it changes, and a page without items is yielded only if it is incomplete.
+// Store a page's Cursor once you have handled its Items and then its Denied, and pass it to Changes
+// after a restart. No final state is then missed, unless a page is marked Incomplete or
+// DeniedIncomplete. An effect appears again whenever it changes, and an empty page is not yielded.
 //
 // Each attempt of a step is an item. One with LatestAttempt is not the step's result, whatever its
 // state: the later attempt follows as an item of its own.
@@ -36,7 +36,7 @@ func (c *Client) Changes(ctx context.Context, after string) iter.Seq2[wire.Chang
 			page, err := c.readChanges(ctx, cursor)
 			if err == nil {
 				cursor, pause, keyRefusals = page.Cursor, minBackoff, 0
-				if (len(page.Items) > 0 || page.Incomplete) && !yield(page, nil) {
+				if !page.IsEmpty() && !yield(page, nil) {
 					return
 				}
 				continue

@@ -18,7 +18,9 @@ import (
 func TestChangesRetriesWithLastCursor(t *testing.T) {
 	tiertest.Bubble(t, func(t *testing.T) {
 		script := []string{`{"items":[],"cursor":"b"}`, `{"error":{"code":"ledger_unavailable"}}`, "", `{"error":{"code":"quota_exceeded"}}`,
-			`{"items":[{"effect_id":"E"}],"cursor":"c"}`, `{"items":[],"cursor":"d","incomplete":true}`, `{"error":{"code":"forbidden"}}`}
+			`{"items":[{"effect_id":"E"}],"cursor":"c"}`, `{"items":[],"cursor":"d","incomplete":true}`,
+			`{"items":[],"denied":[],"cursor":"e"}`, `{"items":[],"denied":[{"causal_id":"s"}],"cursor":"f"}`,
+			`{"items":[],"denied":[],"cursor":"g","denied_incomplete":true}`, `{"error":{"code":"forbidden"}}`}
 		var sent, yielded []string
 		c := newFakeClient(time.Minute, func(m *nats.Msg) []*nats.Msg {
 			var r wire.ChangesRequest
@@ -38,10 +40,10 @@ func TestChangesRetriesWithLastCursor(t *testing.T) {
 			}
 			yielded = append(yielded, page.Cursor)
 		}
-		if want := strings.Fields("a b b b b c d"); !slices.Equal(sent, want) {
+		if want := strings.Fields("a b b b b c d e f g"); !slices.Equal(sent, want) {
 			t.Errorf("sent the cursors %q, want %q", sent, want)
 		}
-		if want := strings.Fields("c d forbidden"); !slices.Equal(yielded, want) {
+		if want := strings.Fields("c d f g forbidden"); !slices.Equal(yielded, want) {
 			t.Errorf("yielded %q, want %q", yielded, want)
 		}
 

@@ -53,7 +53,8 @@ type (
 	// Unknown means that the effect may have happened, but there is no proof either way. The
 	// effect's budget stays reserved, and nothing is resent until an operator resolves the outcome.
 	// Never repeat the action under another step or by other means, because it could then happen
-	// twice. The Unknown field gives the reason and the time.
+	// twice. The Unknown field gives the reason and the time. While Advice is [wire.AdviceWait], the
+	// node is still querying the service, and no operator is needed yet.
 	Unknown struct{ wire.Effect }
 
 	// Underway means that the context was done while the effect was still in progress. To keep

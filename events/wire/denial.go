@@ -32,6 +32,9 @@ type Denial struct {
 	RetryOf events.EffectID `json:"retry_of,omitzero"`
 	// Replaces is the `replaces` of a queued request.
 	Replaces events.EffectID `json:"replaces,omitzero"`
+	// Continues is the latest attempt that the step had when a queued retry or correction was denied,
+	// whichever attempt the request named. Versions before 0.11.0 did not set it.
+	Continues events.EffectID `json:"continues,omitzero"`
 	// Operation is the operation that a queued request named. Versions before 0.6.0 did not set it.
 	Operation events.OperationName `json:"operation,omitzero"`
 	// LatestAttempt and Superseded are those of the [Mismatch] of a queued request. Superseded is not

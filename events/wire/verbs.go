@@ -87,7 +87,7 @@ var verbTable = []VerbSpec{
 	define[ListRequest, List[Effect]](EffectList, "effect.list", byProducer|byApprover|byOperator|byAuditor,
 		"List effects, newest first."),
 	define[ChangesRequest, Changes](EffectChanges, "effect.changes", byProducer,
-		"List your own effects that have changed after a cursor, or wait for the next change."),
+		"List your changed effects and denied requests after a cursor, or wait for one."),
 	define[EffectReasonRequest, Effect](EffectWithdraw, "effect", byProducer,
 		"Withdraw your own effect before it is sent."),
 	define[PendingRequest, PendingList](PermitPending, "permit.pending", byApprover,

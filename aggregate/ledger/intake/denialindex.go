@@ -20,6 +20,8 @@ import (
 const (
 	// denialIndexInterval is how often new denials are indexed if no query does it first.
 	denialIndexInterval = 2 * time.Second
+	// followedIndexInterval replaces it while a producer may be waiting for a denial that another node stores.
+	followedIndexInterval = 200 * time.Millisecond
 	// minPrunedDenials is the smallest index that is worth pruning.
 	minPrunedDenials = 1024
 )
@@ -29,10 +31,12 @@ type denialIndex struct {
 	tail      tail
 	open      openDenials
 	overflows overflowIndex
+	followers followers
 
 	mu       sync.Mutex
 	newest   map[stepKey]indexedDenial
 	subjects map[string]*uint64 // for each subject, a sequence number below which it has no denial
+	follow   followIndex
 	pruneAt  int
 }
 
@@ -42,6 +46,8 @@ type indexedDenial struct {
 	// isReported is set while the denial is to be reported beside the step's effect.
 	isReported bool
 }
+
+func (d indexedDenial) isDropped() bool { return d.seq < *d.oldest }
 
 func newDenialIndex(r *streamReader) *denialIndex {
 	x := &denialIndex{newest: map[stepKey]indexedDenial{}, subjects: map[string]*uint64{}, pruneAt: minPrunedDenials}
@@ -60,27 +66,32 @@ func parseQueuedDenial(body []byte) (*wire.Denial, stepKey) {
 }
 
 func (x *denialIndex) add(m *jetstream.RawStreamMsg) {
+	var d *wire.Denial
+	var key stepKey
 	if m.Subject == overflowSubject {
 		x.overflows.addStored(m)
-		return
+	} else if !x.addAcceptance(m) {
+		d, key = parseQueuedDenial(m.Data)
 	}
-	if x.addAcceptance(m) {
-		return
+	if d != nil {
+		x.open.add(d, m.Sequence)
 	}
-	d, key := parseQueuedDenial(m.Data)
-	if d == nil {
-		return
-	}
-	x.open.add(d, m.Sequence)
-	if !namesStep(d) {
-		return
-	}
+	// One lock covers both updates, so that no cursor passes a denial before it is listed.
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.follow.advance(m)
+	if d == nil || !namesStep(d) {
+		return
+	}
 	if x.subjects[m.Subject] == nil {
 		x.subjects[m.Subject] = new(uint64)
 	}
+	producer := aggregate.Caller{Tenant: d.Tenant, Principal: d.Principal}
 	x.newest[key] = indexedDenial{m.Sequence, x.subjects[m.Subject], isReportable(d)}
+	x.follow.add(producer, x.newest[key])
+	if notify := x.followers.notify.Load(); notify != nil {
+		(*notify)(producer)
+	}
 }
 
 // find returns a step's newest denial, or nil if it is not retained.
@@ -130,7 +141,7 @@ func (x *denialIndex) hasDenied(ctx context.Context, step stepKey, at events.Ins
 // of the stream's limits drop the oldest denials of a subject first.
 func (x *denialIndex) prune(ctx context.Context) error {
 	x.mu.Lock()
-	subjects, isDue := maps.Clone(x.subjects), len(x.newest) >= x.pruneAt
+	subjects, isDue := maps.Clone(x.subjects), x.follow.count >= x.pruneAt
 	x.mu.Unlock()
 	if !isDue {
 		return nil
@@ -148,8 +159,9 @@ func (x *denialIndex) prune(ctx context.Context) error {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	maps.DeleteFunc(x.newest, func(_ stepKey, d indexedDenial) bool { return d.seq < *d.oldest })
-	x.pruneAt = max(minPrunedDenials, 2*len(x.newest))
+	maps.DeleteFunc(x.newest, func(_ stepKey, d indexedDenial) bool { return d.isDropped() })
+	x.follow.prune()
+	x.pruneAt = max(minPrunedDenials, 2*x.follow.count)
 	return nil
 }
 
@@ -158,11 +170,15 @@ func (x *denialIndex) prune(ctx context.Context) error {
 func (i *Intake) IndexDenials(ctx context.Context) {
 	for x := i.indexes.denials; ; {
 		// Errors are ignored, because the next round continues where this one stopped.
-		if i.Off() == "" && x.tail.catchUp(ctx) == nil {
+		if i.Off() == "" && x.refresh(ctx) == nil {
 			_ = x.prune(ctx)
 			_ = x.findDiscarded(ctx)
 		}
-		if !wait.For(ctx, wait.UntilTick(denialIndexInterval)) {
+		delay := wait.UntilTick(denialIndexInterval)
+		if i.config.Listener == nil && x.followers.areActive() { // an embedded server has no other node
+			delay = followedIndexInterval
+		}
+		if !wait.For(ctx, delay) {
 			return
 		}
 	}

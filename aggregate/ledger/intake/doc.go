@@ -43,6 +43,9 @@
 //	I17 At a full quota, a request is denied if it exceeds its child task's own hard limit or spent
 //	    budget, that task fills a tenth of the quota, and another task's request is behind it. A
 //	    correction never is. The search for that request reads the queue once for each such task.
+//	I18 A producer that follows its denials by cursor gets each one that names a step, in order, or is
+//	    told that some may have been dropped. A page reads no denial of another producer, except for
+//	    the message at its cursor.
 //
 // Requests are delivered at least once. Redelivery is safe because a redelivered request refers to
 // the same effect as the original.

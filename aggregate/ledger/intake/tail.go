@@ -98,8 +98,23 @@ type tail struct {
 	isBatched bool
 	add       func(*jetstream.RawStreamMsg)
 
-	turn chan struct{} // held while messages are added
-	last atomic.Uint64 // sequence number of the last message that was added
+	turn    chan struct{} // held while messages are added
+	last    atomic.Uint64 // sequence number of the last message that was added
+	rewinds atomic.Uint64
+}
+
+// rewind starts again from the first message. It calls reset while no message is being added.
+func (t *tail) rewind(ctx context.Context, reset func()) error {
+	select {
+	case t.turn <- struct{}{}:
+		defer func() { <-t.turn }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	t.last.Store(0)
+	t.rewinds.Add(1)
+	reset()
+	return nil
 }
 
 // catchUp returns once every message that was stored before the call, and is still there, has been
@@ -108,6 +123,7 @@ func (t *tail) catchUp(ctx context.Context) error {
 	next := func() (*jetstream.RawStreamMsg, error) {
 		return t.get(ctx, t.stream, beside.Request{Seq: t.last.Load() + 1, NextFor: t.subject})
 	}
+	rewinds := t.rewinds.Load()
 	m, err := next()
 	if m == nil {
 		return err
@@ -117,6 +133,12 @@ func (t *tail) catchUp(ctx context.Context) error {
 		defer func() { <-t.turn }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
+	}
+	if t.rewinds.Load() != rewinds {
+		m, err = next()
+		if m == nil {
+			return err
+		}
 	}
 	if !t.isBatched {
 		return t.scanFrom(ctx, m)

@@ -231,8 +231,19 @@ func (w *worker) deny(ctx context.Context, r *request, refusal *wire.Error) *wir
 	if failure := w.logStop(ctx, r); failure != nil {
 		return failure
 	}
-	if err := w.denials.put(ctx, newRequestDenial(w.denials.now(), w.caller, refusal, r.body, r.Since, r.ackedSeq)); err != nil {
+	d := newRequestDenial(w.denials.now(), w.caller, refusal, r.body, r.Since, r.ackedSeq)
+	if malformed.IsContinuation(r.body) {
+		s := w.ledger.State().Reading()
+		d.Continues = s.LatestAttempt(d.Tenant, d.RunID, d.CausalID)
+		if err := s.Unread(); err != nil {
+			return wire.NewError(wire.LedgerUnavailable, "cannot read the step of the denied request: "+err.Error())
+		}
+	}
+	if err := w.denials.put(ctx, d); err != nil {
 		return wire.NewError(wire.LedgerUnavailable, "cannot store the denial: "+err.Error())
+	}
+	if x := w.indexes.denials; x.followers.areActive() {
+		_ = x.tail.catchUp(ctx) // this only wakes the producer earlier than [Intake.IndexDenials] does
 	}
 	return nil
 }

@@ -65,11 +65,16 @@ func (r relay) runRound(ctx context.Context, tx pgx.Tx) (isBusy bool, err error)
 		return false, err
 	}
 
-	// An item describes one attempt, which is named STEP or STEP#2, so look up the whole step.
+	// A row's status also depends on its earlier one, so an item or a denial only makes the row due.
 	var changed []string
 	for _, e := range page.Items {
-		if step, _, _ := strings.Cut(string(e.CausalID), "#"); e.RunID == run {
-			changed = append(changed, step)
+		if e.RunID == run {
+			changed = append(changed, string(e.Step))
+		}
+	}
+	for _, d := range page.Denied {
+		if d.RunID == run {
+			changed = append(changed, string(d.CausalID))
 		}
 	}
 	if _, err := tx.Exec(ctx, `update outbox set due = '-infinity' where step = any($1) and status not in ('new', 'conflict')`, changed); err != nil {
@@ -99,7 +104,7 @@ func (r relay) runRound(ctx context.Context, tx pgx.Tx) (isBusy bool, err error)
 			return false, err
 		}
 	}
-	return isBusy || len(rows) > 0 || len(page.Items) > 0, nil
+	return isBusy || len(rows) > 0 || !page.IsEmpty(), nil
 }
 
 func selectRows(ctx context.Context, tx pgx.Tx, condition string) ([]*row, error) {

@@ -10,8 +10,6 @@ import (
 	"io/fs"
 	"log"
 	"os"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -23,24 +21,33 @@ const (
 	timeout = 10 * time.Second
 )
 
-type request struct{ State, Code, Advice string }
+// A request is queued or denied. Only a denial in a page of changes has the IDs.
+type request struct {
+	Run                 string `json:"run_id"`
+	Step                string `json:"causal_id"`
+	EffectID            string `json:"effect_id"`
+	State, Code, Advice string
+}
+
+// describe returns a denial's advice, which it has if the step may have happened nevertheless, or else its code.
+func (r request) describe() string { return cmp.Or(r.Advice, "denied: "+r.Code) }
 
 type effect struct {
 	ID            string `json:"effect_id"`
 	Run           string `json:"run_id"`
-	Step          string `json:"causal_id"`
-	RetryNumber   int    `json:"retry_number"`
 	LatestAttempt string `json:"latest_attempt"`
-	Advice        string
+	Step, Advice  string
 	Request       request
 }
 
 type reply struct {
 	effect
-	Items      []effect
-	Cursor     string
-	Incomplete bool
-	Error      struct {
+	Items            []effect
+	Denied           []request
+	Cursor           string
+	Incomplete       bool
+	DeniedIncomplete bool `json:"denied_incomplete"`
+	Error            struct {
 		Code, Message string
 		Request       request
 		Effect        effect
@@ -53,7 +60,8 @@ var state = struct {
 	Status map[string]string `json:"status"`
 }{Status: map[string]string{}}
 
-var unpublished []string
+// mayBeLost is set until the queued steps have been checked for a lost request or denial.
+var mayBeLost = true
 
 func main() {
 	key, err := nats.NkeyOptionFromSeed("effectd-data/keys/producer.nk")
@@ -64,6 +72,7 @@ func main() {
 	if stored, err := os.ReadFile("state.json"); !errors.Is(err, fs.ErrNotExist) {
 		check(errors.Join(err, json.Unmarshal(stored, &state)))
 	}
+	var unpublished []string
 	for _, step := range os.Args[1:] {
 		if status := state.Status[step]; status == "" || status == "repeat" {
 			unpublished = append(unpublished, step)
@@ -88,25 +97,29 @@ func readChanges(nc *nats.Conn) {
 	}
 	page := call(nc, "effect.changes", body)
 	for _, e := range page.Items {
-		// The second attempt of STEP is named STEP#2.
-		step := e.Step
-		if e.RetryNumber > 0 {
-			step = strings.TrimSuffix(step, fmt.Sprint("#", e.RetryNumber))
-		}
-		switch status := state.Status[step]; {
-		case e.Run != run, e.LatestAttempt != "", slices.Contains(unpublished, step):
-		// Until the newest request is known to be accepted, the effect may belong to an earlier one.
-		case status == "queued", strings.HasPrefix(status, "denied"):
-			lookUp(nc, step, page.Incomplete)
+		switch {
+		case e.Run != run, e.LatestAttempt != "":
+		case state.Status[e.Step] == "denied: binding_mismatch": // the effect belongs to a different request
+		case e.Request.State == "denied":
+			record(e.Step, e.Request.describe())
 		default:
-			record(step, e.Advice)
+			record(e.Step, e.Advice)
 		}
 	}
+	for _, d := range page.Denied {
+		// Keep the status of a step that has an effect, or had one before a restore.
+		if d.Run == run && d.EffectID == "" && state.Status[d.Step] != "done" {
+			record(d.Step, d.describe())
+		}
+	}
+	mayBeLost = mayBeLost || page.DeniedIncomplete
+	checksQueued := mayBeLost && len(page.Items)+len(page.Denied) == 0
 	for step, status := range state.Status {
-		if isOverdue := len(page.Items) == 0 && status == "queued"; isOverdue || page.Incomplete {
+		if isOpen := checksQueued && status == "queued"; isOpen || page.Incomplete {
 			lookUp(nc, step, page.Incomplete)
 		}
 	}
+	mayBeLost = mayBeLost && !checksQueued
 	state.Cursor = page.Cursor
 }
 
@@ -125,7 +138,7 @@ func publish(nc *nats.Conn, step string) {
 			err = errors.New("the acknowledgement is from another stream")
 		}
 		if err == nil {
-			record(step, "queued")
+			record(step, cmp.Or(state.Status[step], "queued")) // a repeat may cause no change
 			return
 		}
 		if errors.Is(err, &jetstream.APIError{ErrorCode: 10054}) { // the request is too large
@@ -135,19 +148,17 @@ func publish(nc *nats.Conn, step string) {
 	}
 }
 
-// lookUp finds denials, which create no effect and are therefore not among the changes.
+// lookUp asks about a step whose ending the changes may lack.
 func lookUp(nc *nats.Conn, step string, incomplete bool) {
 	r := call(nc, "effect.get", map[string]any{"run_id": run, "causal_id": step, "wait": "admitted", "timeout_ms": 100})
 	e := cmp.Or(r.effect, r.Error.Effect)
 	switch newest := cmp.Or(e.Request, r.Error.Request); {
-	case e.Step != "" && (e.Run != run || e.Step != step && !strings.HasPrefix(e.Step, step+"#")):
+	case e.ID != "" && [2]string{e.Run, e.Step} != [2]string{run, step}:
 		pause("the reply is about another step")
 		lookUp(nc, step, incomplete)
 	case e.ID == "" && state.Status[step] != "queued": // keep a result that the ledger no longer has
-	case newest.Advice != "": // it may have happened in spite of the denial
-		record(step, newest.Advice)
 	case newest.State == "denied":
-		record(step, "denied: "+newest.Code)
+		record(step, newest.describe())
 	case newest.State == "queued":
 		record(step, "queued")
 	case e.ID == "" && incomplete: // the ledger may have lost its effect

@@ -31,7 +31,7 @@ func (a *API) MarkIncompleteIfUntrusted(changes endpoint.Serve) endpoint.Serve {
 	return func(ctx context.Context, r endpoint.Request) (any, *wire.Error) {
 		reply, refusal := changes(ctx, r)
 		if page, ok := reply.(*wire.Changes); ok && a.Ledger.Distrusted() != "" {
-			page.Incomplete = true
+			page.Incomplete, page.DeniedIncomplete = true, page.Denied != nil
 		}
 		return reply, refusal
 	}

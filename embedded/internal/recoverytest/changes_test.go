@@ -215,13 +215,18 @@ func (b *fateBook) follow(t *testing.T, c *client.Client, more, all int) {
 		return
 	}
 	for page, err := range c.Changes(ctx, b.cursor) {
-		if err != nil || page.Incomplete {
+		if err != nil || page.Incomplete || page.DeniedIncomplete {
 			t.Fatalf("after %d of %d fates: %v, incomplete %v; want a complete page", len(b.fates), want, err, page.Incomplete)
 		}
 		stalled.Reset(testnode.WaitTimeout)
 		for _, e := range page.Items {
 			if n, err := strconv.Atoi(string(e.CausalID)); err == nil && e.RunID == "bulk" && fateOf(e) != "" {
 				b.fates[n] = fateOf(e)
+			}
+		}
+		for _, d := range page.Denied {
+			if n, err := strconv.Atoi(string(d.CausalID)); err == nil && d.RunID == "bulk" {
+				b.fates[n] = string(d.Code)
 			}
 		}
 		b.cursor = page.Cursor
@@ -283,9 +288,9 @@ func TestProducerLearnsFateOfEveryPublishedRequest(t *testing.T) {
 			})
 		}
 	}
-	book, effects := &fateBook{fates: map[int]string{}}, requests-requests/10
+	book := &fateBook{fates: map[int]string{}}
 	publish(0, requests/3)
-	book.follow(t, connect("producer"), requests/20, effects)
+	book.follow(t, connect("producer"), requests/20, requests)
 	testnode.Eventually(t, "entries have been moved to the archive", func() bool {
 		status, err := operator.ArchiveRun(t.Context(), wire.ArchiveRunRequest{KeepMS: new(int64)})
 		return err == nil && status.FirstSeq > 1
@@ -294,16 +299,11 @@ func TestProducerLearnsFateOfEveryPublishedRequest(t *testing.T) {
 	publish(requests/3, requests/2)
 	leader.Kill()
 	publish(requests/2, requests/2+requests/20)
-	book.follow(t, connect("producer"), requests/20, effects)
+	book.follow(t, connect("producer"), requests/20, requests)
 	publish(requests/2+requests/20, requests)
-	book.follow(t, connect("producer"), requests, effects)
+	book.follow(t, connect("producer"), requests, requests)
 
-	producer := connect("producer")
 	for n := range requests {
-		if book.fates[n] == "" {
-			get := wire.GetRequest{RunID: "bulk", CausalID: events.CausalID(fmt.Sprint(n)), Wait: wire.WaitTerminal, TimeoutMS: testnode.WaitTimeout.Milliseconds()}
-			book.fates[n] = string(requestStatus(t, producer, get).Code)
-		}
 		_, want := build(n)
 		mayExpire := want == "approval" || want == string(wire.BudgetExceeded) // if the test takes minutes
 		if book.fates[n] != want && !(mayExpire && book.fates[n] == string(events.ReasonExpired)) {

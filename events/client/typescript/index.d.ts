@@ -84,11 +84,12 @@ export interface Client {
   wait(step: Step, options?: Options): Promise<Result>;
 
   /**
-   * Follows the producer's own effects. Yields each page of changed effects, and then waits for the
-   * next. It retries for as long as the ledger is unavailable.
+   * Follows the producer's own effects, and its denied requests. Yields each page, and then waits for
+   * the next. It retries for as long as the ledger is unavailable.
    *
-   * Store a page's `cursor` once you have handled its items, and pass it as `after` following a
-   * restart. No final state is then missed, unless a page is `incomplete`.
+   * Store a page's `cursor` once you have handled its `items` and then its `denied`, and pass it as
+   * `after` following a restart. No final state is then missed, unless a page is `incomplete` or
+   * `denied_incomplete`.
    *
    * @throws {Refusal} if the ledger refuses the cursor
    * @throws {Denied} if the user is not a producer
@@ -231,6 +232,8 @@ export interface Settled extends Advised {
   contradicted: NonNullable<Effect["contradicted"]>;
   /** An operator's corrections of the cost, oldest first. */
   corrections: NonNullable<Effect["corrections"]>;
+  /** The service's report that it has undone the action, with the cost that it has kept. */
+  returned?: NonNullable<Effect["returned"]>;
   effect: Effect;
 }
 
@@ -244,7 +247,10 @@ export interface Waiting extends Advised {
   effect: Effect;
 }
 
-/** The effect may have happened. An operator must resolve the outcome. Do not attempt the action again by any other means. */
+/**
+ * The effect may have happened. Do not attempt the action again by any other means. While `advice` is
+ * `wait`, the node is still querying the service. Otherwise an operator must resolve the outcome.
+ */
 export interface Unknown extends Advised {
   kind: "unknown";
   reason: string;

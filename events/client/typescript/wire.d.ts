@@ -193,8 +193,10 @@ export interface CallCheck {
 
 export interface Changes {
   items: Effect[];
+  denied?: DeniedRequest[];
   cursor: string;
   incomplete?: boolean;
+  denied_incomplete?: boolean;
   position: string;
 }
 
@@ -433,6 +435,7 @@ export interface Denial {
   queued_at?: string;
   retry_of?: string;
   replaces?: string;
+  continues?: string;
   operation?: string;
   latest_attempt?: string;
   superseded?: boolean;
@@ -461,6 +464,16 @@ export interface DenialList {
 export interface DenialListRequest {
   limit?: number;
   cursor?: string;
+}
+
+export interface DeniedRequest {
+  run_id: string;
+  causal_id: string;
+  code: Code;
+  field?: string;
+  message: string;
+  advice?: Advice;
+  effect_id?: string;
 }
 
 export type Difference = "outcome" | "provider_ref" | "cost";

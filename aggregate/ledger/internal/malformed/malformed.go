@@ -21,6 +21,18 @@ func Step(body []byte) (run events.RunID, step events.CausalID) {
 	return events.RunID(ID(ids.RunID)), events.CausalID(ID(ids.CausalID))
 }
 
+// IsContinuation reports whether a request is meant as a retry or a correction, even if it is invalid.
+func IsContinuation(body []byte) bool {
+	var members struct {
+		Retry    any `json:"retry"`
+		RetryOf  any `json:"retry_of"`
+		Replaces any `json:"replaces"`
+	}
+	_ = json.Unmarshal(body, &members, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)) // as in Step
+	isSet := func(v any) bool { return v != nil && v != false && v != "" }
+	return isSet(members.Retry) || isSet(members.RetryOf) || isSet(members.Replaces)
+}
+
 // ID returns v if it is a valid ID, and otherwise "".
 func ID(v any) string {
 	if id, _ := v.(string); wire.CheckID("id", id) == nil {

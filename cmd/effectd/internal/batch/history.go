@@ -92,6 +92,8 @@ func (p *Plan) scanOwn(ctx context.Context, visit func(*wire.Effect)) error {
 		}
 		// A page is also empty if the node runs out of time while it skips superseded changes.
 		switch {
+		case len(page.Denied) > 0: // denials follow the last item
+			return nil
 		case len(page.Items) > 0:
 			r.TimeoutMS = 1
 		case page.Cursor == r.After:

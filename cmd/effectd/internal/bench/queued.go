@@ -162,6 +162,9 @@ func (b *bench) measureLoneRequests(ctx context.Context, r *ledgerPipeline) (que
 func awaitSettledChange(nextPage func() (wire.Changes, error, bool)) error {
 	for {
 		page, err, _ := nextPage() // the sequence ends only after an error
+		if len(page.Denied) > 0 {
+			return fmt.Errorf("the request was denied: %s: %s", page.Denied[0].Code, page.Denied[0].Message)
+		}
 		if err != nil || slices.ContainsFunc(page.Items, func(e *wire.Effect) bool { return e.State == wire.StateSettled }) {
 			return err
 		}

@@ -192,6 +192,7 @@ func TestPlainNATSProducerFollowsOutcomes(t *testing.T) {
 		steps := []string{"paid", "front", "..", "over"}
 		p = l.start(follow, steps...)
 		want["front"], want[".."], want["over"] = "wait", "denied: input_schema_violation", "repeat"
+		want["denied"] = "denied: unknown_task" // only the changes tell of a request that was published elsewhere
 		awaitStored(p, want)
 		p.kill()
 
@@ -208,7 +209,7 @@ func TestPlainNATSProducerFollowsOutcomes(t *testing.T) {
 		// After a restore, a request may have been carried out, even if it has no trace or a denial.
 		l.whileStopped("rm -r effectd-data; mv backup effectd-data")
 		editFile(t, filepath.Join(l.dir, "state.json"), func(text string) string {
-			return strings.Replace(text, `"status":{`, `"status":{"unseen":"queued","denied":"queued",`, 1)
+			return strings.Replace(text, `"denied":"denied: unknown_task"`, `"unseen":"queued","denied":"queued"`, 1)
 		})
 		p = l.start(follow)
 		want["unseen"], want["denied"], want["reused"] = "ask_operator", "ask_operator", "ask_operator"

@@ -308,16 +308,21 @@ def test_changes_are_retried_with_the_last_cursor(ledger, flavor):
         error("quota_exceeded", 429),
         {"reply": {"items": [effect()], "cursor": "c"}},
         {"reply": {"items": [], "cursor": "d", "incomplete": True}},
+        {"reply": {"items": [], "denied": [], "cursor": "e"}},
+        {"reply": {"items": [], "denied": [{"causal_id": "s"}], "cursor": "f"}},
+        {"reply": {"items": [], "denied": [], "cursor": "g", "denied_incomplete": True}},
         error("invalid_request", 400, field="after"),
     )
     with ledger.client(*script) as client:
-        assert take_pages(client, flavor, "a", 2) == [
+        assert take_pages(client, flavor, "a", 4) == [
             effectd.Changes(items=[effect()], cursor="c", incomplete=False),
             effectd.Changes(items=[], cursor="d", incomplete=True),
+            effectd.Changes(items=[], cursor="f", incomplete=False, denied=[{"causal_id": "s"}]),
+            effectd.Changes(items=[], cursor="g", incomplete=False, denied_incomplete=True),
         ]
         with pytest.raises(effectd.Refusal, match="invalid_request: after"):
             take_pages(client, flavor, "x", 1)
-    assert [request.body["after"] for request in ledger.requests] == list("abbbbcx")
+    assert [request.body["after"] for request in ledger.requests] == list("abbbbcdefx")
 
 
 def test_queued_request_is_underway_until_it_is_denied(ledger):

@@ -50,7 +50,9 @@ function advise(effect) {
   const advice = adviceOf(effect);
   const refused = effect.state === "refused";
   let caveat = "";
-  if (effect.undone) {
+  if (effect.undone && effect.returned) {
+    caveat = "the service has reported that the action was returned; ";
+  } else if (effect.undone) {
     caveat = "an operator has recorded that the action was undone; ";
   } else if (effect.contradicted?.length) {
     caveat = "later evidence contradicts the recorded result; ";
@@ -76,6 +78,10 @@ function describePrerequisites(verdict) {
  * @param {Effect} effect
  */
 function describe(advice, { effect_id, fate, verdict, replaceable, not_replaceable }) {
+  if (advice === "wait" && fate === "unknown") return `the action may have happened, and the node is asking the service; ask again later, and ${sameStep}`;
+  if (advice === "ask_operator" && fate !== "unknown" && not_replaceable) {
+    return `the effect cannot be replaced, because ${not_replaceable}; ${sameStep}, and ask an operator to review it`;
+  }
   const superseded = "a correction has stopped this request, so do not submit its payload again";
   if (fate === "superseded" && replaceable) return `${superseded}; to continue the step, submit the correction with replaces set to ${effect_id}`;
   if (fate === "superseded") return `${superseded}; ${sameStep}`;

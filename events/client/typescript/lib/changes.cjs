@@ -14,7 +14,7 @@ const pause = { first: 100, most: 2000 };
 const temporary = new Set(["ledger_unavailable", "quota_exceeded", "commit_unknown"]);
 
 /**
- * Yields the pages of `effect.changes` that have items or are incomplete, until the signal is aborted.
+ * Yields the pages of `effect.changes` that have items or denials, or are incomplete, until the signal is aborted.
  *
  * @param {import("./connection.cjs").Connection} connection
  * @param {string} subject
@@ -29,7 +29,8 @@ async function* followChanges(connection, subject, { after, signal = new AbortCo
     if ("reply" in answer) {
       after = answer.reply.cursor;
       rest = pause.first;
-      if (answer.reply.items.length > 0 || answer.reply.incomplete) yield answer.reply;
+      const { items, denied = [], incomplete, denied_incomplete } = answer.reply;
+      if (items.length > 0 || denied.length > 0 || incomplete || denied_incomplete) yield answer.reply;
       continue;
     }
     if ("refusal" in answer && !temporary.has(answer.refusal.code)) throw new Refusal(answer.refusal);

@@ -59,6 +59,7 @@ function resultOf(effect) {
         corrections: effect.corrections ?? [],
         ...advised,
         ...(effect.result !== undefined && { result: effect.result }),
+        ...(effect.returned && { returned: effect.returned }),
         ...(effect.retryable && { retryable: true }),
         effect,
       };

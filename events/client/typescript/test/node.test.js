@@ -80,6 +80,11 @@ describe("a ledger", { skip: !data && "needs a ledger: EFFECTD_TEST_DATA" }, () 
     const denied = await users.producer.wait({ run: "published", step: "denied" });
     assert.deepEqual([denied.kind, denied.code, denied.request.code], ["refused", "unknown_effect", "unknown_task"]);
     assert.deepEqual([...(await followUntil("second", cursor)).seen], ["second"]);
+    for await (const page of users.producer.changes({ after: cursor })) {
+      if (page.denied.length === 0) continue;
+      assert.deepEqual(page.denied.map((d) => [d.causal_id, d.code]), [["denied", "unknown_task"]]);
+      break;
+    }
     await publish("first", "another");
     const reused = await users.producer.wait({ run: "published", step: "first" });
     assert.deepEqual([reused.kind, reused.code, reused.again, reused.advice, reused.effect.advice], ["refused", "binding_mismatch", false, undefined, "done"]);

@@ -155,6 +155,8 @@ def next_of(effect: dict[str, Any]) -> str:
             "a correction has not been applied, so this is the state of the earlier request; "
             f"{words}"
         )
+    if effect.get("undone") and effect.get("returned"):
+        return f"the service has reported that the action was returned; {words}"
     if effect.get("undone"):
         return f"an operator has recorded that the action was undone; {words}"
     if effect.get("contradicted"):
@@ -170,6 +172,17 @@ def next_of(effect: dict[str, Any]) -> str:
 
 def _describe(advice: Advice, effect: dict[str, Any]) -> str:
     words, once = MEANINGS[advice], _describe_prerequisites(effect)
+    if advice == "wait" and effect.get("fate") == "unknown":
+        return (
+            "the action may have happened, and the node is asking the service; ask again later, "
+            f"and {_SAME_STEP}"
+        )
+    why = effect.get("not_replaceable")
+    if why and advice == "ask_operator" and effect.get("fate") != "unknown":
+        return (
+            f"the effect cannot be replaced, because {why}; {_SAME_STEP}, and ask an operator to "
+            "review it"
+        )
     if effect.get("fate") == "superseded":
         stopped = "a correction has stopped this request, so do not submit its payload again"
         if not effect.get("replaceable"):
@@ -187,7 +200,7 @@ def _describe(advice: Advice, effect: dict[str, Any]) -> str:
         return (
             f"{words}{once}; to correct the request instead, set replaces to {effect['effect_id']}"
         )
-    if why := effect.get("not_replaceable"):
+    if why:
         if advice == "new_step":
             return (
                 f"the effect cannot be replaced, because {why}; do not submit the action "

@@ -74,16 +74,22 @@ def wait(ids: dict[str, Any], deadline: Deadline) -> Call[Result]:
 
 
 def changes(after: str | None) -> Call[Changes]:
-    """Wait for the next page that has items or is incomplete, retrying while that can help."""
+    """Wait for the next page that is not empty, retrying while that can help."""
     pause = MIN_BACKOFF
     while True:
         body = {"limit": 500, **({"after": after} if after else {})}
         reply: Reply = yield Send("effect.changes", body, Deadline(None), MAX_WAIT)
         match reply:
             case {"items": list(items), "cursor": str(cursor), **rest}:
-                incomplete = bool(rest.get("incomplete"))
-                if items or incomplete:
-                    return Changes(items=items, cursor=cursor, incomplete=incomplete)
+                page = Changes(
+                    items=items,
+                    cursor=cursor,
+                    incomplete=bool(rest.get("incomplete")),
+                    denied=denied if isinstance(denied := rest.get("denied"), list) else [],
+                    denied_incomplete=bool(rest.get("denied_incomplete")),
+                )
+                if page.items or page.denied or page.incomplete or page.denied_incomplete:
+                    return page
                 after, pause = cursor, MIN_BACKOFF
                 continue
             case dict():

@@ -86,6 +86,11 @@ class Settled(_Advised):
         """An operator's corrections of the cost, oldest first."""
         return list(self.effect.get("corrections", []))
 
+    @property
+    def returned(self) -> dict[str, Any] | None:
+        """The service's report that it has undone the action, with the cost that it has kept."""
+        return self.effect.get("returned")
+
     def __str__(self) -> str:
         text: str = self.outcome
         if self.completion:
@@ -135,7 +140,8 @@ class Unknown(_Advised):
     """The effect may have happened, but there is no proof either way.
 
     The effect's budget stays reserved until the outcome is resolved. Never repeat the action under
-    another step or by other means, because it could then happen twice.
+    another step or by other means, because it could then happen twice. While `advice` is "wait",
+    the node is still querying the service.
     """
 
     reason: str | None
@@ -216,13 +222,17 @@ Result: TypeAlias = Settled | Waiting | Unknown | Refused | Underway
 
 @dataclass(frozen=True, kw_only=True)
 class Changes:
-    """A page of the producer's effects, in the order of their last change."""
+    """A page of the producer's effects, in the order of their last change, and of its denials."""
 
     items: list[dict[str, Any]]
     cursor: str
-    """Continues after this page. Store it only after the items have been handled."""
+    """Continues after this page. Store it only after the page has been handled."""
     incomplete: bool
     """Whether a final state may be missing or abridged, as after a restore or a collection."""
+    denied: list[dict[str, Any]] = dataclasses.field(default_factory=list)
+    """The queued requests that were denied, oldest first. Handle them after the items."""
+    denied_incomplete: bool = False
+    """Whether denials may have been dropped."""
 
 
 # Maps the reason why an effect was refused to an error code and message.
