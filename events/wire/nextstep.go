@@ -99,11 +99,11 @@ func (e *Effect) describeAdvice() string {
 	switch advice := e.AdviceOrFallback(); {
 	case e.ByCaller && e.LatestAttempt == "":
 		return strings.TrimSuffix(e.describeCallAdvice()+"; "+e.RunningWarning(), "; ")
-	case e.ReplacedBy != "", e.LatestAttempt != "" && advice == AdviceNewStep:
+	case e.ReplacedBy != "", e.LatestAttempt != "" && advice == AdviceNewStep, e.LatestAttempt != "" && e.awaitsReview():
 		return "the step has a later attempt, whose request may differ; check effect " + string(e.LatestAttempt) + ", and " + noOtherStep
 	case e.IsBeingQueried():
 		return "the action may have happened, and the node is asking the service; ask again later, and " + noOtherStep
-	case advice == AdviceAskOperator && e.Fate != FateUnknown && e.NotReplaceable != "":
+	case e.awaitsReview() && e.NotReplaceable != "":
 		return "the effect cannot be replaced, because " + e.NotReplaceable + "; " + noOtherStep + ", and ask an operator to review it"
 	case e.Fate == FateSuperseded && e.Replaceable:
 		return superseded + "; to continue the step, submit the correction with replaces set to " + string(e.EffectID)
@@ -120,6 +120,11 @@ func (e *Effect) describeAdvice() string {
 	default:
 		return advice.Meaning()
 	}
+}
+
+// awaitsReview reports whether the step needs an operator although its action does not stand.
+func (e *Effect) awaitsReview() bool {
+	return e.Advice == AdviceAskOperator && e.Fate != FateUnknown && e.Fate != ""
 }
 
 // describePrerequisites returns a clause with the conditions of the producer's recommended remedy, or "".
