@@ -110,7 +110,7 @@ func (s *State) canUndoUnknown(e *Effect) bool {
 
 // checkFee checks the cost of a correction that releases the key, or leaves no more than a fee of an undone effect.
 func (c Correct) checkFee(s *State, e *Effect, total events.Amounts) *wire.Error {
-	canBeFee := isFee(total, e.returnableCost())
+	canBeFee := IsFee(total, e.returnableCost())
 	switch {
 	case isZeroCost(total):
 		return nil

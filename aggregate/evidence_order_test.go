@@ -8,13 +8,15 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// A report can lack the fee, so it must not erase the one that an operator has recorded.
+// A report can lack the fee, so it must not erase the one that an operator has recorded. A stated fee replaces it.
 func TestLateReturnKeepsTheOperatorsFee(t *testing.T) {
-	w := newPayoutFixture(t)
-	w.succeed()
-	mustSucceed(t, w.undo(3))
-	w.giveBack("a", 0)
-	w.wantEnd(cameBack(3))
+	for reported, want := range map[int64]int64{0: 3, 2: 2, 4: 4} {
+		w := newPayoutFixture(t)
+		w.succeed()
+		mustSucceed(t, w.undo(3))
+		w.giveBack("a", reported)
+		w.wantEnd(cameBack(want))
+	}
 }
 
 func TestQueryCannotReturnAnUnsentEffect(t *testing.T) {

@@ -65,13 +65,13 @@ func (e *Effect) hasRecordedReturn(r Result) bool {
 }
 
 // keptCost returns the total cost of the settled effect e after the clear return r. A report can lack the fee, so
-// it never lowers one that an earlier report or an operator has stated.
+// it never lowers that of an earlier report, and does not erase an operator's.
 func (e *Effect) keptCost(r Result) events.Amounts {
 	kept := e.currentCost()
 	for u, charge := range kept {
 		kept[u] = r.Cost[u]
-		if e.isUndone() {
-			kept[u] = max(kept[u], charge)
+		if e.isUndone() && kept[u] == 0 {
+			kept[u] = charge
 		}
 		if e.Returned != nil {
 			kept[u] = max(kept[u], e.Returned.Cost[u])
@@ -89,7 +89,7 @@ func (s *State) returnObstacle(e *Effect, r Result) string {
 		return "its provider reference is too long to record"
 	case r.CostInvalid:
 		return "its cost is invalid"
-	case !isFee(statedCost(r), e.returnableCost()):
+	case !IsFee(statedCost(r), e.returnableCost()):
 		return "its cost is not below the effect's, so it does not show that the action was undone"
 	case e.isUndone() && e.ProviderRef() == "" && !e.hasReportedSuccess(), e.isUndone() && e.hasReportedSuccessWith(r.ProviderRef):
 		return "" // it frees nothing
@@ -178,9 +178,9 @@ func (e *Effect) returnableCost() events.Amounts {
 	return cost
 }
 
-// isFee reports whether a service can have kept `kept` of an action that it has undone. It must be less than the
+// IsFee reports whether a service can have kept `kept` of an action that it has undone. It must be less than the
 // charge in the largest unit, or a unit that merely counts the calls would let the whole amount pass for a fee.
-func isFee(kept, charge events.Amounts) bool {
+func IsFee(kept, charge events.Amounts) bool {
 	if more, _ := costChange(charge, kept); more != nil {
 		return false
 	}

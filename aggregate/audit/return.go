@@ -82,11 +82,11 @@ func (a *Audit) checkReturned(e *effectRecord, d events.Returned) {
 	want := zeroAmounts(e.Charged)
 	for u := range want {
 		want[u] = max(r.fee[u], e.Fee[u])
-		if e.KeyOverride == overrideUndone {
+		if e.KeyOverride == overrideUndone && r.fee[u] == 0 {
 			want[u] = max(want[u], e.Charged[u])
 		}
 	}
-	a.check(ruleBudget, maps.Equal(d.Cost, want), CostMismatch, "the cost of a return must be the highest fee that has been stated")
+	a.check(ruleBudget, maps.Equal(d.Cost, want), CostMismatch, "the cost of a return must be the highest fee that the service has stated, or an operator's if it states none")
 	a.noteRelease(e)
 	a.adjustCost(e, d.Charged, d.Released, overlay(e.Charged, d.Cost))
 	e.ReturnedRef, e.Fee = d.ProviderRef, d.Cost

@@ -124,7 +124,7 @@ func ForecastCorrection(x *wire.Effect, cost events.Amounts, releaseKey bool) Fo
 	maps.Copy(f.After, cost)
 	switch {
 	case x.BusinessKey == "":
-	case releaseKey && !x.Undone && !canBeFee(f.After, charge):
+	case releaseKey && !x.Undone && !aggregate.IsFee(f.After, charge):
 		f.Key = "cannot be released, because the cost is not less than the charge"
 	case releaseKey && (x.Means == events.MeansAccepted && x.Completion == nil || x.LateJob):
 		f.Key = "cannot be released, because the job has not completed"

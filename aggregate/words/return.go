@@ -61,13 +61,6 @@ func nameReleaser(x *wire.Effect) string {
 	return "a return or an operator"
 }
 
-// canBeFee predicts the ledger's check of a cost with which a key is released (specification section 9).
-func canBeFee(kept, charge events.Amounts) bool {
-	largest := slices.Max(append(slices.Collect(maps.Values(charge)), 0))
-	isLess := !exceeds(kept, charge) && !slices.Contains(slices.Collect(maps.Values(kept)), largest)
-	return isLess || IsFree(kept)
-}
-
 // exceeds reports whether a is more than b in any unit.
 func exceeds(a, b events.Amounts) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Keys(a)), func(u events.Unit) bool { return a[u] > b[u] })
