@@ -1,6 +1,7 @@
 // Bank is the payment service of "Describe a service" and "Finish lost requests". It does not detect
 // duplicates, and it loses the response to every charge of the account "bob". With -lossy, it also
-// mishandles the first request of some accounts.
+// mishandles the first request of some accounts. It also makes the payouts of "Pay again after a
+// return".
 package main
 
 import (
@@ -135,9 +136,14 @@ func main() {
 	b := bank{faults: map[string]fault{}}
 	address := flag.String("listen", "127.0.0.1:8099", "address to listen on")
 	flag.BoolVar(&b.isLossy, "lossy", false, "lose a tenth of the requests and a tenth of the responses, book some charges late, and print totals")
+	var payouts payoutService
+	flag.StringVar(&payouts.webhookURL, "webhook", "", "URL that receives the returns of payouts")
 	flag.Parse()
 	http.HandleFunc("POST /charges", b.create)
 	http.HandleFunc("GET /charges/{key}", b.find)
+	http.HandleFunc("POST /payouts", payouts.create)
+	http.HandleFunc("GET /payouts/{name}", payouts.find)
+	http.HandleFunc("POST /payouts/{name}/return", payouts.sendBack)
 	listener, err := net.Listen("tcp", *address)
 	if err != nil {
 		log.Fatal(err)
