@@ -23,6 +23,12 @@
 // a cache that keeps 404s, and a router that answers for an absent bank. It kills the node four
 // times while requests are in its sockets. The bank does not detect duplicates.
 //
+// # Returned payouts
+//
+// TestPayoutTableEqualsBankRecord runs the producer and the operation of docs/start/payouts.md with
+// 1,000 payouts and their mails. It kills the node and the producer twice each, and compares the
+// producer's table, the task and the feed with the bank's record.
+//
 // # A quarter of invoices
 //
 // Two tests each pay 900 invoices at a bank that keeps its own record, and does not detect
