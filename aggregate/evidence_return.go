@@ -173,9 +173,26 @@ func (e *Effect) returnableCost() events.Amounts {
 	uncorrected := *e
 	uncorrected.Corrections, uncorrected.Refunded = nil, nil
 	for u, amount := range uncorrected.currentCost() {
-		cost[u] = max(cost[u], amount)
+		cost[u] = max(cost[u], min(amount, uncorrected.actionCost(u)))
 	}
 	return cost
+}
+
+// actionCost returns the most that the evidence lets the settled effect's action have cost. The sum of its charges
+// can be higher, because a contradiction charges again what a correction or a return has released.
+func (e *Effect) actionCost(u events.Unit) int64 {
+	undisputed := *e
+	undisputed.Contradicted = nil
+	most := undisputed.currentCost()[u]
+	if e.finalOutcome() != events.OutcomeSucceeded {
+		most = max(most, e.Prepared.Binding.MaxCost[u])
+	}
+	for _, c := range e.Contradicted {
+		if c.Outcome != events.OutcomeReturned {
+			most = max(most, c.StatedCost[u])
+		}
+	}
+	return most
 }
 
 // IsFee reports whether a service can have kept `kept` of an action that it has undone. It must be less than the

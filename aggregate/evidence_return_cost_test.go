@@ -35,6 +35,22 @@ func TestLateSuccessAtAnotherCostLeavesTheReturn(t *testing.T) {
 	}
 }
 
+// Invariant A43.
+func TestWholeAmountStaysNoFeeAfterARelease(t *testing.T) {
+	for _, stated := range []int64{90, 95} {
+		w := newPayoutFixture(t)
+		w.succeed()
+		w.giveBack("a", 3)
+		w.giveBack("a", stated)
+		w.wantEnd(disputed(stated))
+		w.mustDo(w.Correct(rehearsal.Operator, w.id, usdCents(3), true))
+		w.giveBack("a", stated)
+		w.wantEnd(cameBack(3))
+		w.giveBack("a", 5)
+		w.wantEnd(cameBack(5))
+	}
+}
+
 func TestRefusedFeeNamesARemedyThatWorks(t *testing.T) {
 	for name, story := range map[string]func(*payoutFixture){
 		"corrected to the fee": func(w *payoutFixture) {
