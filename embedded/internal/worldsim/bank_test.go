@@ -231,7 +231,8 @@ func (w *world) sendBack(c *charge) {
 	c.fee = pick[int64](w, 0, 0, 30, 150)
 	c.firstFee = c.fee
 	if w.strays(w.traits.unclearReturns) {
-		c.statedFee, c.wasUnclear = pick[any](w, "to follow", -c.amount, c.effect.amount, c.effect.amount+200), true
+		whole := max(c.amount, c.effect.amount) // nothing can tell a lower amount from a fee
+		c.statedFee, c.wasUnclear = pick[any](w, "to follow", -whole, whole, whole+200), true
 	} else {
 		c.stateFee(c.fee)
 	}
