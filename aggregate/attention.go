@@ -141,7 +141,7 @@ func (s *State) wasDroppedAtUpgrade(n *NotDone) bool {
 // isDecided reports whether a person or a rule has said no to e, or has accepted how it stands.
 func (s *State) isDecided(e *Effect, at events.Instant) bool {
 	switch {
-	case e.Dismissed != nil:
+	case e.Dismissed != nil, e.IsObsolete, e.isBeforeAdmission() && s.isObsoleteNotice(e):
 		return true
 	case e.State == wire.StateUnknown:
 		return e.Acknowledged != nil

@@ -450,6 +450,8 @@ func (m DropMark) Max(o DropMark) DropMark {
 func (s *State) foldEnding(e *Effect, at events.Instant) {
 	switch reason := s.endingReason(e, at); {
 	case s.Format() < formatWithAttention:
+	case reason == events.ReasonConditionUnmet:
+		e.IsObsolete = s.isObsoleteNotice(e)
 	case reason == events.ReasonPolicyDenied && s.isEndedByLaterPolicy(e, at):
 		e.IsUndecided = true
 	case reason == events.ReasonPolicyDenied && e.Permit != nil:

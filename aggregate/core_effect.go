@@ -104,6 +104,7 @@ type Effect struct {
 	Deferred      []events.EvidenceDeferred `json:"deferred,omitempty"`       // only while the effect is unknown
 	MayBeReturned bool                      `json:"may_be_returned,omitzero"` // see [events.UnappliedNoReturnRule]
 	ReliedOnBy    []events.EffectID         `json:"relied_on_by,omitempty"`   // the first of the effects that have set ReliedOn
+	IsObsolete    bool                      `json:"obsolete,omitzero"`        // it ended while [State.isObsoleteNotice] was true
 	AboutBytes    int64                     `json:"about_bytes,omitzero"`     // what [events.About] adds to an event
 
 	CreatedAt events.Instant  `json:"created_at"`

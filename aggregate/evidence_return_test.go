@@ -349,7 +349,7 @@ func (w *payoutFixture) requestRefund(more string) events.EffectID {
 
 // Invariant A18.
 func TestReturnStopsAWaitingRefundOrNotice(t *testing.T) {
-	for _, more := range []string{"", "notice: true\n"} {
+	for more, cause := range map[string]wire.AttentionCause{"": wire.AttentionCause(events.ReasonConditionUnmet), "notice: true\n": ""} {
 		w := newPayoutFixture(t)
 		w.succeed()
 		refund := w.requestRefund(more)
@@ -357,8 +357,21 @@ func TestReturnStopsAWaitingRefundOrNotice(t *testing.T) {
 		if d := w.Do(w.Claim(refund)); d.Claimed || w.view(refund).Reason != events.ReasonConditionUnmet {
 			t.Errorf("with %q, claimed = %v and reason = %q; want no claim, and condition_unmet", more, d.Claimed, w.view(refund).Reason)
 		}
+		w.wantCause(refund, aggregate.Wait{}, cause)
+		if late := w.Do(rehearsal.SubmitRefund(w.id, 0, "late")).Refusal; late == nil || late.Obsolete != (cause == "") {
+			t.Errorf("with %q, a later request gets %+v; want a refusal that is obsolete only for a notice", more, late)
+		}
 		w.wantEnd(cameBack(3))
 	}
+}
+
+func TestNoticeOfAPaymentThatStandsNeedsAttention(t *testing.T) {
+	w := newPayoutFixture(t)
+	w.succeed()
+	notice := w.requestRefund("notice: true\n")
+	w.mustDo(w.Correct(rehearsal.Operator, w.id, usdCents(80), false))
+	w.Do(w.Claim(notice))
+	w.wantCause(notice, aggregate.Wait{}, wire.AttentionCause(events.ReasonConditionUnmet))
 }
 
 // Invariant A44.

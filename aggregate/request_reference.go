@@ -32,8 +32,10 @@ func (tx *draft) resolveReferences(c Prepare, contract *operation.Contract) (eve
 				"effects, or that effect has been garbage-collected")
 		}
 		if relies && named.isRevisedBy(c) {
-			return nil, wire.FieldError(wire.ConditionUnmet, "payload/"+r.Field, "the value refers to an effect that has been "+
+			refusal := wire.FieldError(wire.ConditionUnmet, "payload/"+r.Field, "the value refers to an effect that has been "+
 				"returned, replaced, contradicted or corrected, so the operation cannot rely on it")
+			refusal.Obsolete = contract.Notice && named.isUndone()
+			return nil, refusal
 		}
 		if !relies && !contract.ReadsReferences() {
 			continue
@@ -164,7 +166,7 @@ func (s *State) reliances(b *events.Binding) (all []reliance) {
 	return all
 }
 
-// reliesOnRevised reports whether e relies on an effect that has been contradicted or corrected.
+// reliesOnRevised reports whether e relies on an effect that has been revised.
 // Collecting that effect does not change the result.
 func (s *State) reliesOnRevised(e *Effect) bool {
 	return slices.ContainsFunc(e.ReliesOn, func(on reliance) bool {
@@ -173,6 +175,16 @@ func (s *State) reliesOnRevised(e *Effect) bool {
 		}
 		c := s.Causal(e.Tenant, on.RunID, on.CausalID)
 		return c != nil && c.Revised
+	})
+}
+
+// isObsoleteNotice reports whether e is a notice about an action that has been undone. Nobody has to be told of
+// that action anymore, and its own step needs attention.
+func (s *State) isObsoleteNotice(e *Effect) bool {
+	op := s.contract(&e.Prepared.Binding)
+	return op != nil && op.Contract.Notice && slices.ContainsFunc(e.ReliesOn, func(on reliance) bool {
+		named := s.Effect(on.EffectID)
+		return named != nil && named.isUndone()
 	})
 }
 

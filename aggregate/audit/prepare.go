@@ -157,7 +157,7 @@ func (a *Audit) checkContract(e *effectRecord) {
 		e.fields = c.Exposed(payload)
 	}
 	a.checkReferences(e, c)
-	a.check(ruleContracts, !a.reliesOnRevised(e), ContractMismatch, "the effect relies on an effect that has been replaced, contradicted or corrected")
+	a.check(ruleContracts, !a.reliesOnRevised(e), ContractMismatch, "the effect relies on an effect that was returned, replaced, contradicted or corrected")
 	if !a.check(ruleContracts, protected == (e.Prepared.PayloadRef != "") && other == nil,
 		ContractMismatch, "the payload is not stored as the contract specifies") {
 		return

@@ -44,8 +44,9 @@ type Denial struct {
 	// Advice is [AdviceAskOperator] if a queued request may have taken effect in history that the
 	// log lacks. It is set by `denial.list`, and is never stored.
 	Advice Advice `json:"advice,omitzero"`
-	// Shortfall is as in [Error].
+	// Shortfall and Obsolete are as in [Error].
 	Shortfall *events.Shortfall `json:"shortfall,omitzero"`
+	Obsolete  bool              `json:"obsolete,omitzero"`
 }
 
 // Queued identifies a request that is stored in the intake queue and has not been decided yet.

@@ -135,7 +135,7 @@ const (
 	// Next step: Correct the payload or the operation.
 	CostUnbounded Code = "cost_unbounded"
 	// ConditionUnmet means that one of the operation's conditions does not hold, or a referenced
-	// effect was contradicted or corrected. See docs/reference/operation-files.md#conditions.
+	// effect was returned, contradicted or corrected. See docs/reference/operation-files.md#conditions.
 	// Next step: Correct the payload and use the same step. If the reply has an effect, follow its
 	// advice.
 	ConditionUnmet Code = "condition_unmet"
@@ -257,6 +257,8 @@ type Error struct {
 	OtherRun events.RunID `json:"other_run,omitzero"`
 	// NotReplaced is the open attempt that the refused request was meant to replace. It can still be sent.
 	NotReplaced events.EffectID `json:"not_replaced,omitzero"`
+	// Obsolete is set on a [ConditionUnmet] error if the request is a notice about an action that has been undone.
+	Obsolete bool `json:"obsolete,omitzero"`
 	// DueTo is [CauseArchive], [CauseNewer] or [CauseStopping] if that is the cause of a
 	// [LedgerUnavailable] error, and [CauseGap] if the log may have lost a missing effect or run.
 	DueTo Cause `json:"due_to,omitzero"`

@@ -37,7 +37,7 @@ func RefusalError(r events.Reason) *Error {
 		return NewError(OperationRetired, "the operation's business key was declared or changed after the effect was prepared, "+
 			"so the effect cannot be checked for duplicates")
 	case events.ReasonConditionUnmet:
-		return NewError(ConditionUnmet, "an effect that the payload refers to has been replaced, contradicted or corrected")
+		return NewError(ConditionUnmet, "an effect that the payload refers to was returned, replaced, contradicted or corrected")
 	case events.ReasonContextMismatch:
 		return NewError(EffectContextMismatch, "the request's context differs from the context that the effect was prepared with")
 	}

@@ -126,7 +126,7 @@ func isRefusalLogged(refusal *wire.Error) bool {
 
 func newDenial(now events.Instant, c aggregate.Caller, verb wire.Verb, refusal *wire.Error) wire.Denial {
 	out := wire.Denial{V: events.Format, Time: now, Tenant: c.Tenant, Principal: c.Principal, Verb: verb,
-		Code: refusal.Code, Field: refusal.Field, Message: refusal.Message, Shortfall: refusal.Shortfall}
+		Code: refusal.Code, Field: refusal.Field, Message: refusal.Message, Shortfall: refusal.Shortfall, Obsolete: refusal.Obsolete}
 	if refusal.Effect != nil {
 		out.EffectID = refusal.Effect.EffectID
 	}

@@ -62,6 +62,8 @@ func TestWhichDenialsNeedAttention(t *testing.T) {
 	}{
 		"invalid":          {wire.Denial{Code: wire.InputSchemaViolation, CausalID: "new"}, true},
 		"by the policy":    {wire.Denial{Code: wire.PolicyDenied, CausalID: "new"}, false},
+		"unmet condition":  {wire.Denial{Code: wire.ConditionUnmet, CausalID: "new"}, true},
+		"obsolete notice":  {wire.Denial{Code: wire.ConditionUnmet, CausalID: "new", Obsolete: true}, false},
 		"in a closed task": {wire.Denial{Code: wire.TaskClosed, CausalID: "new"}, true},
 		"forbidden change": {wire.Denial{Code: wire.PolicyDenied, CausalID: "sent", Replaces: id}, true},
 		"has its effect":   {wire.Denial{Code: wire.InputSchemaViolation, CausalID: "sent"}, false},

@@ -32,7 +32,7 @@ func isOpen(s *aggregate.State, d *wire.Denial, in scope) bool {
 	switch {
 	case d.Time < s.Head().Format6At && !isOverdue(d), d.Time <= s.DenialsDismissedThrough(in.tenant, in.operation):
 		return false
-	case d.Superseded:
+	case d.Superseded, d.Obsolete:
 		return false
 	case slices.Contains(decisionCodes, d.Code) && d.Replaces == "": // a refused correction leaves its step unfinished
 		return false

@@ -441,6 +441,7 @@ export interface Denial {
   superseded?: boolean;
   advice?: Advice;
   shortfall?: Shortfall;
+  obsolete?: boolean;
 }
 
 export interface DenialDismissReply {
@@ -664,6 +665,7 @@ export interface Error {
   mismatch?: Mismatch;
   other_run?: string;
   not_replaced?: string;
+  obsolete?: boolean;
   due_to?: string;
 }
 

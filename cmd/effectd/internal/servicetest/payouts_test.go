@@ -226,24 +226,11 @@ func (m *marketplace) wantBankRecord() map[string]int64 {
 	return costs
 }
 
-// wantNoPayoutInAttention accepts only the mails that a return has overtaken, which count as work that was not done.
-func (m *marketplace) wantNoPayoutInAttention() {
+func (m *marketplace) wantNothingInAttention() {
 	var attention wire.Attention
 	check(m.t, json.Unmarshal([]byte(m.run("attention", "--json").stdout), &attention))
-	m.bank.mu.Lock()
-	defer m.bank.mu.Unlock()
-	var overtaken int64
-	for _, p := range m.bank.byID {
-		if p.isReturned && p.mails == 0 {
-			overtaken++
-		}
-	}
 	for _, item := range attention.Items {
-		m.t.Log("attention:", item.Message)
-		overtaken -= item.Count
-		if item.Operation != "mail" || overtaken < 0 {
-			m.t.Errorf("attention has %q, want only the unsent mails of returned payouts", item.Message)
-		}
+		m.t.Errorf("attention has %q, want nothing", item.Message)
 	}
 }
 
@@ -334,7 +321,7 @@ func TestPayoutTableEqualsBankRecord(t *testing.T) {
 			t.Errorf("the producer printed %q, want no call for an operator", line)
 		}
 	}
-	m.wantNoPayoutInAttention()
+	m.wantNothingInAttention()
 	if got := m.sumFeed(); !maps.Equal(got, want) {
 		t.Errorf("costs by the feed = %v, want %v", got, want)
 	}

@@ -253,7 +253,7 @@ _REFUSALS = {
     ),
     "condition_unmet": (
         "condition_unmet",
-        "an effect that the payload refers to has been replaced, contradicted or corrected",
+        "an effect that the payload refers to was returned, replaced, contradicted or corrected",
     ),
     "contradicted": (
         "revoked",
