@@ -55,6 +55,7 @@ func (s *State) undoneAdvice(e *Effect, at events.Instant) wire.Advice {
 // foldRelease marks e as reopened when its key is released, since log format 7. Its step can then be
 // replaced even if a new request would get no business key.
 func (s *State) foldRelease(old, e *Effect) {
+	e.WasUndone = s.Format() >= formatWithServiceReturns
 	if old.currentKeyState() != keyFree && s.canBeReopened(old) {
 		e.Reopened = true
 	}

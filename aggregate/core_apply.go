@@ -333,7 +333,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 			e.finishLateJobs()
 		}
 	case events.Returned:
-		s.foldReturned(old, &e, d, ev.Time)
+		s.foldReturned(old, &e, d, ev.Time, pos)
 	case events.EvidenceDeferred:
 		e.Deferred, e.Acknowledged = append(slices.Clone(e.Deferred), d), nil
 	case events.Corroborated:
@@ -369,6 +369,9 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 	case events.Contradicted:
 		e.Contradicted = append(slices.Clone(e.Contradicted), d)
 		e.trackJobs(old, d)
+		if d.Outcome == events.OutcomeReturned && old.ProviderRef() == "" {
+			e.UnclearRef = d.ProviderRef
+		}
 		s.spend(e.Tenant, e.TaskID(), d.Cost, d.Cost)
 		s.noteRevision()
 	case events.AdmissionRefused:
@@ -465,6 +468,7 @@ func (s *State) index(before, after *Effect) {
 	} else if before.OpenContradictions() > 0 {
 		s.alarms.Delete(string(before.ID))
 	}
+	s.indexReference(before, after)
 	s.updateAgeIndex(before, after)
 	s.updateWaitingIndex(before, after)
 	if s.isGrouped(before) {
@@ -562,7 +566,7 @@ func (s *State) collect(ids []events.EffectID) {
 			c.Keys = s.revocationKeysOf(e)
 			c.RevokedWithoutKey = e.isRevoked() && len(c.Keys) == 0 && !s.isReadOnly(e)
 		}
-		if row := e.referenceRowID(); row != "" && s.CanBeReturned(e) {
+		if row := e.referenceRowID(); row != "" && e.FoundByReference && s.CanBeReturned(e) {
 			c.ReferenceRow = row + collectedRowSuffix
 		}
 		if e.ReplacedBy != "" {

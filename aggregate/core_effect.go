@@ -1,6 +1,7 @@
 package aggregate
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/effectd/effectd/events"
@@ -104,8 +105,10 @@ type Effect struct {
 	Deferred      []events.EvidenceDeferred `json:"deferred,omitempty"`       // only while the effect is unknown
 	MayBeReturned bool                      `json:"may_be_returned,omitzero"` // see [events.UnappliedNoReturnRule]
 	ReliedOnBy    []events.EffectID         `json:"relied_on_by,omitempty"`   // the first of the effects that have set ReliedOn
-	IsObsolete    bool                      `json:"obsolete,omitzero"`        // it ended while [State.isObsoleteNotice] was true
-	AboutBytes    int64                     `json:"about_bytes,omitzero"`     // what [events.About] adds to an event
+	UnclearRef    string                    `json:"unclear_ref,omitzero"`     // the effect's first reference, if an unclear return has stated it
+	WasUndone     bool                      `json:"was_undone,omitzero"`
+	IsObsolete    bool                      `json:"obsolete,omitzero"`    // it ended while [State.isObsoleteNotice] was true
+	AboutBytes    int64                     `json:"about_bytes,omitzero"` // what [events.About] adds to an event
 
 	CreatedAt events.Instant  `json:"created_at"`
 	UpdatedAt events.Instant  `json:"updated_at"`
@@ -218,7 +221,7 @@ func (e *Effect) ProviderRef() string {
 	case e.Completion != nil && e.Completion.ProviderRef != "":
 		return e.Completion.ProviderRef
 	}
-	return e.returnedRef()
+	return cmp.Or(e.UnclearRef, e.returnedRef())
 }
 
 // SealedResult returns the effect's encrypted result, or "" if there is none. Only an effect with a

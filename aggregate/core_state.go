@@ -30,11 +30,12 @@ type State struct {
 	auto     sortedMap[events.EffectID] // effects ordered by next automatic attempt
 	// open contains the effects that a change to the rules can still affect. See
 	// [Effect.isRevocable].
-	open     sortedMap[events.EffectID]
-	alarms   sortedMap[events.EffectID] // effects that have an open contradiction
-	waiting  sortedMap[events.EffectID] // prepared and permitted effects, by business key
-	prepared sortedMap[int64]           // number of prepared effects per principal
-	backlog  sortedMap[int64]           // number of unsettled effects per principal
+	open       sortedMap[events.EffectID]
+	alarms     sortedMap[events.EffectID] // effects that have an open contradiction
+	references sortedMap[events.EffectID] // by [Effect.referenceRowID], until a snapshot has that row
+	waiting    sortedMap[events.EffectID] // prepared and permitted effects, by business key
+	prepared   sortedMap[int64]           // number of prepared effects per principal
+	backlog    sortedMap[int64]           // number of unsettled effects per principal
 	// since indexes the open effects by state and by the time at which they entered that state.
 	since         sortedMap[events.EffectID]
 	totals        sortedMap[*Total]
@@ -202,31 +203,32 @@ type Life struct {
 // New returns an empty state to which no entries have been applied.
 func New() *State {
 	return &State{
-		head:      Head{SHA256: events.ZeroDigest, Nodes: map[string]Life{}},
-		rules:     &rules{users: map[events.Actor]events.User{}, versions: map[events.OperationName][]*Operation{}},
-		tasks:     newSortedMap[*Task](),
-		effects:   newSortedMap[*Effect](),
-		causal:    newSortedMap[*Causal](),
-		runs:      newSortedMap[*Run](),
-		due:       newSortedMap[events.EffectID](),
-		horizons:  newSortedMap[events.EffectID](),
-		auto:      newSortedMap[events.EffectID](),
-		open:      newSortedMap[events.EffectID](),
-		waiting:   newSortedMap[events.EffectID](),
-		prepared:  newSortedMap[int64](),
-		backlog:   newSortedMap[int64](),
-		since:     newSortedMap[events.EffectID](),
-		totals:    newSortedMap[*Total](),
-		tallies:   newSortedMap[*Tally](),
-		keys:      newSortedMap[*businessKey](),
-		counters:  newSortedMap[*counter](),
-		alarms:    newSortedMap[events.EffectID](),
-		unapplied: newSortedMap[*Unapplied](),
-		notDone:   newSortedMap[*NotDone](),
-		cohorts:   newSortedMap[*cohortRecord](),
-		members:   newSortedMap[events.EffectID](),
-		touched:   map[Key]struct{}{},
-		readErr:   new(readFailure),
+		head:       Head{SHA256: events.ZeroDigest, Nodes: map[string]Life{}},
+		rules:      &rules{users: map[events.Actor]events.User{}, versions: map[events.OperationName][]*Operation{}},
+		tasks:      newSortedMap[*Task](),
+		effects:    newSortedMap[*Effect](),
+		causal:     newSortedMap[*Causal](),
+		runs:       newSortedMap[*Run](),
+		due:        newSortedMap[events.EffectID](),
+		horizons:   newSortedMap[events.EffectID](),
+		auto:       newSortedMap[events.EffectID](),
+		open:       newSortedMap[events.EffectID](),
+		waiting:    newSortedMap[events.EffectID](),
+		prepared:   newSortedMap[int64](),
+		backlog:    newSortedMap[int64](),
+		since:      newSortedMap[events.EffectID](),
+		totals:     newSortedMap[*Total](),
+		tallies:    newSortedMap[*Tally](),
+		keys:       newSortedMap[*businessKey](),
+		counters:   newSortedMap[*counter](),
+		alarms:     newSortedMap[events.EffectID](),
+		references: newSortedMap[events.EffectID](),
+		unapplied:  newSortedMap[*Unapplied](),
+		notDone:    newSortedMap[*NotDone](),
+		cohorts:    newSortedMap[*cohortRecord](),
+		members:    newSortedMap[events.EffectID](),
+		touched:    map[Key]struct{}{},
+		readErr:    new(readFailure),
 
 		branchMu: new(sync.Mutex),
 	}
@@ -245,7 +247,7 @@ func (s *State) Branch() *State {
 		causal                                   btree.Map[string, *Causal]
 		runs                                     btree.Map[string, *Run]
 		due, horizons, auto, open, alarms, since btree.Map[string, events.EffectID]
-		waiting, members                         btree.Map[string, events.EffectID]
+		waiting, members, references             btree.Map[string, events.EffectID]
 		cohorts                                  btree.Map[string, *cohortRecord]
 		prepared, backlog                        btree.Map[string, int64]
 		totals                                   btree.Map[string, *Total]
@@ -264,6 +266,7 @@ func (s *State) Branch() *State {
 	b.auto = copyTree(&to.auto, s.auto)
 	b.open = copyTree(&to.open, s.open)
 	b.alarms = copyTree(&to.alarms, s.alarms)
+	b.references = copyTree(&to.references, s.references)
 	b.since = copyTree(&to.since, s.since)
 	b.waiting = copyTree(&to.waiting, s.waiting)
 	b.prepared = copyTree(&to.prepared, s.prepared)

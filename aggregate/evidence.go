@@ -29,7 +29,7 @@ import (
 // claimed (A10).
 //
 // evidence_correct.go has corrections, and evidence_return.go the returns that a service reports (A43).
-// evidence_step.go attributes evidence to an attempt, and
+// evidence_reference.go finds effects by their provider reference. evidence_step.go attributes evidence to an attempt, and
 // warns about evidence that cannot be applied. evidence_unsafe.go says when a version's unsafe rules
 // no longer count. See "Contradictions" and "Corrections" in specification section 9.
 //
@@ -171,9 +171,10 @@ func (s *State) differencesFromOutcome(e *Effect, r Result) (all []events.Differ
 	}
 	values := s.earlierTestimony(e, r).valueDifferences(now, e.hasEarlierRequest())
 	switch {
-	case all != nil, e.Returned == nil, !e.isUndone():
+	case all != nil, r.Outcome != events.OutcomeSucceeded, !s.hasComeBack(e):
 	case slices.Contains(values, events.DiffersInProviderRef):
 		all = append(all, events.DiffersInOutcome) // another action stands, and must be charged
+	case e.Returned == nil:
 	case e.hasSuccessWith(r.ProviderRef), !e.hasStatedCost():
 		return nil // the action has come back, whatever it had cost
 	}
@@ -395,9 +396,9 @@ func (s *State) isResultOfCorroboratedJob(e *Effect, r Result) bool {
 
 func (e *Effect) corroboratedRef() string {
 	if e.Corroborated == nil {
-		return e.returnedRef()
+		return cmp.Or(e.UnclearRef, e.returnedRef())
 	}
-	return cmp.Or(e.Corroborated.ProviderRef, e.returnedRef())
+	return cmp.Or(e.Corroborated.ProviderRef, e.UnclearRef, e.returnedRef())
 }
 
 // A late job is one that is reported after its effect was settled: in a corroboration if its

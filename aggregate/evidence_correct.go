@@ -50,6 +50,9 @@ func (c Correct) decide(tx *draft) *wire.Error {
 		if _, refusal := tx.lookupEffectForOperator(c.Caller, user, c.EffectID, policy.ActionSettle); refusal != nil {
 			return refusal
 		}
+	} else if e.hasSeveralDeferredActions() {
+		return wire.NewError(wire.IllegalTransition, "the service has reported several actions for this effect, and one return does not undo them "+
+			"all; check the service's records, settle the effect with the reference of any action that stands, and then correct its cost")
 	} else if e.State != wire.StateSettled {
 		return wire.NewError(wire.IllegalTransition, "only a settled effect can be corrected; if the outcome is unknown, settle the effect instead")
 	}
@@ -105,7 +108,7 @@ func (c Correct) decide(tx *draft) *wire.Error {
 // canUndoUnknown reports whether one correction can record that the unknown effect e succeeded and came back.
 func (s *State) canUndoUnknown(e *Effect) bool {
 	canBeUndone := e.BusinessKey() != "" || s.canBeReopened(e)
-	return s.Format() >= formatWithServiceReturns && canBeUndone
+	return s.Format() >= formatWithServiceReturns && canBeUndone && !e.hasSeveralDeferredActions()
 }
 
 // checkFee checks the cost of a correction that releases the key, or leaves no more than a fee of an undone effect.

@@ -20,10 +20,11 @@ import (
 // ReturnRetention is how long a success that can be returned is kept from collection.
 const ReturnRetention = 90 * 24 * time.Hour
 
-// A Return is the latest [events.Returned] of an effect, with the time of the first.
+// A Return is the latest [events.Returned] of an effect, with the time and the position of the first.
 type Return struct {
 	events.Returned
-	At events.Instant `json:"at"`
+	At       events.Instant  `json:"at"`
+	Position events.Position `json:"position"`
 }
 
 func (r Result) isReturn() bool { return r.Outcome == events.OutcomeReturned }
@@ -40,6 +41,7 @@ func (tx *draft) recordReturn(e *Effect, actor events.Actor, r Result, attempt e
 		tx.deferEvidence(e, actor, r, why)
 		return
 	case why != "":
+		r.Evidence.Detail = "the return frees nothing, because " + why
 		tx.recordContradiction(e, actor, r)
 		return
 	case e.Settled == nil:
@@ -54,10 +56,10 @@ func (tx *draft) recordReturn(e *Effect, actor events.Actor, r Result, attempt e
 	tx.hasAdvanced = true
 }
 
-// hasRecordedReturn reports whether r repeats e's return. Reports arrive in any order, and one may lack the fee,
-// so only a higher cost is news.
+// hasRecordedReturn reports whether r repeats e's return. Reports arrive in any order, and one may lack a valid
+// fee, so only a higher cost is news.
 func (e *Effect) hasRecordedReturn(r Result) bool {
-	if e.Returned == nil || r.CostInvalid || !e.hasSuccessWith(r.ProviderRef) {
+	if e.Returned == nil || !e.hasSuccessWith(r.ProviderRef) {
 		return false
 	}
 	more, _ := costChange(e.Returned.Cost, statedCost(r))
@@ -99,6 +101,8 @@ func (s *State) returnObstacle(e *Effect, r Result) string {
 		return ""
 	case e.Settled != nil && e.finalOutcome() != events.OutcomeSucceeded:
 		return "the effect did not succeed"
+	case s.mayBeEarlierReturn(e, r):
+		return "an earlier attempt of the step has the same provider reference"
 	case s.precedesGap(e):
 		return "the effect is older than a gap in the ledger's history"
 	case s.hasOtherEvidence(e):
@@ -137,6 +141,25 @@ func (e *Effect) returnedRef() string {
 		return ""
 	}
 	return e.Returned.ProviderRef
+}
+
+// mayBeEarlierReturn reports whether r may repeat the return of an earlier attempt, because the service has reused
+// its reference. Only a webhook that has e's idempotency key rules that out.
+func (s *State) mayBeEarlierReturn(e *Effect, r Result) bool {
+	if r.Evidence.Source == SourceWebhook && !e.FoundByReference {
+		return false
+	}
+	for earlier := s.previousAttempt(e); earlier != nil; earlier = s.previousAttempt(earlier) {
+		if earlier.hasSuccessWith(r.ProviderRef) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasComeBack reports whether e is undone, and has kept a fee or has a version that knows returns.
+func (s *State) hasComeBack(e *Effect) bool {
+	return e.isUndone() && (s.contract(&e.Prepared.Binding).Contract.HasReturnRule() || !isZeroCost(e.currentCost()))
 }
 
 // hasOtherEvidence reports whether anything suggests a second action of e's step, or another outcome.
@@ -206,11 +229,11 @@ func IsFee(kept, charge events.Amounts) bool {
 }
 
 // foldReturned applies a [events.Returned] event to the record e, which is a copy of `old`.
-func (s *State) foldReturned(old, e *Effect, d events.Returned, at events.Instant) {
+func (s *State) foldReturned(old, e *Effect, d events.Returned, at events.Instant, pos events.Position) {
 	d.About = nil
-	e.Returned, e.Refunded = &Return{Returned: d, At: at}, events.Amounts{}
+	e.Returned, e.Refunded = &Return{Returned: d, At: at, Position: pos}, events.Amounts{}
 	if old.Returned != nil {
-		e.Returned.At = old.Returned.At
+		e.Returned.At, e.Returned.Position = old.Returned.At, old.Returned.Position
 	}
 	maps.Copy(e.Refunded, old.Refunded)
 	for u := range d.Cost {
@@ -218,7 +241,9 @@ func (s *State) foldReturned(old, e *Effect, d events.Returned, at events.Instan
 	}
 	s.spend(e.Tenant, e.TaskID(), d.Charged, d.Charged)
 	s.release(e.Tenant, e.TaskID(), d.Released)
-	s.noteRevision()
+	if slices.ContainsFunc(s.Operations(), func(o *Operation) bool { return len(o.Contract.ReferenceFields()) > 0 }) {
+		s.head.Retractions++ // triggers a sweep that ends the waiting effects which refer to e
+	}
 	if old.isUndone() {
 		e.UpdatedAt = old.UpdatedAt // it must still show when the attempt ended
 	}
@@ -239,6 +264,13 @@ func (e *Effect) returnView() *wire.Return {
 		return nil
 	}
 	return &wire.Return{ProviderRef: e.Returned.ProviderRef, Cost: e.Returned.Cost, Evidence: e.Returned.Evidence, At: e.Returned.At}
+}
+
+// hasSeveralDeferredActions reports whether the deferred evidence has more than one provider reference.
+func (e *Effect) hasSeveralDeferredActions() bool {
+	return slices.ContainsFunc(e.Deferred, func(d events.EvidenceDeferred) bool {
+		return d.ProviderRef != "" && d.Means != events.MeansAccepted && d.ProviderRef != e.Deferred[0].ProviderRef
+	})
 }
 
 const awaitsOperator = "an earlier return has left the effect for an operator to settle"

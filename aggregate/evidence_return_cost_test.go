@@ -48,6 +48,8 @@ func TestWholeAmountStaysNoFeeAfterARelease(t *testing.T) {
 		w.wantEnd(cameBack(3))
 		w.giveBack("a", 5)
 		w.wantEnd(cameBack(5))
+		w.giveBack("a", 96)
+		w.wantEnd(disputed(96))
 	}
 }
 

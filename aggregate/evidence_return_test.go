@@ -148,7 +148,8 @@ func TestReturnFreesOnlyIfItIsClear(t *testing.T) {
 			mustSucceed(w.t, w.undo(1))
 			w.giveBack("a", 3)
 		}, cameBack(1)},
-		"of a revoked step": {func(w *payoutFixture) { w.succeed(); w.Do(revocation(w.id)); w.giveBack("a", 3) }, payoutEnd{wire.FateUndone, wire.AdviceStop, 3, ""}},
+		"repeated without a valid fee": {func(w *payoutFixture) { w.succeed(); w.giveBack("a", 3); w.giveBack("a", -1) }, cameBack(3)},
+		"of a revoked step":            {func(w *payoutFixture) { w.succeed(); w.Do(revocation(w.id)); w.giveBack("a", 3) }, payoutEnd{wire.FateUndone, wire.AdviceStop, 3, ""}},
 
 		"with another reference": {func(w *payoutFixture) { w.succeed(); w.giveBack("b", 3) }, disputed(90)},
 		"at an invalid cost":     {func(w *payoutFixture) { w.succeed(); w.giveBack("a", -1) }, disputed(90)},
@@ -169,6 +170,19 @@ func TestReturnFreesOnlyIfItIsClear(t *testing.T) {
 			w.giveBack("a", 3)
 			w.confirm("b")
 		}, disputed(90)},
+		"recorded by an operator, before a second payment": {func(w *payoutFixture) { w.succeed(); w.release(w.id); w.confirm("b") }, disputed(90)},
+		"deferred and recorded by an operator, before a second payment": {func(w *payoutFixture) {
+			w.loseResponse()
+			w.giveBack("a", -1)
+			mustSucceed(w.t, w.undo(3))
+			w.confirm("b")
+		}, disputed(90)},
+		"deferred with a second payment": {func(w *payoutFixture) {
+			w.loseResponse()
+			w.giveBack("a", -1)
+			w.confirm("b")
+			wantRefusal(w.t, w.undo(3), wire.IllegalTransition)
+		}, leftToOperator},
 		"that the version has no rule for": {func(w *payoutFixture) {
 			w.succeed()
 			w.mustDo(aggregate.ReportUnapplied{Tenant: "main", RunID: "run", CausalID: "INV-7", Operation: "bill", Fingerprint: events.DigestBytes(nil), IsReturn: true})
@@ -479,8 +493,67 @@ func TestEventsThatEndAnEffectSayWhoseItIs(t *testing.T) {
 	}
 }
 
+// byReference makes webhooks identify an effect by the reference that each success then has.
+var byReference = []string{"key: request.json.key", "provider_ref: request.json.id", "outcome: succeeded}", "outcome: succeeded, provider_ref: response.json.id}",
+	"means: accepted,", "means: accepted, provider_ref: response.json.id,"}
+
+func TestReusedReferenceDoesNotUndoTheReplacement(t *testing.T) {
+	for name, c := range map[string]struct {
+		edits []string
+		want  payoutEnd
+	}{"by reference": {byReference, disputed(93)}, "by key": {nil, cameBack(6)}} {
+		t.Run(name, func(t *testing.T) {
+			w := newPayoutFixture(t, c.edits...)
+			w.succeed()
+			w.giveBack("a", 3)
+			w.id = w.mustDo(invoiceRequest(90, w.id))
+			w.succeed()
+			w.giveBack("a", 3)
+			w.wantEnd(c.want)
+		})
+	}
+}
+
+func TestQueryDoesNotSettleWithAnUndoneAction(t *testing.T) {
+	for _, isNewStep := range []bool{false, true} {
+		for _, outcome := range []events.Outcome{events.OutcomeReturned, events.OutcomeSucceeded} {
+			w := newPayoutFixture(t)
+			w.succeed()
+			w.giveBack("a", 3)
+			next := invoiceRequest(90, w.id)
+			if isNewStep {
+				next = invoiceRequest(90, "", underAnotherStep)
+			}
+			w.id = w.lose(w.mustDo(next))
+			end := w.findReturn("a", 3)
+			end.Result.Outcome = outcome
+			w.wantUnknown(w.mustDo(end))
+		}
+	}
+}
+
+func TestReturnStopsOnlyAWaitingEffectThatSendsItsReference(t *testing.T) {
+	w := newPayoutFixture(t)
+	w.succeed()
+	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy + `permit(principal in Role::"producer", action == Action::"commit", resource == Operation::"refund");`})
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(`name: refund
+version: 1
+input: {type: object, properties: {charge: {type: string, format: effect-ref}, amount: {type: integer}}}
+resource: refunds
+exposes: [charge, amount]
+adapter: {kind: http, method: POST, url: "http://127.0.0.1:8099/refunds", body: '{"charge": references.charge.provider_ref}'}
+outcomes: [{when: response.status == 200, outcome: succeeded}]
+`)})
+	waiting := w.mustDo(rehearsal.SubmitRefund(w.id, 5, "waiting"))
+	w.giveBack("a", 3)
+	later := w.mustDo(rehearsal.SubmitRefund(w.id, 5, "later"))
+	if first, second := w.Do(w.Claim(waiting)).Claimed, w.Do(w.Claim(later)).Claimed; first || !second {
+		t.Errorf("claimed = %v before the return and %v after it, want false and true", first, second)
+	}
+}
+
 func TestCollectedSuccessIsStillFoundByItsReference(t *testing.T) {
-	w := newPayoutFixture(t, "key: request.json.key", "provider_ref: request.json.id")
+	w := newPayoutFixture(t, byReference...)
 	w.succeed()
 	w.Tick(aggregate.ReturnRetention + time.Second)
 	w.mustDo(aggregate.Collect{Limit: 10})

@@ -134,6 +134,9 @@ func (s *State) mayBeAboutEarlierKey(e *Effect, r Result) bool {
 // withoutEarlierResult makes the result of a query for an unsettled effect inconclusive if it may be
 // about another attempt.
 func (s *State) withoutEarlierResult(e *Effect, c EndAttempt) Result {
+	if !c.endsResubmission(e) && s.showsUndoneAction(e, c.Result) {
+		return c.Result.withoutProof("the result has the provider reference of an earlier action that was undone")
+	}
 	if s.mayBeOtherReturn(e, c.Result) {
 		return c.Result.withoutProof("the return may be that of another request, because it lacks the effect's provider reference, " +
 			"and the query does not use the idempotency key")

@@ -169,7 +169,7 @@ func (s *State) reliances(b *events.Binding) (all []reliance) {
 // reliesOnRevised reports whether e relies on an effect that has been revised.
 // Collecting that effect does not change the result.
 func (s *State) reliesOnRevised(e *Effect) bool {
-	return slices.ContainsFunc(e.ReliesOn, func(on reliance) bool {
+	return s.wasOvertakenByReturn(e) || slices.ContainsFunc(e.ReliesOn, func(on reliance) bool {
 		if named := s.Effect(on.EffectID); named != nil {
 			return named.isRevised()
 		}
@@ -178,12 +178,26 @@ func (s *State) reliesOnRevised(e *Effect) bool {
 	})
 }
 
+// wasOvertakenByReturn reports whether e sends the provider reference of an action that has come back since e's
+// request. Even without a condition, e may be its refund.
+func (s *State) wasOvertakenByReturn(e *Effect) bool {
+	for _, r := range e.Prepared.Binding.References {
+		if r.ProviderRef == "" || e.isBeingPrepared() {
+			continue
+		}
+		if named := s.Effect(r.EffectID); named != nil && named.Returned != nil && e.PreparedIn.Less(named.Returned.Position) {
+			return true
+		}
+	}
+	return false
+}
+
 // isObsoleteNotice reports whether e is a notice about an action that has been undone. Nobody has to be told of
 // that action anymore, and its own step needs attention.
 func (s *State) isObsoleteNotice(e *Effect) bool {
 	op := s.contract(&e.Prepared.Binding)
-	return op != nil && op.Contract.Notice && slices.ContainsFunc(e.ReliesOn, func(on reliance) bool {
-		named := s.Effect(on.EffectID)
+	return op != nil && op.Contract.Notice && s.reliesOnRevised(e) && slices.ContainsFunc(slices.Collect(maps.Values(e.Prepared.Binding.References)), func(r events.Reference) bool {
+		named := s.Effect(r.EffectID)
 		return named != nil && named.isUndone()
 	})
 }

@@ -91,6 +91,7 @@ func (s *State) Evict(to Snapshot, limit int) {
 	for _, e := range selectRecords(s.effects, func(e *Effect) bool { return e.isFinished() && max(e.Position.Seq, e.MarkedIn) <= seq }) {
 		if e.Prepared != nil {
 			s.causal.Delete(e.causalKey())
+			s.indexReference(e, nil)
 		}
 		s.deleteEffect(e.ID)
 	}

@@ -3,7 +3,6 @@ package aggregate
 import (
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/effectd/effectd/events"
@@ -359,67 +358,4 @@ func (e *Effect) MayHaveBeenSent() bool { return e.Claim != nil || e.Unknown != 
 func (e *Effect) isLateAcceptance(r Result) bool {
 	return r.Means == events.MeansAccepted && e.Settled.Outcome != events.OutcomeNoEffect &&
 		(r.Evidence.Source == SourceWebhook || e.Settled.Evidence.Source == SourceWebhook)
-}
-
-// referenceRowID returns the ID of the row that indexes the effect by its provider reference (see
-// [KindReference]), or "" if there is no such row.
-func (e *Effect) referenceRowID() string {
-	if !e.FoundByReference || e.ProviderRef() == "" {
-		return ""
-	}
-	return referencePrefix(e.Operation(), e.ProviderRef()) + string(e.ID)
-}
-
-// collectedRowSuffix tells the row of a collected effect from the one that its collection deletes.
-const collectedRowSuffix = "\x00"
-
-// CollectedWithReference returns at least the collected effects with a provider reference that could have been
-// returned. It may include live ones.
-func (s *State) CollectedWithReference(name events.OperationName, reference string) []events.EffectID {
-	all, prefix := s.storedWithReference(name, reference), referencePrefix(name, reference)
-	s.causal.Scan(func(_ string, c *Causal) bool {
-		if strings.HasPrefix(c.ReferenceRow, prefix) {
-			all = append(all, c.EffectID)
-		}
-		return true
-	})
-	return all
-}
-
-// storedWithReference returns the live and collected effects that the snapshot indexes under a provider reference.
-func (s *State) storedWithReference(name events.OperationName, reference string) (all []events.EffectID) {
-	prefix := referencePrefix(name, reference)
-	for r := range s.scanRows(KindReference, prefix) {
-		id, ok := strings.CutPrefix(r.ID, prefix)
-		if !ok {
-			break
-		}
-		all = append(all, events.EffectID(strings.TrimSuffix(id, collectedRowSuffix)))
-	}
-	return all
-}
-
-func referencePrefix(name events.OperationName, reference string) string {
-	return string(name) + "\x00" + string(events.DigestBytes([]byte(reference)))[:32]
-}
-
-// EffectsWithReference returns the effects of the named operation that have the given provider
-// reference. An effect can be found only if its contract uses the provider reference to match
-// webhooks to effects.
-func (s *State) EffectsWithReference(name events.OperationName, reference string) (found []*Effect) {
-	matches := func(e *Effect) bool {
-		return e != nil && e.Prepared != nil && e.FoundByReference && e.ProviderRef() == reference && e.Operation() == name
-	}
-	s.effects.Scan(func(_ string, e *Effect) bool {
-		if matches(e) {
-			found = append(found, e)
-		}
-		return true
-	})
-	for _, id := range s.storedWithReference(name, reference) {
-		if e := s.Effect(id); !s.InMemory(id) && matches(e) {
-			found = append(found, e)
-		}
-	}
-	return found
 }

@@ -32,6 +32,12 @@ func (a *Audit) checkContradicted(ev *events.Event, e *effectRecord, d events.Co
 	if d.Outcome == events.OutcomeReturned {
 		a.checkUnclear(e, &d.Evidence, returnReport{reference: d.ProviderRef, fee: d.StatedCost, isInvalid: terms.invalid})
 	}
+	if d.Outcome == events.OutcomeReturned && len(e.ownReferences()) == 0 {
+		e.UnclearRef = d.ProviderRef
+	}
+	if d.Outcome != events.OutcomeReturned {
+		e.DisputedCost = sumAmounts(e.DisputedCost, excess(d.StatedCost, e.DisputedCost))
+	}
 	if a.hasReturnRule(e) {
 		e.DisputedRefs = append(e.DisputedRefs, d.ProviderRef)
 	}
@@ -80,7 +86,7 @@ func (a *Audit) contradictedCost(e *effectRecord, d events.Contradicted, terms c
 // effect's completion, or from its settlement if there is none or the evidence is not final.
 func (a *Audit) checkDifferences(e *effectRecord, d events.Contradicted) {
 	was, accepted := e.Settled, d.Means == events.MeansAccepted
-	outcome, ref, stated := was.Outcome, cmp.Or(was.ProviderRef, e.Corroborated, e.ReturnedRef), was.StatedCost
+	outcome, ref, stated := was.Outcome, cmp.Or(was.ProviderRef, e.Corroborated, e.UnclearRef, e.ReturnedRef), was.StatedCost
 	if c := e.Completed; c != nil && !accepted {
 		outcome, ref, stated = c.Outcome, cmp.Or(c.ProviderRef, ref), c.StatedCost
 	}
@@ -99,7 +105,8 @@ func (a *Audit) checkDifferences(e *effectRecord, d events.Contradicted) {
 	isOtherOutcome := d.Outcome != outcome && !isReordered || isReversal
 	isOtherRef := ref != "" && d.ProviderRef != "" && ref != d.ProviderRef && (e.wasSentAgain() || !isLateAcceptance)
 	isReturned := e.ReturnedRef != "" && e.KeyOverride == overrideUndone
-	isSecondAction := isReturned && isOtherRef
+	hasComeBack := e.KeyOverride == overrideUndone && (a.hasReturnRule(e) || !isFree(e.Charged))
+	isSecondAction := hasComeBack && isOtherRef && d.Outcome == events.OutcomeSucceeded
 	if isOtherOutcome || isSecondAction {
 		want = append(want, events.DiffersInOutcome)
 	}

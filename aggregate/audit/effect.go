@@ -151,6 +151,11 @@ type effectRecord struct {
 	// ReturnedRef and Fee are the reference and the cost of the latest return.
 	ReturnedRef string         `json:"returned_ref,omitzero"`
 	Fee         events.Amounts `json:"fee,omitempty"`
+	// ReturnedIn is the position of the first return. UnclearRef is the first reference, if an unclear return has stated it.
+	ReturnedIn events.Position `json:"returned_in,omitzero"`
+	UnclearRef string          `json:"unclear_ref,omitzero"`
+	// DisputedCost has the highest costs that contradictions other than returns have stated.
+	DisputedCost events.Amounts `json:"disputed_cost,omitempty"`
 	// Lowered is the net amount by which corrections and returns have lowered the charge.
 	Lowered  events.Amounts            `json:"lowered,omitempty"`
 	Deferred []events.EvidenceDeferred `json:"deferred,omitempty"`

@@ -54,7 +54,7 @@ func (e *effectRecord) referenceValues() events.Reference {
 			r.Result = d.Evidence.Result
 		}
 	}
-	r.ProviderRef = cmp.Or(r.ProviderRef, e.ReturnedRef)
+	r.ProviderRef = cmp.Or(r.ProviderRef, e.UnclearRef, e.ReturnedRef)
 	if e.isRetryable() {
 		return r
 	}
@@ -98,8 +98,14 @@ func (a *Audit) markReliedOn(e *effectRecord) {
 	}
 }
 
-// reliesOnRevised reports whether e relies on an effect that has been revised.
+// reliesOnRevised reports whether e relies on an effect that has been revised, or sends the reference of one that
+// has been returned since e's request.
 func (a *Audit) reliesOnRevised(e *effectRecord) bool {
+	for _, r := range e.Prepared.Binding.References {
+		if named := a.effects.get(string(r.EffectID)); named != nil && r.ProviderRef != "" && e.At.Less(named.ReturnedIn) {
+			return true
+		}
+	}
 	return slices.ContainsFunc(e.ReliesOn, func(on referencedEffect) bool {
 		r := a.runs.get(runKey(e.Tenant, on.Run))
 		return r != nil && r.Revised[on.ID]

@@ -20,6 +20,7 @@ type returnReport struct {
 	reference string
 	fee       events.Amounts
 	isInvalid bool // the evidence states an invalid cost
+	hasKey    bool // a webhook has named the effect by its idempotency key
 }
 
 // checkReturnEvidence checks that a rule of e's version can report the return. `stated` supplies the amounts that
@@ -28,7 +29,12 @@ func (a *Audit) checkReturnEvidence(e *effectRecord, proof *events.Evidence, ref
 	a.checkWebhook(e, events.OutcomeReturned, proof)
 	a.checkReturnSource(e, proof, reference)
 	_, terms, _ := a.checkVerdict(e, verdict{evidence: proof, outcome: events.OutcomeReturned, providerRef: &reference})
-	return returnReport{reference: reference, fee: inferStatedCost(terms, stated), isInvalid: terms.invalid}
+	return returnReport{reference: reference, fee: inferStatedCost(terms, stated), isInvalid: terms.invalid, hasKey: a.isByKey(e, proof)}
+}
+
+func (a *Audit) isByKey(e *effectRecord, proof *events.Evidence) bool {
+	c := a.rules.lookupContract(&e.Prepared.Binding)
+	return proof.Source == aggregate.SourceWebhook && c != nil && c.Webhook != nil && !c.Webhook.ByReference
 }
 
 // checkReturnSource checks that a return comes from a webhook, or from a query that is certainly about e's request.
@@ -60,7 +66,11 @@ func (a *Audit) followingReturn(e *effectRecord, proof *events.Evidence) *events
 	return nil
 }
 
-func isSameEvidence(x, y *events.Evidence) bool { return events.DigestOf(x) == events.DigestOf(y) }
+func isSameEvidence(x, y *events.Evidence) bool {
+	a, b := *x, *y
+	a.Detail, b.Detail = "", "" // a contradiction adds why a return is unclear
+	return events.DigestOf(&a) == events.DigestOf(&b)
+}
 
 // checkImpliedSuccess checks the settlement or completion s, which precedes the return d. The return must be clear
 // without it, because s gives the effect the return's reference.
@@ -89,7 +99,7 @@ func (a *Audit) checkReturned(e *effectRecord, d events.Returned) {
 	a.check(ruleBudget, maps.Equal(d.Cost, want), CostMismatch, "the cost of a return must be the highest fee that the service has stated, or an operator's if it states none")
 	a.noteRelease(e)
 	a.adjustCost(e, d.Charged, d.Released, overlay(e.Charged, d.Cost))
-	e.ReturnedRef, e.Fee = d.ProviderRef, d.Cost
+	e.ReturnedRef, e.Fee, e.ReturnedIn = d.ProviderRef, d.Cost, cmp.Or(e.ReturnedIn, a.at)
 }
 
 // checkReturnable has the checks of a return that need only the effect's own events. It reports whether the effect
@@ -104,7 +114,7 @@ func (a *Audit) checkReturnable(e *effectRecord, d events.Returned) bool {
 
 // hasRecorded reports whether r repeats e's return without a higher fee.
 func (e *effectRecord) hasRecorded(r returnReport) bool {
-	return e.ReturnedRef != "" && !r.isInvalid && e.hasReference(r.reference) && len(excess(r.fee, e.Fee)) == 0
+	return e.ReturnedRef != "" && e.hasReference(r.reference) && len(excess(r.fee, e.Fee)) == 0
 }
 
 // ownReferences returns the references of e's own action. A job's result can have another one than the job.
@@ -112,7 +122,7 @@ func (e *effectRecord) ownReferences() []string {
 	if e.Settled == nil {
 		return nil
 	}
-	all := []string{cmp.Or(e.Settled.ProviderRef, e.Corroborated), e.ReturnedRef}
+	all := []string{cmp.Or(e.Settled.ProviderRef, e.Corroborated, e.UnclearRef), e.ReturnedRef}
 	if e.Completed != nil {
 		all = append(all, e.Completed.ProviderRef)
 	}
@@ -132,6 +142,7 @@ func (a *Audit) checkClear(e *effectRecord, r returnReport) {
 // enough about a collected attempt to rule out a doubt.
 func (a *Audit) checkUnclear(e *effectRecord, proof *events.Evidence, r returnReport) {
 	a.checkReturnSource(e, proof, r.reference)
+	r.hasKey = a.isByKey(e, proof)
 	_, isWhole := parseNamedValues(proof.Named)
 	_, collected := a.earlierAttempts(e)
 	isCertain := isWhole && isRuleName(proof.Rule) && len(collected) == 0
@@ -143,6 +154,7 @@ func (a *Audit) whyUnclear(e *effectRecord, r returnReport) string {
 	hasReference, isUndone := len(e.ownReferences()) > 0, e.KeyOverride == overrideUndone
 	isReleased := isUndone && slices.Contains(e.DisputedRefs, r.reference) // the operator's release covers that action too
 	outcome, _ := e.finalOutcome()
+	earlier, _ := a.earlierAttempts(e)
 	switch {
 	case e.isCall(), a.isGuarded(e):
 		return "the effect is a call, or is guarded"
@@ -154,6 +166,8 @@ func (a *Audit) whyUnclear(e *effectRecord, r returnReport) string {
 		return ""
 	case e.Settled != nil && !e.isAccepted() && outcome != events.OutcomeSucceeded:
 		return "the effect did not succeed"
+	case !r.hasKey && slices.ContainsFunc(earlier, func(x *effectRecord) bool { return x.hasReference(r.reference) }):
+		return "an earlier attempt has the same provider reference"
 	case a.precedesGap(e):
 		return "the effect is older than a gap in the ledger's history"
 	case len(e.DisputedRefs) > 0, e.Settled == nil && len(e.Deferred) > 0, e.Unapplied, e.hasRunningJob(), e.KeyOverride == overrideKept:
@@ -221,10 +235,22 @@ func (e *effectRecord) returnableCharge() events.Amounts {
 	for u := range charge {
 		charge[u] = e.Charged[u]
 		if e.KeyOverride == overrideUndone {
-			charge[u] += max(e.Lowered[u], 0)
+			charge[u] = max(charge[u], min(charge[u]+e.Lowered[u], e.highestActionCost(u)))
 		}
 	}
 	return charge
+}
+
+// highestActionCost returns the most that any evidence lets the settled effect's action have cost.
+func (e *effectRecord) highestActionCost(u events.Unit) int64 {
+	cost := e.Settled.Cost[u]
+	if c := e.Completed; c != nil {
+		cost += c.Cost[u] - c.Released[u]
+	}
+	if outcome, _ := e.finalOutcome(); outcome != events.OutcomeSucceeded && !e.isAccepted() {
+		cost = max(cost, e.Prepared.Binding.MaxCost[u])
+	}
+	return max(cost, e.DisputedCost[u])
 }
 
 // isFee reports whether an amount exceeds a charge in no unit, and is below it in its largest.

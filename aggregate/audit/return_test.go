@@ -315,7 +315,8 @@ func TestAuditDetectsForgedReturnsByAnOperator(t *testing.T) {
 			return dropBehindSettlement[events.Corrected](r.lose().undo(3))
 		}}}
 	}
-	runReturnForgeries(t, lacking("a success without a reference", "provider reference"), "key: request.json.key", "provider_ref: request.json.id")
+	runReturnForgeries(t, lacking("a success without a reference", "provider reference"), "key: request.json.key", "provider_ref: request.json.id",
+		"means: accepted}", "means: accepted, provider_ref: response.json.id}", "outcome: succeeded}", "outcome: succeeded, provider_ref: response.json.id}")
 	runReturnForgeries(t, lacking("a success without the required evidence", "missing"),
 		"secrets:", "audit: [receipt]\nsecrets:", "outcome: succeeded", `outcome: succeeded, audit: {receipt: '"r"'}`)
 }

@@ -50,6 +50,11 @@ func (c *compiler) parseReturns(out *Contract, s section) {
 		c.errorf(s.get("notice"), "a notice tells somebody about another effect, so its input needs a field with \"format: %s\"", effectRefFormatName)
 	}
 	out.hasReturnRule = out.findRule((*rule).isReturn) != nil
+	nameless := out.findRule(func(r *rule) bool { return r.outcome == events.OutcomeSucceeded && r.providerRef == nil })
+	if nameless != nil && out.Webhook.FindsReturnsByReference() {
+		c.errorf(s.get("webhook").get("provider_ref"), "a return would find no effect that %s has settled, because that rule has no "+
+			"\"provider_ref\"; add it, or identify the effect by \"key\"", nameless.name)
+	}
 	if out.hasReturnRule && out.ReadOnly {
 		c.errorf(s.get("read_only"), "cannot be combined with \"outcome: returned\", because a read has nothing to undo")
 	}
@@ -92,11 +97,12 @@ func (x *examiner) canBothMatch(first, second rule, s sample) bool {
 func (c *Contract) HasReturnRule() bool { return c.hasReturnRule }
 
 // QueryRuleNamesEffect reports whether the query, or the named rule of it, identifies the effect by its
-// idempotency key or its ID.
+// idempotency key or its ID. A header does not count, because it may only trace the request.
 func (c *Contract) QueryRuleNamesEffect(name string) bool {
 	r := c.findRule(func(r *rule) bool { return r.name == name && r.kind == ruleQuery })
 	return r != nil && slices.ContainsFunc([]string{"idempotency_key", "effect_id"}, func(variable string) bool {
-		return c.Reconcile.query.readsPath(variable) || r.when.readsPath(variable)
+		q := c.Reconcile.query
+		return q.url.readsPath(variable) || q.params.readsPath(variable) || q.body.readsPath(variable) || r.when.readsPath(variable)
 	})
 }
 

@@ -40,7 +40,9 @@ func TestMisplacedReturnOrNoticeDoesNotCompile(t *testing.T) {
 		"needs attention":                     queryContract(when + returned + ", expected: true}"),
 		"has no result":                       queryContract(when + returned + ", result: response.json}"),
 		"nothing to undo":                     queryContract(when+returned+"}") + "read_only: true\n",
-		"format: effect-ref":                  postContract("", sentOutcome+"notice: true\n"),
+		"would find no effect": postContract("", sentOutcome+"secrets: [S]\nwebhook: {verify: {scheme: stripe, secret: S}, provider_ref: request.json.id, "+
+			"rules: [{when: request.json.back, outcome: returned, provider_ref: request.json.id}]}\n"),
+		"format: effect-ref": postContract("", sentOutcome+"notice: true\n"),
 	} {
 		if _, err := Propose("x.yaml", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error = %v, want one with %q, for\n%s", err, want, text)

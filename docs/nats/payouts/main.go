@@ -1,5 +1,6 @@
 // Payouts pays the orders in orders.json, and records in table.json how each has ended. To correct an
-// order that was denied, declined or returned, change it in the file.
+// order that was denied, declined or returned, change it in the file. One that did not fit the budget is
+// repeated at the next start.
 //
 // The program can be killed at any moment. It saves a request before it publishes it, and the cursor
 // together with the rows, so a restart only repeats the same requests and changes.
@@ -88,6 +89,9 @@ func main() {
 	if err := load("table.json", &table); !errors.Is(err, fs.ErrNotExist) {
 		check(err)
 	}
+	for _, r := range table.Rows {
+		r.IsQueued = r.IsQueued && r.Advice != "repeat"
+	}
 	for {
 		addOrders()
 		check(os.WriteFile("table.new", encode(table), 0o600))
@@ -124,10 +128,11 @@ func addRow(operation, step string, payload map[string]any) {
 
 // isCorrectable reports whether the newest request has been decided, and has left the order unpaid.
 func (r *row) isCorrectable() bool {
+	isUnpaid := r.Advice == "new_step" || r.Advice == "repeat"
 	if r.Denied != "" {
-		return r.Advice == "" || r.Advice == "new_step"
+		return r.Advice == "" || isUnpaid
 	}
-	return r.Advice == "new_step" && r.EffectID != r.Request.Replaces
+	return isUnpaid && r.EffectID != r.Request.Replaces
 }
 
 // publish queues some saved requests, so that a burst does not delay the results. A second copy is harmless.

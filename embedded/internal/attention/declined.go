@@ -13,9 +13,10 @@ import (
 
 const ifFixedAtService = "if the cause is fixed at the service"
 
-// isRefusedByService reports whether the service's final answer to the sample's request was no.
+// isRefusedByService reports whether the service's final answer to the sample's request was no, or a return.
 func (a groupAdvice) isRefusedByService(x sample) bool {
-	if a.group.Cause == wire.AttentionCause(wire.NotDoneFailed) {
+	hasComeBack := a.group.Cause == causeKeyReleased && x.isReturned()
+	if a.group.Cause == wire.AttentionCause(wire.NotDoneFailed) || hasComeBack {
 		return true
 	}
 	isFinding := x.isSettledFor(events.ReasonReconciled) && x.effect.Settled.ProviderRef != "" && !a.group.Absent

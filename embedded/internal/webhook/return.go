@@ -34,10 +34,22 @@ func (h *Handler) recordStrayReturn(ctx context.Context, d *delivery) (Result, e
 			return h.warnOfReturn(ctx, d, c, e)
 		}
 	}
-	if len(candidates) == 0 && c.Webhook.ByReference && hasUnknownEffect(s, d.name) {
+	if len(candidates) > 0 || !c.Webhook.ByReference {
+		return Unmatched, nil
+	}
+	result := Unmatched
+	for _, e := range s.EffectsWithReference(d.name, c.Webhook.Subject(d.request)) { // several steps have the reference
+		if e.Returned != nil {
+			continue
+		}
+		if result, err = h.warnOfReturn(ctx, d, c, e); err != nil {
+			return "", err
+		}
+	}
+	if result == Unmatched && hasUnknownEffect(s, d.name) {
 		return "", errors.New("no effect has this provider reference yet, but the return may be that of an effect whose outcome is unknown")
 	}
-	return Unmatched, nil
+	return result, s.Unread()
 }
 
 func (h *Handler) warnOfReturn(ctx context.Context, d *delivery, c *operation.Contract, e *aggregate.Effect) (Result, error) {

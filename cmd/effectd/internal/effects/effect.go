@@ -269,11 +269,16 @@ func printProblems(p *cli.Page, x *wire.Effect, now time.Time) {
 	}
 }
 
+func mayHaveComeBack(x *wire.Effect) bool {
+	isUnapplied := x.Unapplied != nil && x.Unapplied.Cause == events.UnappliedNoReturnRule
+	return isUnapplied || x.Returned != nil || slices.ContainsFunc(x.Contradicted, words.IsReturn)
+}
+
 // OutcomeExitCode returns the exit code for the outcome of an effect that the command waited for
 // (cli's invariant M1).
 func OutcomeExitCode(x *wire.Effect) error {
 	switch {
-	case x.State == wire.StateUnknown:
+	case x.State == wire.StateUnknown, x.Fate == wire.FateUnknown && !x.Undone && mayHaveComeBack(x):
 		return cli.ExitUnknown
 	case x.Undone, x.State == wire.StateRefused, x.State == wire.StateSettled && x.Outcome != events.OutcomeSucceeded,
 		x.Completion != nil && x.Completion.Outcome != events.OutcomeSucceeded:
