@@ -219,7 +219,8 @@ func TestUnreadableDenialsAreNotSkipped(t *testing.T) {
 
 	w.mustExecute(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: "n1", Place: "restored"}, HistoryMissing: true, Since: w.at})
 	for _, want := range []bool{true, false} {
-		if page = w.read(t, page.Cursor, 10); page.DeniedIncomplete != want {
+		page = w.read(t, page.Cursor, 10)
+		if page.DeniedIncomplete != want {
 			t.Errorf("denied_incomplete = %v, want %v: only the first page after a gap has it", page.DeniedIncomplete, want)
 		}
 	}

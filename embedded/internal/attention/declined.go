@@ -29,7 +29,7 @@ func (x sample) isSettledFor(reason events.Reason) bool {
 
 // repeatsRefusedRequest reports whether the remedy, applied to the group, sends a refused request as it was.
 func (a groupAdvice) repeatsRefusedRequest(r wire.Remedy) bool {
-	isUnchanged := r.Verb == wire.EffectRetry && r.Version == 0
+	isUnchanged := r.Verb == wire.EffectRetry && r.Version == 0 && !isReliedOn(r)
 	return isUnchanged && slices.ContainsFunc(a.samples, func(x sample) bool { return a.isRefusedByService(x) && !x.isCall() })
 }
 

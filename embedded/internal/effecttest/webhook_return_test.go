@@ -44,7 +44,8 @@ func TestReturnIsAppliedAfterThePayloadIsGone(t *testing.T) {
 	deliverReturn(r, string(e.IdempotencyKey), e.ProviderRef, 200, "recorded")
 	r.Restart()
 	deliverReturn(r, string(e.IdempotencyKey), e.ProviderRef, 200, "ignored")
-	if e = r.GetEffect(e.EffectID); e.Fate != wire.FateUndone || e.Charged["usd_cents"] != 1 || !e.Replaceable {
+	e = r.GetEffect(e.EffectID)
+	if e.Fate != wire.FateUndone || e.Charged["usd_cents"] != 1 || !e.Replaceable {
 		t.Errorf("effect = %s, want it undone, replaceable and charged 1", testnode.FormatEffect(e))
 	}
 	r.Stop()

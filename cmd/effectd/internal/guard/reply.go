@@ -139,7 +139,7 @@ func replyUsedStep(step string, x wire.Effect, difference string) reply {
 		fate = "returned an error, and may have changed something, so its outcome is unknown. " + checkFirst
 	case display.AwaitsReview(&x):
 		fate = "does not stand, but another action relies on it. Ask the user how to continue."
-	case x.State == wire.StateUnknown, display.UnderlyingAdvice(&x) == wire.AdviceAskOperator:
+	case x.State == wire.StateUnknown, x.Advice == wire.AdviceAskOperator, x.IsBeingQueried():
 		fate = "may have changed something: its outcome is unknown. " + checkFirst
 	case x.State == wire.StateAdmitted, x.State == wire.StateDispatched:
 		fate = "is still running, or its result was lost. " + checkFirst
