@@ -29,7 +29,9 @@ const (
 func (q *Queries) changes(ctx context.Context, c aggregate.Caller, r wire.ChangesRequest) (any, *wire.Error) {
 	waiting, cancel := context.WithTimeout(ctx, wire.WaitFor(r.TimeoutMS))
 	defer cancel()
-	p, began := q.projection, time.Now()
+	searching, stopSearch := context.WithTimeout(ctx, denialTimeout)
+	defer stopSearch()
+	p := q.projection
 	if refusal := q.requireEntry(ctx, q.node.Acknowledged()); refusal != nil {
 		return nil, refusal
 	}
@@ -82,7 +84,7 @@ func (q *Queries) changes(ctx context.Context, c aggregate.Caller, r wire.Change
 			return nil, newUnavailableError(ctx.Err())
 		case waiting.Err() != nil && p.stopped.Load():
 			return nil, wire.NewError(wire.LedgerUnavailable, "this node has stopped reading the log, so it cannot report further changes")
-		case hasMore && !page.isCut && time.Since(began) < denialTimeout: // an empty page would hide the remaining denials
+		case hasMore && !page.isCut && searching.Err() == nil: // an empty page would hide the remaining denials
 			continue
 		case waiting.Err() != nil:
 			return &page.Changes, nil

@@ -78,7 +78,7 @@ func (s *payoutService) sendBack(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "cannot deliver the webhook to the URL in -webhook: "+err.Error(), http.StatusBadGateway)
 		return
 	}
-	defer response.Body.Close()
+	defer func() { _ = response.Body.Close() }()
 	w.WriteHeader(response.StatusCode)
 	_, _ = io.Copy(w, response.Body)
 }

@@ -175,7 +175,7 @@ func (i *Intake) IndexDenials(ctx context.Context) {
 			_ = x.findDiscarded(ctx)
 		}
 		delay := wait.UntilTick(denialIndexInterval)
-		if i.config.Listener == nil && x.followers.areActive() { // an embedded server has no other node
+		if i.config.Listener == nil && x.followers.areActive(i.denials.now()) { // an embedded server has no other node
 			delay = followedIndexInterval
 		}
 		if !wait.For(ctx, delay) {

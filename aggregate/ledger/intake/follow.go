@@ -10,13 +10,13 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/events/eventlog/beside"
+	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
@@ -99,13 +99,12 @@ func (f *followIndex) prune() {
 // followers connects the index with the requests that wait for a denial.
 type followers struct {
 	notify   atomic.Pointer[func(aggregate.Caller)]
-	lastSeen atomic.Pointer[time.Time]
+	lastSeen atomic.Int64 // an [events.Instant]
 }
 
 // areActive reports whether a request may be waiting.
-func (f *followers) areActive() bool {
-	at := f.lastSeen.Load()
-	return at != nil && time.Since(*at) < wire.MaxWait+apiTimeout
+func (f *followers) areActive(now events.Instant) bool {
+	return now < events.Instant(f.lastSeen.Load()).Add(wire.MaxWait+apiTimeout)
 }
 
 // OnDenial sets the function that is called when [Intake.DenialsAfter] has a new denial for a
@@ -116,7 +115,7 @@ func (i *Intake) OnDenial(notify func(aggregate.Caller)) {
 
 // RefreshDenials makes [Intake.DenialsAfter] cover the denials that were stored before the call.
 func (i *Intake) RefreshDenials(ctx context.Context) error {
-	i.indexes.denials.followers.lastSeen.Store(new(time.Now()))
+	i.indexes.denials.followers.lastSeen.Store(int64(i.denials.now()))
 	return i.indexes.denials.refresh(ctx)
 }
 

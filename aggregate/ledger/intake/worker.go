@@ -242,7 +242,7 @@ func (w *worker) deny(ctx context.Context, r *request, refusal *wire.Error) *wir
 	if err := w.denials.put(ctx, d); err != nil {
 		return wire.NewError(wire.LedgerUnavailable, "cannot store the denial: "+err.Error())
 	}
-	if x := w.indexes.denials; x.followers.areActive() {
+	if x := w.indexes.denials; x.followers.areActive(w.denials.now()) {
 		_ = x.tail.catchUp(ctx) // this only wakes the producer earlier than [Intake.IndexDenials] does
 	}
 	return nil

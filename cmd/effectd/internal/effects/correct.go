@@ -129,7 +129,7 @@ func isPartlyTakenBack(f words.Forecast) bool {
 	return false
 }
 
-const onlyIfReturned = "only if the whole action came back, record that, with --cost for any fee that the service has kept: %s"
+const onlyIfReturned = "only if the whole action came back, add --cost for any fee that the service has kept, and run: %s"
 
 // suggestReturn returns the command that records the return of an effect.
 func suggestReturn(id events.EffectID) hint.Command {
