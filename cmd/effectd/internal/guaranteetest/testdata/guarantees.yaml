@@ -285,8 +285,8 @@
         - aggregate.TestAcceptedJobIsRetainedWhileItsTaskLives
 
     - guarantee: >-
-        A cost falls only through a completion or an operator's signature, and a delayed correction cannot undo a later
-        one
+        A cost falls only through a completion, a return or an operator's signature, and a delayed correction cannot undo
+        a later one
       code: [aggregate/unknown_job.go, aggregate/evidence_correct.go]
       tests:
         - aggregate.TestCompletionSettlesItsStatedCost
@@ -779,6 +779,8 @@
         - aggregate.TestReturnFreesOnlyIfItIsClear
         - aggregate.TestFeeIsBelowTheChargeInItsLargestUnit
         - aggregate.TestQueryThatDoesNotNameTheEffectProvesNoReturn
+        - aggregate.TestReusedReferenceDoesNotUndoTheReplacement
+        - aggregate.TestQueryDoesNotSettleWithAnUndoneAction
         - aggregate/audit.TestAuditDetectsUnclearReturns
         - aggregate/internal/explorer.TestEveryShortHistoryOfAReturn (system)
 
@@ -2203,6 +2205,14 @@
       tests:
         - projector.TestCheckpointAnswersLikeWholeLog
         - cmd/effectd/internal/e2e.TestPastStartsFromCheckpoint
+
+    - guarantee: A producer that follows its changes learns of each denied queued request, or is told that some may be missing
+      code: [projector/changedenials.go, aggregate/ledger/intake/follow.go]
+      tests:
+        - projector.TestFollowerTableEndsRight
+        - projector.TestUnreadableDenialsAreNotSkipped
+        - aggregate/ledger/intake.TestFollowerLearnsOfDroppedDenials
+        - cmd/effectd/internal/servicetest.TestPayoutTableEqualsBankRecord (system)
 
     - guarantee: A cursor never passes a line that was not written
       code: [cmd/effectd/internal/auditor/watch_cursor.go]
