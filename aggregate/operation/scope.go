@@ -28,9 +28,10 @@ type Input struct {
 	// SentStatus is the status of the response to the send, if the rules read that response and none
 	// of them matched. Otherwise it is 0. Query rules can read it as `sent_status`.
 	SentStatus int64
-	// Shredded is set if the payload no longer exists. Only rules that read no more of it than Exposed can then match.
+	// Shredded is set if the payload no longer exists. Only rules that do not read it can then match.
 	Shredded bool
-	// Exposed is the log's copy of the exposed fields of a shredded payload, or nil.
+	// Exposed is the log's copy of a protected payload's exposed fields. A contract with a rule for a return can still
+	// read them after the shredding, because a payment can come back after its payload has expired.
 	Exposed events.Raw
 	// ConcealReference is required with Shredded. It returns the form of a provider reference that may be logged.
 	ConcealReference func(string) string
@@ -79,7 +80,7 @@ var _ cel.Activation = (*scope)(nil)
 func (c *Contract) newScope(in Input) *scope {
 	in.IdempotencyKey = c.KeySent(in.IdempotencyKey)
 	s := &scope{Input: in, payload: in.Payload.value}
-	if in.Shredded {
+	if in.Shredded && c.hasReturnRule {
 		if exposed, err := ParsePayload(in.Exposed); err == nil {
 			s.payload, s.exposes = exposed.value, c.Exposes
 		}
