@@ -99,6 +99,12 @@ func TestReturnByReferenceWaitsForAnUnknownEffect(t *testing.T) {
 	deliverReturn(r, "ch_1", "ch_1", 200, "recorded")
 	deliverReturn(r, "ch_2", "ch_2", 200, "unmatched")
 	r.CheckBudget(0, 1, 0)
+
+	// The service may reuse the reference for the replacement, whose response is lost too.
+	next, err := r.UserClient("operator").RetryEffect(t.Context(), wire.RetryRequest{EffectID: id, Replace: true})
+	testnode.Must(t, err)
+	r.AwaitOutcome(next.EffectID)
+	deliverReturn(r, "ch_1", "ch_1", 503, "no outcome yet")
 }
 
 func TestReturnByReferenceAfterCollectionRaisesAWarning(t *testing.T) {

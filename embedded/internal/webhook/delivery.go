@@ -84,6 +84,8 @@ func (h *Handler) recordFor(ctx context.Context, d *delivery, m match) (Result, 
 		return Unmatched, nil
 	case verdict.Rule == "":
 		return Unmatched, nil
+	case result.Outcome == events.OutcomeReturned && mayBeAboutReplacement(h.cfg.Ledger.State(), e):
+		return "", errors.New("the step's latest attempt has no outcome yet, and the service may have given it the same provider reference")
 	case m.mayBeAboutEarlierJob(result.Outcome):
 		h.cfg.Logger.Warn("a webhook cannot complete a job, because an earlier attempt of the step has the same reference; "+
 			"reconcile or settle the effect", "operation", d.name, "effect_id", e.ID)

@@ -57,6 +57,16 @@ func (h *Handler) warnOfReturn(ctx context.Context, d *delivery, c *operation.Co
 	return h.warn(ctx, d, c, aggregate.ReportUnapplied{Tenant: e.Tenant, RunID: step.RunID, CausalID: step.CausalID, IsReturn: true})
 }
 
+// mayBeAboutReplacement reports whether a return that has found e by its reference may be that of a later attempt,
+// whose own reference is not known yet.
+func mayBeAboutReplacement(s *aggregate.State, e *aggregate.Effect) bool {
+	if !e.FoundByReference {
+		return false
+	}
+	latest := s.Effect(s.LatestAttempt(e.Tenant, e.Prepared.Context.RunID, e.Prepared.Context.CausalID))
+	return latest != nil && latest.ID != e.ID && latest.MayHaveBeenSent() && latest.Settled == nil
+}
+
 func hasUnknownEffect(s *aggregate.State, name events.OperationName) (isFound bool) {
 	s.Longest(wire.StateUnknown, func(e *aggregate.Effect, _ events.Instant) bool {
 		isFound = e != nil && e.Operation() == name
