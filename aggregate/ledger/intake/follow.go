@@ -15,8 +15,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/effectd/effectd/aggregate"
-	"github.com/effectd/effectd/events/eventlog/beside"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/eventlog/beside"
 	"github.com/effectd/effectd/events/wire"
 )
 
