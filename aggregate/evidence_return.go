@@ -157,9 +157,12 @@ func (s *State) mayBeEarlierReturn(e *Effect, r Result) bool {
 	return false
 }
 
-// hasComeBack reports whether e is undone, and has kept a fee or has a version that knows returns.
+// hasComeBack reports whether e is undone, and has kept a fee or has a version with a rule for a return.
 func (s *State) hasComeBack(e *Effect) bool {
-	return e.isUndone() && (s.contract(&e.Prepared.Binding).Contract.HasReturnRule() || !isZeroCost(e.currentCost()))
+	if !e.isUndone() {
+		return false
+	}
+	return s.hasReturnRule(e) || !isZeroCost(e.currentCost())
 }
 
 // hasOtherEvidence reports whether anything suggests a second action of e's step, or another outcome.
@@ -252,9 +255,10 @@ func (s *State) foldReturned(old, e *Effect, d events.Returned, at events.Instan
 
 // CanBeReturned reports whether e has succeeded, and its version has a rule for a return.
 func (s *State) CanBeReturned(e *Effect) bool {
-	if e.finalOutcome() != events.OutcomeSucceeded {
-		return false
-	}
+	return e.finalOutcome() == events.OutcomeSucceeded && s.hasReturnRule(e)
+}
+
+func (s *State) hasReturnRule(e *Effect) bool {
 	op := s.contract(&e.Prepared.Binding)
 	return op != nil && op.Contract.HasReturnRule()
 }

@@ -532,9 +532,8 @@ func TestQueryDoesNotSettleWithAnUndoneAction(t *testing.T) {
 	}
 }
 
-func TestReturnStopsOnlyAWaitingEffectThatSendsItsReference(t *testing.T) {
-	w := newPayoutFixture(t)
-	w.succeed()
+// registerPlainRefund registers a refund that has no conditions, and reads only the payout's provider reference.
+func (w *payoutFixture) registerPlainRefund(more string) {
 	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy + `permit(principal in Role::"producer", action == Action::"commit", resource == Operation::"refund");`})
 	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(`name: refund
 version: 1
@@ -543,7 +542,35 @@ resource: refunds
 exposes: [charge, amount]
 adapter: {kind: http, method: POST, url: "http://127.0.0.1:8099/refunds", body: '{"charge": references.charge.provider_ref}'}
 outcomes: [{when: response.status == 200, outcome: succeeded}]
-`)})
+` + more)})
+}
+
+// Invariant A44.
+func TestSentRefundWithoutConditionsLeavesAReturnedStepToAnOperator(t *testing.T) {
+	for more, advice := range map[string]wire.Advice{"": wire.AdviceAskOperator, "notice: true\n": wire.AdviceNewStep} {
+		w := newPayoutFixture(t)
+		w.succeed()
+		w.registerPlainRefund(more)
+		w.mustDo(w.Claim(w.mustDo(rehearsal.SubmitRefund(w.id, 5, "refund"))))
+		w.giveBack("a", 3)
+		want := cameBack(3)
+		want.advice = advice
+		w.wantEnd(want)
+		if advice == wire.AdviceAskOperator {
+			wantRefusal(t, w.Do(invoiceRequest(80, w.id)), wire.BindingMismatch)
+			w.mustDo(reissue(w.id))
+		}
+		if next := w.view(w.mustDo(invoiceRequest(80, w.id))); next.State != wire.StateAdmitted {
+			t.Errorf("with %q, the correction is %s, want admitted", more, next.State)
+		}
+		checkAuditAndDigest(t, w.World)
+	}
+}
+
+func TestReturnStopsOnlyAWaitingEffectThatSendsItsReference(t *testing.T) {
+	w := newPayoutFixture(t)
+	w.succeed()
+	w.registerPlainRefund("")
 	waiting := w.mustDo(rehearsal.SubmitRefund(w.id, 5, "waiting"))
 	w.giveBack("a", 3)
 	later := w.mustDo(rehearsal.SubmitRefund(w.id, 5, "later"))

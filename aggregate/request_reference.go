@@ -95,21 +95,29 @@ func (e *Effect) isRevisedBy(c Prepare) bool {
 // maxReliedOnBy limits the length of [Effect.ReliedOnBy].
 const maxReliedOnBy = 8
 
-// markReliedOn notes the claim of e in the effects that it relies on, unless e is only a notice.
+// markReliedOn notes the claim of e in the effects that it relies on, unless e is only a notice. Even without a
+// condition, e may be the refund of an action whose reference it sends, which matters if that action can be returned.
 func (s *State) markReliedOn(e *Effect) {
-	if s.Format() < formatWithReliedOnMarks || len(e.ReliesOn) == 0 {
+	references := e.Prepared.Binding.References
+	if s.Format() < formatWithReliedOnMarks || len(references)+len(e.ReliesOn) == 0 {
 		return
 	}
 	if op := s.contract(&e.Prepared.Binding); op != nil && op.Contract.Notice {
 		return
 	}
+	mark := func(named *Effect) {
+		named.ReliedOn = true
+		if s.Format() >= formatWithServiceReturns && len(named.ReliedOnBy) < maxReliedOnBy && !slices.Contains(named.ReliedOnBy, e.ID) {
+			named.ReliedOnBy = append(slices.Clone(named.ReliedOnBy), e.ID)
+		}
+	}
 	for _, on := range e.ReliesOn {
-		s.markEffect(on.EffectID, func(named *Effect) {
-			named.ReliedOn = true
-			if s.Format() >= formatWithServiceReturns && len(named.ReliedOnBy) < maxReliedOnBy && !slices.Contains(named.ReliedOnBy, e.ID) {
-				named.ReliedOnBy = append(slices.Clone(named.ReliedOnBy), e.ID)
-			}
-		})
+		s.markEffect(on.EffectID, mark)
+	}
+	for _, r := range references {
+		if named := s.Effect(r.EffectID); named != nil && r.ProviderRef != "" && s.hasReturnRule(named) {
+			s.markEffect(named.ID, mark)
+		}
 	}
 }
 

@@ -86,13 +86,19 @@ func (a *Audit) markRevised(e *effectRecord) {
 	}
 }
 
-// markReliedOn notes the claim of e in the effects that it relies on, unless e is a notice.
+// markReliedOn notes the claim of e in the effects that it relies on, and in those that can be returned and whose
+// reference it sends, unless e is a notice.
 func (a *Audit) markReliedOn(e *effectRecord) {
 	if c := a.rules.lookupContract(&e.Prepared.Binding); c != nil && c.Notice {
 		return
 	}
 	for _, on := range e.ReliesOn {
 		if named := a.effects.get(string(on.ID)); named != nil {
+			named.ReliedOn = true
+		}
+	}
+	for _, r := range e.Prepared.Binding.References {
+		if named := a.effects.get(string(r.EffectID)); named != nil && r.ProviderRef != "" && a.hasReturnRule(named) {
 			named.ReliedOn = true
 		}
 	}
