@@ -99,11 +99,11 @@ func (e *Effect) describeAdvice() string {
 	switch advice := e.AdviceOrFallback(); {
 	case e.ByCaller && e.LatestAttempt == "":
 		return strings.TrimSuffix(e.describeCallAdvice()+"; "+e.RunningWarning(), "; ")
-	case e.ReplacedBy != "", e.LatestAttempt != "" && advice == AdviceNewStep, e.LatestAttempt != "" && e.awaitsReview():
+	case e.ReplacedBy != "", e.LatestAttempt != "" && advice == AdviceNewStep, e.LatestAttempt != "" && e.AwaitsReview():
 		return "the step has a later attempt, whose request may differ; check effect " + string(e.LatestAttempt) + ", and " + noOtherStep
 	case e.IsBeingQueried():
 		return "the action may have happened, and the node is asking the service; ask again later, and " + noOtherStep
-	case e.awaitsReview() && e.NotReplaceable != "":
+	case e.AwaitsReview() && e.NotReplaceable != "":
 		return "the effect cannot be replaced, because " + e.NotReplaceable + "; " + noOtherStep + ", and ask an operator to review it"
 	case e.Fate == FateSuperseded && e.Replaceable:
 		return superseded + "; to continue the step, submit the correction with replaces set to " + string(e.EffectID)
@@ -122,8 +122,9 @@ func (e *Effect) describeAdvice() string {
 	}
 }
 
-// awaitsReview reports whether the step needs an operator although its action does not stand.
-func (e *Effect) awaitsReview() bool {
+// AwaitsReview reports whether the step needs an operator although its action does not stand, because another
+// effect relies on it.
+func (e *Effect) AwaitsReview() bool {
 	return e.Advice == AdviceAskOperator && e.Fate != FateUnknown && e.Fate != ""
 }
 

@@ -182,7 +182,7 @@ func describeEnd(x *wire.Effect) string {
 	if x.NotReplaceable != "" && x.ByCaller {
 		return text + "; " + x.Next()
 	}
-	if display.AwaitsReview(x) {
+	if x.AwaitsReview() {
 		return text + "; its producer cannot replace it, because " + x.NotReplaceable + "; do not request it under another step"
 	}
 	if x.NotReplaceable != "" && !x.Retryable {

@@ -6,19 +6,13 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// AwaitsReview reports whether the step of x does not stand, and its advice is `ask_operator` only because
-// another effect relies on it.
-func AwaitsReview(x *wire.Effect) bool {
-	return x.Advice == wire.AdviceAskOperator && x.Fate != "" && x.Fate != wire.FateUnknown
-}
-
 // UnderlyingAdvice returns the advice that tells whether the action may have happened. A reply's advice
 // tells whether a person is needed, so its `wait` can concern an unknown effect, and its `ask_operator` an undone one.
 func UnderlyingAdvice(x *wire.Effect) wire.Advice {
 	switch {
 	case x.IsBeingQueried():
 		return wire.AdviceAskOperator
-	case AwaitsReview(x):
+	case x.AwaitsReview():
 		return wire.AdviceNewStep
 	}
 	return x.AdviceOrFallback()

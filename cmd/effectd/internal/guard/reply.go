@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -137,7 +136,7 @@ func replyUsedStep(step string, x wire.Effect, difference string) reply {
 	switch {
 	case x.Advice == wire.AdviceCheckFirst:
 		fate = "returned an error, and may have changed something, so its outcome is unknown. " + checkFirst
-	case display.AwaitsReview(&x):
+	case x.AwaitsReview():
 		fate = "does not stand, but another action relies on it. Ask the user how to continue."
 	case x.State == wire.StateUnknown, x.Advice == wire.AdviceAskOperator, x.IsBeingQueried():
 		fate = "may have changed something: its outcome is unknown. " + checkFirst

@@ -37,7 +37,7 @@ func describeAdvice(x *wire.Effect) string {
 }
 
 func meaningOfAdvice(x *wire.Effect) string {
-	if display.AwaitsReview(x) {
+	if x.AwaitsReview() {
 		return "The action does not stand, but another action that relies on it has been sent. Do not request it again, under any " +
 			"step or in any other way. Tell your user that an operator must review the step."
 	}
