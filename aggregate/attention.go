@@ -171,10 +171,13 @@ func (s *State) isTakenBack(e *Effect, attempts step) bool {
 
 // isCleared reports whether e has been corrected and costs nothing, or is undone and costs only a fee. e may be nil.
 func (e *Effect) isCleared() bool {
-	if e == nil {
+	switch {
+	case e == nil:
 		return false
+	case e.isUndone():
+		return true
 	}
-	return e.isUndone() || len(e.Corrections) > 0 && isZeroCost(e.currentCost())
+	return len(e.Corrections) > 0 && isZeroCost(e.currentCost())
 }
 
 // endingReason returns why e was refused, was settled or has lapsed, or "".

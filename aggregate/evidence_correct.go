@@ -114,10 +114,11 @@ func (s *State) canUndoUnknown(e *Effect) bool {
 // checkFee checks the cost of a correction that releases the key, or leaves no more than a fee of an undone effect.
 func (c Correct) checkFee(s *State, e *Effect, total events.Amounts) *wire.Error {
 	canBeFee := IsFee(total, e.returnableCost())
+	mayHaveFee := e.Returned != nil || !isZeroCost(e.currentCost())
 	switch {
 	case isZeroCost(total):
 		return nil
-	case !c.ReleaseKey && canBeFee && e.isUndone() && (e.Returned != nil || !isZeroCost(e.currentCost())):
+	case !c.ReleaseKey && canBeFee && e.isUndone() && mayHaveFee:
 		return wire.FieldError(wire.InvalidRequest, "release_key", "is required to change the fee of an action that came back; to record "+
 			"that the action stands after all, state its whole cost first")
 	case !c.ReleaseKey:

@@ -12,8 +12,10 @@ import (
 // referenceRowID returns the ID of the row that indexes the effect by its provider reference (see
 // [KindReference]), or "" if there is no such row. e may be nil.
 func (e *Effect) referenceRowID() string {
-	isIndexed := e != nil && (e.FoundByReference || e.WasUndone)
-	if !isIndexed || e.ProviderRef() == "" {
+	if e == nil || e.ProviderRef() == "" {
+		return ""
+	}
+	if !e.FoundByReference && !e.WasUndone {
 		return ""
 	}
 	return referencePrefix(e.Operation(), e.ProviderRef()) + string(e.ID)

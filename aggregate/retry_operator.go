@@ -190,7 +190,10 @@ func (s *State) RetryObstacle(e *Effect, credential events.Digest, at events.Ins
 		return "that requires log format 6"
 	}
 	why := s.retryObstacle(e, credential, at)
-	if why != "" && !s.isWaiting(e, at) && (s.canReissue(e, at) || s.needsReopening(e, at)) {
+	if why == "" || s.isWaiting(e, at) {
+		return why
+	}
+	if s.canReissue(e, at) || s.needsReopening(e, at) {
 		return "it has ended in a way that needs \"replace\" (effectd retry --replace)"
 	}
 	return why

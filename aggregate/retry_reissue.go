@@ -14,7 +14,10 @@ import (
 
 // reissue decides a [RetryByOperator] with Replace. e is the latest attempt of its step.
 func (c RetryByOperator) reissue(tx *draft, user events.User, e *Effect) *wire.Error {
-	reopens := tx.s.needsReopening(e, tx.in.At) || c.IsPayloadGone && tx.s.awaitsRelianceReview(e, tx.in.At)
+	reopens := tx.s.needsReopening(e, tx.in.At)
+	if c.IsPayloadGone {
+		reopens = tx.s.awaitsRelianceReview(e, tx.in.At)
+	}
 	if why := tx.s.reissueObstacle(e, tx.in.At); why != "" && !reopens {
 		return cannotRetry(why)
 	}

@@ -26,7 +26,10 @@ func (a *Audit) checkUnapplied(ev *events.Event, d events.EvidenceUnapplied) {
 		return
 	}
 	needsEffect := d.Cause == events.UnappliedShredded || d.Cause == events.UnappliedNoReturnRule
-	founded := d.Cause == events.UnappliedCollected && e == nil || needsEffect && e != nil && (e.Claim != nil || e.Lost)
+	founded := d.Cause == events.UnappliedCollected && e == nil
+	if needsEffect && e != nil {
+		founded = e.Claim != nil || e.Lost
+	}
 	a.check(ruleTransitions, founded, ReasonUnfounded, "the cause of the unapplied evidence does not apply to the effect")
 	w := a.warnings.get(string(ev.EffectID))
 	if w == nil {

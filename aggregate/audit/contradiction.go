@@ -105,7 +105,8 @@ func (a *Audit) checkDifferences(e *effectRecord, d events.Contradicted) {
 	isOtherOutcome := d.Outcome != outcome && !isReordered || isReversal
 	isOtherRef := ref != "" && d.ProviderRef != "" && ref != d.ProviderRef && (e.wasSentAgain() || !isLateAcceptance)
 	isReturned := e.ReturnedRef != "" && e.KeyOverride == overrideUndone
-	hasComeBack := e.KeyOverride == overrideUndone && (a.hasReturnRule(e) || !isFree(e.Charged))
+	mayBeReturn := a.hasReturnRule(e) || !isFree(e.Charged)
+	hasComeBack := e.KeyOverride == overrideUndone && mayBeReturn
 	isSecondAction := hasComeBack && isOtherRef && d.Outcome == events.OutcomeSucceeded
 	if isOtherOutcome || isSecondAction {
 		want = append(want, events.DiffersInOutcome)

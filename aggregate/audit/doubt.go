@@ -86,8 +86,11 @@ func (a *Audit) noteUnreadEvidence(c *aggregate.Causal) {
 // else in the log suggests one, or if it may have been returned. It reports whether that is new.
 func (a *Audit) doubtOutcome(e *effectRecord) bool {
 	outcome, _ := e.finalOutcome()
-	isNew := !e.InDoubt && (e.MayBeReturned || e.Raised && outcome == events.OutcomeNoEffect ||
-		(e.OtherSuccess || e.Unapplied) && outcome != events.OutcomeUnknown && outcome != events.OutcomeSucceeded)
+	hasCostWithoutEffect := e.Raised && outcome == events.OutcomeNoEffect
+	suggestsSuccess := e.OtherSuccess || e.Unapplied
+	isDisputed := suggestsSuccess && outcome != events.OutcomeUnknown && outcome != events.OutcomeSucceeded
+	isDoubtful := e.MayBeReturned || hasCostWithoutEffect || isDisputed
+	isNew := isDoubtful && !e.InDoubt
 	if isNew {
 		a.putStepInDoubt(e)
 	}

@@ -50,7 +50,9 @@ func (a *Audit) checkReturnSource(e *effectRecord, proof *events.Evidence, refer
 	}
 	isOwn := false
 	for attempt := range a.attemptsUpTo(e) { // the result of a late query goes to the latest attempt with its key
-		isOwn = isOwn || attempt.link().KeyChanges == e.link().KeyChanges && attempt.hasReference(reference)
+		if attempt.link().KeyChanges == e.link().KeyChanges && attempt.hasReference(reference) {
+			isOwn = true
+		}
 	}
 	a.check(ruleContracts, isOwn, OutcomeUnfounded, "the query does not name the effect, and its return lacks the effect's provider reference")
 }

@@ -202,7 +202,8 @@ func (i *Intake) DenialsAfter(ctx context.Context, c aggregate.Caller, after Den
 	}
 	// A later page also passes other messages, or their loss would make it incomplete. A first page does
 	// not, so that its cursor depends only on the producer's own denials.
-	if isFirst := after.Stream == 0 && !page.IsIncomplete; isFirst || page.IsCut {
+	isFirst := after.Stream == 0 && !page.IsIncomplete
+	if isFirst || page.IsCut {
 		page.End = at
 	}
 	return page, nil
