@@ -184,6 +184,6 @@
 //	A43 A return frees a key and a budget only if it is about the step's only action that may stand, and keeps less
 //	    than the charge. The ledger never makes the next attempt itself. Any other return is recorded, and leaves
 //	    the step to an operator.
-//	A44 Once an effect that relies on an attempt has been claimed, and is no notice, the attempt is replaced or
+//	A44 Once an effect other than a notice has been claimed, an attempt that it relies on is replaced or
 //	    reissued only after an operator's decision.
 package aggregate

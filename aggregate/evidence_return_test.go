@@ -397,7 +397,7 @@ func TestSentRefundLeavesAReturnedStepToAnOperator(t *testing.T) {
 		w.giveBack("a", 3)
 		return w, refund
 	}
-	t.Run("a notice is no obstacle", func(t *testing.T) {
+	t.Run("a notice does not block the replacement", func(t *testing.T) {
 		w, _ := setUp(t, "notice: true\n")
 		w.wantEnd(cameBack(3))
 	})

@@ -46,7 +46,7 @@ func (a *Audit) checkFee(e *effectRecord, d events.Corrected, total events.Amoun
 		isStated := isFree(overlay(total, zeroAmounts(d.Cost)))
 		isAllowed := canBeFee && isStated
 		a.check(ruleUnique, isFree(total) || isAllowed, DuplicateBusinessKey, "the correction releases the business key, but the effect "+
-			"still has a cost that is no fee")
+			"still has a cost that is unstated or too high for a fee")
 		return
 	}
 	cameBack := e.ReturnedRef != "" || !isFree(e.Charged)

@@ -163,7 +163,7 @@ func (a *Audit) whyUnclear(e *effectRecord, r returnReport) string {
 	case r.reference == "", hasReference && !e.hasReference(r.reference) && !isReleased:
 		return "it lacks the effect's provider reference"
 	case r.isInvalid, !isFee(r.fee, e.returnableCharge()):
-		return "its cost is invalid, or is no fee"
+		return "its cost is invalid, or too high for a fee"
 	case isUndone:
 		return ""
 	case e.Settled != nil && !e.isAccepted() && outcome != events.OutcomeSucceeded:

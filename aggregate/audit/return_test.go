@@ -153,9 +153,9 @@ func TestAuditDetectsUnclearReturns(t *testing.T) {
 	}
 	runReturnForgeries(t, []returnForgery{
 		after("another reference", "provider reference", "po_2", 3, (*returns).pay),
-		after("the whole cost", "no fee", "po_1", 100, (*returns).pay),
-		after("more than the cost", "no fee", "po_1", 101, (*returns).pay),
-		after("the whole cost of an unknown payout", "no fee", "po_1", 100, (*returns).lose),
+		after("the whole cost", "too high for a fee", "po_1", 100, (*returns).pay),
+		after("more than the cost", "too high for a fee", "po_1", 101, (*returns).pay),
+		after("the whole cost of an unknown payout", "too high for a fee", "po_1", 100, (*returns).lose),
 		after("a failure", "did not succeed", "po_1", 0, func(r *returns) *returns { return r.answer(402) }),
 		after("a corrected failure", "did not succeed", "po_1", 3, func(r *returns) *returns {
 			return r.answer(402).then(r.Correct(rehearsal.Operator, r.id, cents(100), false))
@@ -181,7 +181,7 @@ func TestAuditDetectsUnclearReturns(t *testing.T) {
 			return r.forceAll(events.SystemActor, d)
 		}},
 	})
-	runReturnForgeries(t, []returnForgery{after("all of the largest unit", "no fee", "po_1", 100, (*returns).pay)},
+	runReturnForgeries(t, []returnForgery{after("all of the largest unit", "too high for a fee", "po_1", 100, (*returns).pay)},
 		"cost: {usd_cents: payload.amount}\nsecrets", "cost: {usd_cents: payload.amount, wires: \"1\"}\nsecrets")
 	runReturnForgeries(t, []returnForgery{{"a query that does not name the effect", audit.OutcomeUnfounded, "does not name", func(r *returns) (*tamperedLog, events.Position) {
 		l := r.lose().giveBack("po_1", 3).tamper()
@@ -299,10 +299,10 @@ func TestAuditDetectsForgedDeferrals(t *testing.T) {
 
 func TestAuditDetectsForgedReturnsByAnOperator(t *testing.T) {
 	runReturnForgeries(t, []returnForgery{
-		{"the whole cost", audit.DuplicateBusinessKey, "no fee", func(r *returns) (*tamperedLog, events.Position) {
+		{"the whole cost", audit.DuplicateBusinessKey, "too high for a fee", func(r *returns) (*tamperedLog, events.Position) {
 			return r.pay().forceCorrection(cents(100), nil, nil, true)
 		}},
-		{"a fee that is not stated", audit.DuplicateBusinessKey, "no fee", func(r *returns) (*tamperedLog, events.Position) {
+		{"a fee that is not stated", audit.DuplicateBusinessKey, "too high for a fee", func(r *returns) (*tamperedLog, events.Position) {
 			return r.pay().undo(3).forceCorrection(events.Amounts{}, nil, nil, true)
 		}},
 		{"a new fee without a release", audit.CostMismatch, "does not release", func(r *returns) (*tamperedLog, events.Position) {

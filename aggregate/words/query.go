@@ -40,7 +40,7 @@ func isSameWait(a, b wire.QueryOutlook) bool {
 func describeWaitForQuery(o wire.QueryOutlook) string {
 	at := o.At.Time().Add(time.Second - 1).Format(time.RFC3339)
 	restart := "start or restart the node " + o.Node + ", because no query proves an absence while its process may still be sending"
-	const withoutNode = "; if that node is gone for good, make sure that its machine is off, check the service's records, and settle the outcome"
+	const withoutNode = "; if that node is permanently lost, make sure that its machine is off, check the service's records, and settle the outcome"
 	switch {
 	case o.Running:
 		return "wait for the reconciliation attempt that is running"

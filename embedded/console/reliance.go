@@ -10,8 +10,8 @@ import (
 
 // This file makes an operator see the effects that rely on a step before continuing it, because one may be a refund.
 
-const unreviewedReliance = "an effect that relies on the step has been sent, and may have been a refund; open the step, and continue it " +
-	"by itself after a review"
+const unreviewedReliance = "an effect that relies on the step has been sent, and may have been a refund; open the step, review it, " +
+	"and continue it from its own page"
 
 // A reliance is the review of the effects that rely on one step.
 type reliance struct {

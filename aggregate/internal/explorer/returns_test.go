@@ -128,7 +128,7 @@ func (w *world) reportReturn(key int, reference string, fee int64) bool {
 	for _, ev := range d.Events {
 		switch {
 		case ev.Type == events.TypePrepared:
-			w.fail("the ledger pays a returned payment again by itself")
+			w.fail("the ledger retries a returned payment without a request")
 		case ev.Type == events.TypeEvidenceDeferred:
 			w.count("a return is deferred")
 		case ev.Type == events.TypeReturned && wasUnknown:

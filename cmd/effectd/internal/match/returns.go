@@ -38,7 +38,7 @@ func (e *Entry) noteReturn(x *wire.Effect, unit events.Unit) {
 	e.isDeferred = len(x.Deferred) > 0
 }
 
-// payment returns the part of the charge that is no fee.
+// payment returns the charge without the fee.
 func (e *Entry) payment() int64 { return e.Amount - e.fee }
 
 // checkReturns withdraws the agreement of rows that only add up to the ledger's charge.

@@ -129,7 +129,7 @@ var standaloneExamples = []HelpExample{
 	{"Revoke a token that is stored in a file.", `effectd user remove-token producer "$(cat producer.token)"`},
 	{"Erase a finished effect's protected payload and responses. This cannot be undone.",
 		`effectd payload shred --run-id march --step rent --reason "erasure request"`},
-	{"Do so for every finished effect whose exposed field has this value.", `effectd payload shred --field to=alice`},
+	{"Erase the data of every finished effect whose exposed field has this value.", `effectd payload shred --field to=alice`},
 	{"Inject faults into payments to a built-in service, and save the report.", `effectd chaos --out report.json`},
 	{"Follow the results of one operation until you press Ctrl-C.", `effectd watch --operation pay --type settled,unknown`},
 	{"Check that the log extends the last head that this witness accepted.",
