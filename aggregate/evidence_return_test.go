@@ -567,6 +567,19 @@ func TestSentRefundWithoutConditionsLeavesAReturnedStepToAnOperator(t *testing.T
 	}
 }
 
+// Earlier log formats have no rules for returns, and must replay as they always did.
+func TestSentRefundWithoutConditionsDoesNotRelyWithoutAReturnRule(t *testing.T) {
+	w := newPayoutFixture(t, queryReturnRule, "", returnRules, "")
+	w.succeed()
+	w.registerPlainRefund("")
+	w.mustDo(w.Claim(w.mustDo(rehearsal.SubmitRefund(w.id, 5, "refund"))))
+	mustSucceed(t, w.undo(0))
+	if next := w.view(w.mustDo(invoiceRequest(80, w.id))); next.State != wire.StateAdmitted {
+		t.Errorf("the correction is %s, want admitted", next.State)
+	}
+	checkAuditAndDigest(t, w.World)
+}
+
 func TestReturnStopsOnlyAWaitingEffectThatSendsItsReference(t *testing.T) {
 	w := newPayoutFixture(t)
 	w.succeed()
