@@ -113,6 +113,9 @@ const (
 	// restore.go
 	formatWithGaps          = 2 // a restore records the history that is missing
 	formatWithReadsAfterGap = 4 // a gap does not block a read without a business key
+
+	// restore_feed.go
+	formatWithNewFeedNumbers = 9 // a gap gives all events new numbers in the feed
 )
 
 // The fold records where a log was upgraded to one of these formats, for several rules each.

@@ -148,9 +148,11 @@ type Head struct {
 	// Last is the position of the most recent event in the log. It is reported to clients in
 	// replies.
 	Last events.Position `json:"last"`
-	// Events is the number of events so far, which equals the last event's sequence number in the
-	// feed.
+	// Events is the number of events so far.
 	Events uint64 `json:"events"`
+	// FeedOffset is added to the ordinal of an event to give its sequence number in the feed. It is 0
+	// until a gap is recorded in log format 9.
+	FeedOffset uint64 `json:"feed_offset,omitzero"`
 }
 
 // HeadKey returns the public key of the current key pair for signing log heads. It returns "" if

@@ -30,7 +30,7 @@ import (
 //
 // restore_alreadysent.go has those keys. [State.precedesGap] in retry.go keeps an older step from
 // being retried or replaced. See "Location", "Missing history" and "Keys that were already sent" in
-// specification section 16.
+// specification section 16. restore_feed.go gives the feed new numbers after a gap.
 //
 // Replay: Apply reaches [State.applyRecovered], [State.newGap], [State.applyAlreadySent] and the
 // lookups of recorded keys, such as [State.isAlreadySent]. An edit there can change how existing
@@ -94,6 +94,7 @@ func (s *State) applyRecovered(ev *events.Event, pos events.Position, d *events.
 	if d.HistoryMissing {
 		gap = s.newGap(d.Since)
 		gap.Position, gap.Store = pos, d.NewFingerprint
+		s.skipFeedNumbers(ev.Time)
 	}
 	if gap == nil {
 		return
