@@ -64,12 +64,18 @@ type BackupReport struct {
 	Keyring string `json:"keyring"`
 	// Archived is the last entry of the ledger's archive, if that is ahead of the backup.
 	Archived uint64 `json:"archived,omitzero"`
+	// Rehashed is set by a caller that has resumed an audit.
+	Rehashed Rehashed `json:"rehashed,omitzero"`
 }
 
 // CheckBackup compares the other parts of a backup with the state at the end of its log. It returns
 // an error if nothing saves the keys, if the keyring is damaged or lacks a key, if the root key does not
 // decrypt it or the queue, or if the payload of an unfinished effect is missing.
-func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *aggregate.State) (r BackupReport, err error) {
+func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *aggregate.State) (BackupReport, error) {
+	return checkBackup(ctx, location, root, end, true)
+}
+
+func checkBackup(ctx context.Context, location string, root home.RootKeys, end *aggregate.State, readsPayloads bool) (r BackupReport, err error) {
 	store, err := backupstore.Open(location)
 	if err != nil {
 		return r, err
@@ -86,8 +92,10 @@ func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *
 	if r.Keyring, err = checkKeyring(ctx, store, root, end, queue); err != nil {
 		return r, fmt.Errorf("check the keyring in %s: %w", location, err)
 	}
-	if err := checkUnfinishedPayloads(ctx, store, end); err != nil {
-		return r, fmt.Errorf("check the payloads in %s: %w", location, err)
+	if readsPayloads {
+		if err := checkUnfinishedPayloads(ctx, store, end); err != nil {
+			return r, fmt.Errorf("check the payloads in %s: %w", location, err)
+		}
 	}
 	if _, err := store.ExpiredUpTo(ctx, head.LedgerID); err != nil {
 		return r, fmt.Errorf("check the record of expired payloads in %s: %w", location, err)

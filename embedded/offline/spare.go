@@ -24,6 +24,7 @@ import (
 // (invariant M17). A spare that cannot be continued makes a restore slower, and never different.
 //
 // A run checks the backup's listing for holes, audits the new entries, and verifies the new segments.
+// It also rehashes a share of what earlier runs have read: the backup, the archive and its own files.
 // A restore reads the backup from the spare's end or from the end of the intact segments, whichever
 // is earlier.
 type spare struct {
@@ -50,6 +51,7 @@ type savedSpare struct {
 	Facts   logFacts
 	Rules   []events.Raw // see [loggedRules.events]
 	Archive archiveCheck
+	Rehash  Rehash
 }
 
 // savedAuditKey is the key of the saved audit in its own store.

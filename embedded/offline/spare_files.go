@@ -4,7 +4,9 @@ import (
 	"encoding/json/v2"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/projector"
 )
@@ -43,6 +46,11 @@ const (
 
 func (f *spareFiles) runDir() string  { return filepath.Join(f.dir, fmt.Sprint(spareRunName, f.run)) }
 func (f *spareFiles) workDir() string { return filepath.Join(f.dir, spareWorkName) }
+
+// isDue reports whether this run rereads the item with the given number. Each round of runs covers all.
+func (f *spareFiles) isDue(item uint64) bool {
+	return item%backupstore.RunsPerRound == f.run%backupstore.RunsPerRound
+}
 
 // acquire excludes other commands. Unlike [home.Acquire], it writes nothing, so that a run that fails
 // leaves every file as it was.
@@ -83,10 +91,10 @@ func (f *spareFiles) read() ([]byte, error) {
 	if json.Unmarshal(text, &saved) != nil {
 		return nil, fmt.Errorf("%s was altered", filepath.Join(f.runDir(), sumsName))
 	}
-	known := saved
-	if f.readsAll {
-		known = nil
-	}
+	known := maps.Clone(saved)
+	maps.DeleteFunc(known, func(name string, _ fileSum) bool {
+		return f.readsAll || f.isDue(uint64(crc32.ChecksumIEEE([]byte(name))))
+	})
 	found, err := sumFiles(f.runDir(), known)
 	if err != nil {
 		return nil, err

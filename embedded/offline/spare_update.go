@@ -13,6 +13,7 @@ import (
 	"github.com/effectd/effectd/embedded/internal/backupstore"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/archive"
 	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/events/eventlog"
 	"github.com/effectd/effectd/projector"
@@ -27,6 +28,8 @@ type UpdatedSpare struct {
 	AgeMS int64          `json:"age_ms"`
 	// NewEntries is the number of entries that the call has audited.
 	NewEntries uint64 `json:"new_entries"`
+	// Rehashed is zero if the call has audited every entry.
+	Rehashed Rehashed `json:"rehashed,omitzero"`
 }
 
 // UpdateSpare audits a backup's new entries, and applies them to the spare in a data directory that has
@@ -59,10 +62,10 @@ func UpdateSpare(ctx context.Context, opts site.Options, location string) (r Upd
 	if err := errors.Join(checkNoLedger(opts.Data), backupstore.CheckListing(ctx, store)); err != nil {
 		return r, err
 	}
-	r, err = s.update(ctx, store, end)
+	r, err = s.update(ctx, location, store, end)
 	if damage := s.findDamage(); err != nil && damage != nil {
 		s.discard(damage)
-		return s.update(ctx, store, end)
+		return s.update(ctx, location, store, end)
 	}
 	return r, err
 }
@@ -80,7 +83,7 @@ func checkNoLedger(data string) error {
 }
 
 // update audits and applies the backup's new entries, and commits the result.
-func (s *spare) update(ctx context.Context, store backupstore.Store, end backupstore.End) (r UpdatedSpare, err error) {
+func (s *spare) update(ctx context.Context, location string, store backupstore.Store, end backupstore.End) (r UpdatedSpare, err error) {
 	if s.resume(ctx) == nil {
 		s.beginPass(ctx)
 	}
@@ -103,18 +106,30 @@ func (s *spare) update(ctx context.Context, store backupstore.Store, end backups
 	if first := p.audit.FirstFinding(); first != nil {
 		return r, fmt.Errorf("the backup fails its audit at entry %d: %s: %s", first.Position.Seq, first.Code, first.Message)
 	}
+	var rehash Rehash
+	if s.saved != nil {
+		rehash = s.saved.Rehash
+	}
+	rehashed, err := RehashBackup(ctx, location, &rehash, before)
+	if err != nil {
+		return r, err
+	}
+	if err := checkBesideLog(ctx, location, p.audit.State(), rehash.Goal == 0); err != nil {
+		return r, err
+	}
 	if err := s.checkArchive(ctx, survey); err != nil && ctx.Err() == nil {
 		s.opts.Notice(fmt.Sprintf("warning: a restore on this machine would read the archived entries from the backup, because the archive cannot be verified: %v", err))
 	}
 	at := p.audit.State().Head().Clock.WallTime(p.Time)
 	header := spareHeader{Program: site.Program, LedgerID: survey.ledger, Seq: p.Last, SHA256: p.SHA256, Time: p.Time}
-	if err := s.save(&savedSpare{header, p.logFacts, survey.events, survey.archiveCheck}); err != nil {
+	if err := s.save(&savedSpare{header, p.logFacts, survey.events, survey.archiveCheck, rehash}); err != nil {
 		return r, fmt.Errorf("save the spare: %w", err)
 	}
-	return UpdatedSpare{LedgerID: string(survey.ledger), Seq: p.Last, Time: at, AgeMS: max(0, site.Now().Wall.Sub(at).Milliseconds()), NewEntries: p.Last - before}, nil
+	return UpdatedSpare{LedgerID: string(survey.ledger), Seq: p.Last, Time: at, AgeMS: max(0, site.Now().Wall.Sub(at).Milliseconds()), NewEntries: p.Last - before,
+		Rehashed: rehashed}, nil
 }
 
-// checkArchive verifies the new segments, in the location that the log records.
+// checkArchive verifies the new segments and a share of the others, in the location that the log records.
 func (s *spare) checkArchive(ctx context.Context, survey *backupSurvey) error {
 	if len(survey.segments) == 0 {
 		return nil
@@ -122,6 +137,12 @@ func (s *spare) checkArchive(ctx context.Context, survey *backupSurvey) error {
 	check := &survey.archiveCheck
 	if err := check.compare(ctx, survey.archive, check.Files); err != nil {
 		return err
+	}
+	for i, segment := range survey.segments {
+		// After a failure, every run verifies the segments from this one on.
+		if s.isDue(uint64(i)) && segment.Last <= check.Last && archive.Verify(ctx, survey.archive, segment, segment.First) != nil {
+			check.Last = segment.First - 1
+		}
 	}
 	_, err := check.verify(ctx, survey.archive, survey.segments, s.opts.Progress)
 	return err

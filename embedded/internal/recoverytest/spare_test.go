@@ -173,11 +173,14 @@ func TestSpareAndRestoreReadOnlyWhatIsNew(t *testing.T) {
 			return s3test.None
 		})
 		a.Stop()
-		oldReads.Store(0)
 		second := current.update(bucket.URL)
 		if again := current.update(bucket.URL); second.NewEntries != second.Seq-first.Seq || again.NewEntries != 0 || again.Seq != second.Seq {
 			t.Errorf("runs = %+v, %+v and %+v, want each to audit only the new entries", first, second, again)
 		}
+		if want := (offline.Rehashed{Skipped: first.Seq, Entries: first.Seq, RoundPercent: 100}); second.Rehashed != want {
+			t.Errorf("rehashed = %+v, want %+v", second.Rehashed, want)
+		}
+		oldReads.Store(0)
 		for s, seq := range map[*spareTarget]uint64{behind: first.Seq, current: second.Seq} {
 			if got := s.mustRestore(bucket.URL).SpareSeq; got != seq {
 				t.Errorf("SpareSeq = %d, want %d: %q", got, seq, s.notices)
@@ -187,7 +190,7 @@ func TestSpareAndRestoreReadOnlyWhatIsNew(t *testing.T) {
 			}
 		}
 		if n := oldReads.Load(); n > 0 {
-			t.Errorf("the oldest objects were read %d times, want never", n)
+			t.Errorf("the restores read the oldest objects %d times, want never", n)
 		}
 		plain := newRestoreTarget(t, a.Fixture, isExternal)
 		plain.mustRestore(bucket.URL)

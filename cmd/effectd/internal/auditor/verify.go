@@ -38,7 +38,7 @@ type VerifyCmd struct {
 	From     string `placeholder:"URL" type:"location" xor:"taken" help:"Verify the continuous backup in a directory or at s3://BUCKET/PREFIX instead of a ledger."`
 	Archive  string `placeholder:"DIR" type:"existinglocation" xor:"taken" help:"Verify the segments in an archive directory or at an s3:// URL instead of a ledger. Only --key is needed."`
 	Anchor   string `placeholder:"DIR" type:"path" help:"Directory that contains the anchor file, which is used to detect a truncated log (default: inside the data directory)."`
-	Verified string `placeholder:"DIR" type:"path" help:"Save progress in this directory, so that the next run checks only new entries."`
+	Verified string `placeholder:"DIR" type:"path" help:"Save progress in this directory, so that the next run audits only new entries. With --from, it also rehashes part of the others."`
 	FromHead string `placeholder:"FILE|latest" help:"Like --head, but check only the entries added since you last verified this ledger. Progress is saved in the --verified directory (default: your cache directory)."`
 
 	backup *offline.BackupReport // set once the backup that --from names has been checked
@@ -161,6 +161,10 @@ func (c *VerifyCmd) audit(e *cli.Env) (_ audit.Report, err error) {
 			c.backup = &r
 			return err
 		}
+		o.Rehash = func(progress *offline.Rehash, skipped uint64) (err error) {
+			c.backup.Rehashed, err = offline.RehashBackup(e.Ctx, c.From, progress, skipped)
+			return err
+		}
 	}
 	o.Progress = func(done, total uint64) { bars.UpdateBar("verify", done, total) }
 	report, err := verify.Log(e.Ctx, entries, o)
@@ -274,6 +278,9 @@ func printBackupReport(p *cli.Page, r *offline.BackupReport) {
 		return
 	}
 	p.Line(fmt.Sprintf("The backup ends at entry %d, of %s.", r.Seq, r.Time.Time().UTC().Format(time.RFC3339)))
+	if r.Rehashed.Skipped > 0 {
+		p.Line(offline.DescribeRehashed(r.Rehashed))
+	}
 	if r.Archived > 0 {
 		p.Line(fmt.Sprintf("The ledger's archive reaches entry %d, so this backup is outdated or has lost its newest entries.", r.Archived))
 	}

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -30,10 +31,28 @@ func TestSpareCommand(t *testing.T) {
 
 	verify := []string{"verify", "--from", l.backup, "--verified", t.TempDir()}
 	effectd(t, verify...).want(t, 0)
+	for _, damage := range []struct{ file, old, new string }{
+		{"log.jsonl", `"program":"effectd/`, `"program":"altered/`},
+		{"log.jsonl", `"program":"effectd/`, `"program":"`},
+		{"payloads.jsonl", "", "garbage\n"},
+		{"requests.jsonl", "", "garbage\n"},
+		{"keyring.json", "{", "["},
+	} {
+		text, _ := os.ReadFile(filepath.Join(l.backup, damage.file)) // a file without lines may be missing
+		writeFileInDir(t, l.backup, damage.file, strings.Replace(string(text), damage.old, damage.new, 1))
+		for range 2 {
+			for _, r := range []cmdResult{effectd(t, verify[:3]...), effectd(t, verify...), update()} {
+				if r.code != 1 {
+					t.Errorf("after the damage %q, exit code = %d, want 1\n%s%s", damage, r.code, r.out, r.err)
+				}
+			}
+		}
+		writeFileInDir(t, l.backup, damage.file, string(text))
+		effectd(t, verify...).want(t, 0).wantStdout(t, "verified in an earlier run", "Rehashed every entry")
+		update().want(t, 0).wantStdout(t, "Audited 0 new entries", "Rehashed every entry")
+	}
 	log := readFile(t, filepath.Join(l.backup, "log.jsonl"))
 	writeFileInDir(t, l.backup, "log.jsonl", strings.Replace(log, `"program":"effectd/`, `"program":"altered/`, 1))
-	// Both commands read only what is new, so only a run from entry 1 sees the damage.
-	effectd(t, verify...).want(t, 0).wantStdout(t, "verified in an earlier run")
-	update().want(t, 0)
+	update().want(t, 1).wantStderr(t, "entry 1 or 2 was altered", "restart the node")
 	effectd(t, "recover", "--spare", "--data", t.TempDir(), "--from", l.backup).want(t, 1).wantStderr(t, "broken hash chain")
 }

@@ -35,6 +35,9 @@ func (c *RecoverCmd) updateSpare(e *cli.Env, bars *cli.Progress) error {
 		p.Field("spare", c.Data)
 		p.Line(fmt.Sprintf("Audited %s. The spare ends at entry %d, of %s, which is %s old.", words.Count(int64(r.NewEntries), "new entry", "new entries"),
 			r.Seq, r.Time.Time().UTC().Format(time.RFC3339), words.Duration(time.Duration(r.AgeMS)*time.Millisecond)))
+		if r.Rehashed.Skipped > 0 {
+			p.Line(offline.DescribeRehashed(r.Rehashed))
+		}
 	})
 	return nil
 }

@@ -34,6 +34,8 @@ type Options struct {
 	OpenAt func(seq uint64) (*archive.Reader, error)
 	// CheckEnd makes further checks with the state at the end of a whole log that has no violation.
 	CheckEnd func(*aggregate.State) error
+	// Rehash follows CheckEnd if there is a Resume. It checks part of the entries that OpenAt has skipped.
+	Rehash func(progress *offline.Rehash, skipped uint64) error
 }
 
 // An auditRun holds the state of a single audit of a log or file.
@@ -52,6 +54,7 @@ func Log(ctx context.Context, entries *logsource.Entries, o Options) (r audit.Re
 	s := &auditRun{o, entries}
 	a, scratch := s.startOrResumeAudit()
 	a.Expect(s.Head)
+	skipped := a.Seq()
 	if s.File != nil {
 		r, err = s.auditFile(ctx, a)
 	} else {
@@ -61,10 +64,19 @@ func Log(ctx context.Context, entries *logsource.Entries, o Options) (r audit.Re
 	if o.CheckEnd != nil && err == nil && r.First == nil && r.Begins == 0 {
 		err = o.CheckEnd(a.State())
 	}
-	if s.Resume != nil {
-		return r, errors.Join(err, s.Resume.finishAudit(a, scratch, err == nil && r.First == nil && r.Begins == 0))
+	if s.Resume == nil {
+		return r, errors.Join(err, scratch.Close())
 	}
-	return r, errors.Join(err, scratch.Close())
+	isWhole := r.First == nil && r.Begins == 0
+	if o.Rehash == nil || err != nil || !isWhole {
+		return r, errors.Join(err, s.Resume.finishAudit(a, scratch, err == nil && isWhole))
+	}
+	progress := s.Resume.loadRehash(skipped)
+	err = o.Rehash(&progress, skipped)
+	if err = errors.Join(err, s.Resume.finishAudit(a, scratch, err == nil)); err != nil {
+		return r, err
+	}
+	return r, s.Resume.saveRehash(a.Seq(), progress)
 }
 
 // auditLog audits a log, starting at the last verified entry. If the log now ends before that

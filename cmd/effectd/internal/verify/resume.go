@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +14,8 @@ import (
 	"github.com/effectd/effectd/aggregate/audit"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/events/base/atomicfile"
 	"github.com/effectd/effectd/projector"
 )
 
@@ -34,6 +37,8 @@ const (
 	auditKey    = "audit"
 	// The build is recorded because a different version of effectd might check more rules.
 	buildIDKey = "program"
+	// rehashName is a file beside the saved state.
+	rehashName = "rehash.json"
 )
 
 // OpenResumeDir creates and locks a directory. `program` identifies this build, because an audit
@@ -150,6 +155,23 @@ func (d *ResumeDir) resume(from subdir, previous *aggregate.Head) (*audit.Audit,
 	}
 	a, err := audit.Resume(text, scratch, aggregate.Resident, state)
 	return a, scratch, err
+}
+
+// loadRehash returns the progress that was saved with an entry. Without it, a new round begins.
+func (d *ResumeDir) loadRehash(entry uint64) (progress offline.Rehash) {
+	text, _ := os.ReadFile(filepath.Join(d.savedStateDir(entry).Dir(), rehashName))
+	if json.Unmarshal(text, &progress) != nil {
+		return offline.Rehash{}
+	}
+	return progress
+}
+
+func (d *ResumeDir) saveRehash(entry uint64, progress offline.Rehash) error {
+	text, err := json.Marshal(progress)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(filepath.Join(d.savedStateDir(entry).Dir(), rehashName), text, 0o600)
 }
 
 // finishAudit saves the state of a successful audit, and deletes the previously saved states.
