@@ -13,7 +13,7 @@ package embedded
 //	    also first reads the queued corrections (see package aggregate/ledger/correction).
 //	M6  At shutdown, a node hands over, and then accepts no new work and grants no claim. It serves
 //	    other requests until its sends have ended, and stops the writer last.
-//	M7  After a clean shutdown, the anchor points to the end of the log.
+//	M7  After a clean shutdown, the anchor and the outside mark point to the end of the log.
 //	M8  If any configuration file is invalid, none of the files is loaded. When a policy changes
 //	    together with users and operations, the policy is loaded before those users and
 //	    operations can be used (see package rulesync).

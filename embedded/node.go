@@ -121,6 +121,7 @@ func (n *Node) run(ctx context.Context) error {
 		close(n.life.writesDone)
 		n.life.err = n.life.group.Wait()
 		n.store.AnchorLastEntry(ctx) // advance the anchor to the last entry (invariant M7)
+		n.updateOutsideMark(ctx)
 		if n.connections.Ledger.IsConnected() {
 			n.checkpoints.SignFinalHead(ctx, finalWriteTimeout)
 		}
@@ -203,10 +204,11 @@ func (n *Node) finishPolicyCheck(ctx context.Context) error {
 
 // startFollowers starts the components that tail the log.
 func (n *Node) startFollowers(ctx context.Context) {
+	n.updateOutsideMark(ctx)
 	n.capacity.Measure(ctx)
 	checkFiles := n.store.WatchFiles(n.dir)
 	n.startProjection(ctx)
-	n.life.spawn(ctx, n.store.RunAnchorLoop, n.store.WatchStream, n.store.Scrub, n.checkpoints.Run, n.health.consumers.run,
+	n.life.spawn(ctx, n.store.RunAnchorLoop, n.marks.KeepOutsideMark, n.store.WatchStream, n.store.Scrub, n.checkpoints.Run, n.health.consumers.run,
 		func(ctx context.Context) { n.keys.Run(ctx, n.checkpoints.ReloadKeys, n.payloads.Renew) },
 		func(ctx context.Context) { n.archiver.Scrub(ctx, time.Duration(n.dir.Config.ScrubEvery)) },
 		func(ctx context.Context) { n.capacity.Run(ctx, checkFiles) },
@@ -214,6 +216,13 @@ func (n *Node) startFollowers(ctx context.Context) {
 	if n.dir.Config.Backup != "" {
 		n.backups.start(ctx)
 	}
+}
+
+// updateOutsideMark waits for an update of the outside mark, even if the node is stopping.
+func (n *Node) updateOutsideMark(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalWriteTimeout)
+	defer cancel()
+	n.marks.UpdateOutsideMark(ctx)
 }
 
 // serve starts serving requests.

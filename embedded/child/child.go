@@ -36,7 +36,7 @@ func Serve(ctx context.Context, program string, stderr *os.File, args ...string)
 	if stderr != nil {
 		c.cmd.Stderr = stderr
 	}
-	c.cmd.SysProcAttr, c.cmd.Env = processAttributes(), Environ()
+	c.cmd.SysProcAttr, c.cmd.Env = processAttributes(), append(Environ(), "EFFECTD_MARKS=off") // the ledger is temporary
 	out, err := c.cmd.StdoutPipe()
 	if err != nil {
 		return nil, fmt.Errorf("start the node: %w", err)

@@ -123,7 +123,7 @@ func startNode(ctx context.Context, t testing.TB, data string, secrets map[strin
 	maps.Copy(private.Secrets, secrets)
 	var level slog.LevelVar
 	level.Set(slog.LevelWarn)
-	node, err := embedded.Start(ctx, embedded.Options{Data: data, Listen: freeLoopbackPort, API: freeLoopbackPort, ShutdownBudget: shutdownBudget,
+	node, err := embedded.Start(ctx, embedded.Options{Data: data, Marks: site.NoMarks, Listen: freeLoopbackPort, API: freeLoopbackPort, ShutdownBudget: shutdownBudget,
 		Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: &level})), Private: private})
 	if err != nil {
 		return nil, err

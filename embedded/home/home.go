@@ -122,6 +122,9 @@ func (h *Home) LedgerID() events.LedgerID { return h.identity.LedgerID }
 // Node returns this node's name in the log: the configured name plus the directory's unique ID.
 func (h *Home) Node(c Config) string { return c.Node + "-" + h.identity.NodeID }
 
+// NodeID identifies the directory. A join, a restore and a confirmed copy each get a new one.
+func (h *Home) NodeID() string { return h.identity.NodeID }
+
 // Created returns the ledger's creation time.
 func (h *Home) Created() events.Instant { return h.identity.Created }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/internal/marks"
 	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/embedded/trust"
 	"github.com/effectd/effectd/events"
@@ -66,7 +67,7 @@ func Move(ctx context.Context, opts site.Options, to, dir string) (r MoveResult,
 	if dir != "" && site.PathExists(dir) {
 		return r, fmt.Errorf("move: %s already exists; specify a new directory", dir)
 	}
-	if dir != "" && isInside(n.dir.Home.Dir(), dir) {
+	if dir != "" && site.IsWithin(n.dir.Home.Dir(), dir) {
 		return r, fmt.Errorf("move: %s is inside the data directory that is being moved; specify a destination outside that directory", dir)
 	}
 	if err := n.withdrawConfirmation(); err != nil {
@@ -92,20 +93,6 @@ func Move(ctx context.Context, opts site.Options, to, dir string) (r MoveResult,
 	return r, finishMove(dir)
 }
 
-// isInside reports whether path is inside dir, following symbolic links.
-func isInside(dir, path string) bool {
-	of, err := os.Stat(dir)
-	for up := filepath.Dir(path); err == nil; path, up = up, filepath.Dir(up) {
-		if at, err := os.Stat(up); err == nil && os.SameFile(of, at) {
-			return true
-		}
-		if up == path {
-			break
-		}
-	}
-	return false
-}
-
 // newTombstone returns a new tombstone that records where the log currently ends.
 func (n *offlineNode) newTombstone(ctx context.Context) (m home.Moved, err error) {
 	m.LedgerID = n.dir.Home.LedgerID()
@@ -118,6 +105,10 @@ func (n *offlineNode) newTombstone(ctx context.Context) (m home.Moved, err error
 	}
 	if err := CheckAnchor(ctx, n.dir.Options, log); err != nil {
 		return m, err
+	}
+	// The outside mark stays behind, so it could not reveal a rollback after the move.
+	if _, err := trust.RequireMarks(ctx, marks.Stream{Log: log}, trust.OutsideMarks(n.dir)...); err != nil {
+		return m, fmt.Errorf("%w; for the next step, run: effectd doctor --data %s", err, words.ShellWord(n.dir.Home.Dir()))
 	}
 	if m.Seq, err = log.Last(ctx); err != nil {
 		return m, err
@@ -177,7 +168,7 @@ func (n *offlineNode) copyToStagingDir(next, dir string) error {
 	if err != nil {
 		return err
 	}
-	if from := n.dir.Config.Archive.Dir; from != c.Archive.Dir && c.Archive.Dir != "" && !isInside(n.dir.Home.Dir(), from) {
+	if from := n.dir.Config.Archive.Dir; from != c.Archive.Dir && c.Archive.Dir != "" && !site.IsWithin(n.dir.Home.Dir(), from) {
 		return fmt.Errorf("after the move, archive.dir would refer to %s instead of %s; set it to an absolute path in effectd.yaml", c.Archive.Dir, from)
 	}
 	if err := h.SettleBeside(c, filepath.Base(dir), &home.Confirmation{Allowed: []events.OperationName{}}); err != nil {

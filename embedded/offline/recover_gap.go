@@ -75,7 +75,7 @@ func (rec *recovery) findPartingFromMarks(ctx context.Context) events.Instant {
 // node does not open a log that conflicts with its marks, and only a new leader continues a log that
 // was rolled back.
 func (rec *recovery) lastEntrySeenBy(m marks.Mark) uint64 {
-	if !slices.Contains([]marks.Kind{marks.Anchor, marks.Projection, marks.Directory}, m.Kind) {
+	if !slices.Contains([]marks.Kind{marks.Anchor, marks.Projection, marks.Directory, marks.Outside}, m.Kind) {
 		return rec.Last
 	}
 	node, seen := nodeID(cmp.Or(m.Node, rec.node.dir.Name())), rec.Last

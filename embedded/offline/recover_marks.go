@@ -182,20 +182,21 @@ func (rec *recovery) contribute(r *marks.Restore) {
 	r.Reached = max(r.Reached, head.Archived.Last)
 	r.Gap = r.Gap || rec.historyMissing || rec.isAnchorRolledBack
 	for _, m := range rec.compared.Contained {
-		if m.Kind != marks.Projection && m.Kind != marks.Directory {
+		followsAnchor := m.Kind == marks.Directory || m.Kind == marks.Outside
+		if m.Kind != marks.Projection && !followsAnchor {
 			r.Reached = max(r.Reached, m.Seq)
 		}
 		isOwn := m.Node == "" && (m.Kind == marks.Anchor || m.Kind == marks.Backup && !objectstore.IsURL(m.Location))
-		r.Gap = r.Gap || isOwn && m.Seq > r.Anchors[name] || m.Node == "" && m.Kind == marks.Directory && m.Seq > rec.anchor.Seq
+		r.Gap = r.Gap || isOwn && m.Seq > r.Anchors[name] || m.Node == "" && followsAnchor && m.Seq > rec.anchor.Seq
 	}
 }
 
 // conclude returns the nodes that a restore still waits for. If there are none, it decides whether
 // the log gets a gap.
 //
-// An anchor was rolled back, and the log gets a gap, if a node's own backup or reached-N is ahead
-// of its anchor, if a shared mark is ahead of every anchor, or if the log has the outcome of a send
-// that the sender's anchor does not cover.
+// An anchor was rolled back, and the log gets a gap, if a node's own backup, outside mark or reached-N
+// is ahead of its anchor, if a shared mark is ahead of every anchor, or if the log has the outcome of a
+// send that the sender's anchor does not cover.
 func (rec *recovery) conclude(r *marks.Restore) (awaited []string) {
 	awaited = awaitedNodes(rec.audit.State().Head(), rec.GapAt, r.Anchors)
 	if len(awaited) > 0 && !rec.acceptLoss {

@@ -30,6 +30,9 @@ type Options struct {
 	// meant for a restart that the owner did not ask for.
 	KeepRules bool
 	Anchor    string // the anchor's directory; defaults to the last one used, or to one inside Data
+	// Marks is the directory of the mark that reveals an older copy in the place of Data, or "off". It
+	// defaults to EFFECTD_MARKS, and then to effectd-marks beside the state directory, except in a test binary.
+	Marks string
 	// Listen is the HOST:PORT address of the embedded server. The default is 127.0.0.1:4222. Port 0
 	// selects a free port.
 	Listen  string

@@ -111,7 +111,7 @@ func (g *gathering) readDirectory(ctx context.Context) {
 			g.addUnread(e.Backup, cmp.Or(e.BackupErr, errors.New("it is missing or empty")))
 		}
 	}
-	g.add(slices.Concat(former, []marks.Mark{g.Anchor}, g.Known, []marks.Mark{e.Backup})...)
+	g.add(slices.Concat(former, []marks.Mark{g.Anchor}, readOutsideMarks(d, g.Memory), g.Known, []marks.Mark{e.Backup})...)
 	for _, m := range former {
 		if m.Kind == marks.Backup && e.Backup.Location == "" {
 			e.Backup = m

@@ -127,6 +127,9 @@ func (e *Evidence) behind() Verdict {
 	if e.AnchorErr != nil {
 		problem += "; the anchor cannot be read either, so if its disk is not mounted, first mount it at " + e.AnchorDir + " and see ledger status"
 	}
+	if e.agreesWithAnchor() && slices.ContainsFunc(conflicts, func(c marks.Conflict) bool { return c.Kind == marks.Outside && c.Node == "" }) {
+		problem += "; an older copy was put in this directory's place"
+	}
 	if e.isCopy {
 		problem += "; this directory is a copy, so its original may have written those entries"
 	}

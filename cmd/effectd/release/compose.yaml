@@ -9,7 +9,7 @@
 #   docker compose exec effectd effectd task open default --holder producer --budget effects=1000000000 --expires 3650d
 #   docker compose exec effectd effectd user token producer    # your application's EFFECTD_TOKEN
 #
-# The volume is the ledger, so `docker compose down --volumes` forgets every call.
+# The first volume is the ledger, so `docker compose down --volumes` forgets every call.
 services:
   effectd:
     image: effectd:${EFFECTD_VERSION:?set it to the tag of the loaded image}
@@ -21,6 +21,7 @@ services:
     stop_grace_period: 630s
     volumes:
       - ledger:/var/lib/effectd
+      - marks:/var/lib/effectd-marks # reveals an older copy of the ledger, so never restore it
       - ./effectd-config:/etc/effectd:ro
     healthcheck:
       test: [CMD, effectd, operation, list]
@@ -39,3 +40,4 @@ services:
 
 volumes:
   ledger:
+  marks:

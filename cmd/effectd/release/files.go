@@ -18,6 +18,9 @@ const uid = 65532
 // dataDir is the ledger's data directory in the image.
 const dataDir = "/var/lib/effectd"
 
+// markDir is the directory of the outside mark in the image.
+const markDir = "/var/lib/effectd-marks"
+
 // buildLayerArchive returns the image's contents as a tar archive: the binary and the files that it
 // needs.
 func (p releaseBinary) buildLayerArchive() ([]byte, error) {
@@ -50,6 +53,7 @@ func (p releaseBinary) buildLayerArchive() ([]byte, error) {
 	}
 	add(tar.Header{Name: "/tmp/", Typeflag: tar.TypeDir, Mode: 0o1777}, nil)
 	add(tar.Header{Name: dataDir + "/", Typeflag: tar.TypeDir, Mode: 0o700, Uid: uid, Gid: uid}, nil)
+	add(tar.Header{Name: markDir + "/", Typeflag: tar.TypeDir, Mode: 0o700, Uid: uid, Gid: uid}, nil)
 	add(tar.Header{Name: "/etc/passwd", Mode: 0o644}, fmt.Appendf(nil, "root:x:0:0::/:/\neffectd:x:%d:%[1]d::%s:/\n", uid, dataDir))
 	add(tar.Header{Name: "/etc/group", Mode: 0o644}, fmt.Appendf(nil, "root:x:0:\neffectd:x:%d:\n", uid))
 	add(tar.Header{Name: "/etc/ssl/certs/ca-certificates.crt", Mode: 0o644}, rootCertificates())

@@ -83,7 +83,7 @@ func (p releaseBinary) configure(c *v1.ConfigFile) *v1.ConfigFile {
 	c.Architecture, c.OS, c.Created = p.arch, "linux", v1.Time{Time: p.created}
 	c.Config = v1.Config{
 		User:         fmt.Sprintf("%d:%[1]d", uid),
-		Env:          []string{"PATH=/usr/bin", "EFFECTD_DATA=" + dataDir},
+		Env:          []string{"PATH=/usr/bin", "EFFECTD_DATA=" + dataDir, "EFFECTD_MARKS=" + markDir},
 		Entrypoint:   []string{"/usr/bin/effectd"},
 		Cmd:          []string{"serve"},
 		WorkingDir:   dataDir,

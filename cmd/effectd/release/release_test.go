@@ -218,7 +218,7 @@ func checkImage(t *testing.T, file string) {
 	if config.Config.User != "65532:65532" || len(config.Config.Entrypoint) != 1 || config.OS != "linux" || config.Created.IsZero() {
 		t.Errorf("%+v", config)
 	}
-	if got := strings.Join(append(config.Config.Cmd, config.Config.Env...), " "); got != "serve PATH=/usr/bin EFFECTD_DATA=/var/lib/effectd" {
+	if got := strings.Join(append(config.Config.Cmd, config.Config.Env...), " "); got != "serve PATH=/usr/bin EFFECTD_DATA=/var/lib/effectd EFFECTD_MARKS=/var/lib/effectd-marks" {
 		t.Errorf("the image's command and variables = %s, want serve with its default addresses", got)
 	}
 	if os.Getuid() != 0 {
@@ -252,6 +252,9 @@ func checkImage(t *testing.T, file string) {
 	}
 	if err := node.Wait(); err != nil {
 		t.Errorf("the node exited with an error: %v", err)
+	}
+	if found, err := os.ReadDir(filepath.Join(root, markDir)); len(found) != 1 {
+		t.Errorf("the marks in the image = %v (%v), want one", found, err)
 	}
 	if pem := readFile(t, root, "etc/ssl/certs/ca-certificates.crt"); bytes.Count(pem, []byte("BEGIN CERTIFICATE")) < 100 {
 		t.Errorf("%d certificates", bytes.Count(pem, []byte("BEGIN CERTIFICATE")))

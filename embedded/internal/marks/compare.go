@@ -20,6 +20,7 @@ const (
 	Heads      Kind = "heads"
 	Projection Kind = "projection"
 	Directory  Kind = "data directory" // the file reached-N
+	Outside    Kind = "outside mark"   // see [OutsideFile]
 )
 
 // A Mark records that the log once contained an entry.

@@ -4,7 +4,7 @@
 //
 //	anchor, backup, archive ─┐                    ┌─ the log contains the entry
 //	feed, signed heads ──────┼─▶ Compare(log) ────┼─ superseded: the log has a later gap
-//	running peers ───────────┤                    └─ conflict ─▶ Memory and Notes, until recover
+//	peers, outside mark ─────┤                    └─ conflict ─▶ Memory and Notes, until recover
 //	Memory, Notes ───────────┘
 //
 // Only the stream's leader can confirm that an entry is missing. A node records a conflict in its
@@ -19,4 +19,8 @@
 //	    than every mark that it gives up, so a mark's time identifies its generation.
 //	R4  A conflict lasts until recover has checked the log or the log has a later gap, even if the
 //	    mark is removed or the log grows.
+//	R5  The outside mark is a copy of an anchor that a trusted node has made durable, so no crash leaves
+//	    it ahead of the log. Only that node writes it, and never moves it back in time.
+//	R6  An outside mark applies only to a directory whose node has run at the same path. Any other
+//	    directory has just arrived there, and its own confirmation or tombstone covers its history.
 package marks

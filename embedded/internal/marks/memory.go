@@ -28,6 +28,10 @@ type Memory struct {
 	// ArchiveForgotten is the last archived entry at the time at which an operator gave up the
 	// archive. The archive is required again once it has grown.
 	ArchiveForgotten uint64 `json:"archive_forgotten,omitzero"`
+	// Outside is the directory in which this node has last written its outside mark. OutsideFailure is
+	// why the last attempt to write that mark failed, if it did.
+	Outside        string `json:"outside,omitzero"`
+	OutsideFailure string `json:"outside_failure,omitzero"`
 	// Unlogged lists the marks that have been given up, until the log records them.
 	Unlogged []events.MarkForgotten `json:"unlogged,omitempty"`
 	// Replaced lists the nodes whose place this node took when it began with an empty disk.

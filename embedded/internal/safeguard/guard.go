@@ -67,6 +67,7 @@ type Guard struct {
 	sources  trust.Sources // those that do not change while the node runs
 	verdicts verdictKeeper
 	isIntact bool
+	outside  outsideWriter
 	// unanchored has the marks that the node has started with, and that its anchor does not cover yet.
 	unanchored atomic.Pointer[[]marks.Mark]
 

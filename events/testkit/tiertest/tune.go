@@ -10,6 +10,14 @@ import (
 	"strings"
 )
 
+// The programs that a test starts keep no marks in the user's home directory. A test of the outside mark
+// names its own directory.
+func init() {
+	if os.Getenv("EFFECTD_MARKS") == "" {
+		_ = os.Setenv("EFFECTD_MARKS", "off")
+	}
+}
+
 // Tune configures the process for tests that start many nodes. Call it in TestMain before m.Run,
 // and call cleanup afterwards. An explicit -parallel flag or GOGC variable takes precedence over
 // the values that Tune sets.

@@ -14,6 +14,7 @@ import (
 	"github.com/effectd/effectd/embedded/child"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/offline"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/client"
@@ -112,6 +113,7 @@ func (lp *ledgerPipeline) start(ctx context.Context) (err error) {
 	}
 	o := lp.inProcess
 	o.Data, o.Listen, o.API, o.ShutdownBudget = lp.data, anyPort, lp.api, stopTimeout
+	o.Marks = site.NoMarks
 	if lp.node, err = embedded.Start(ctx, o); err == nil {
 		lp.ready = lp.node.Ready()
 	}

@@ -111,10 +111,10 @@ func (doc *Doctor) runChecks(ctx context.Context) []Diagnosis {
 	cfg, d := checkConfig(h)
 	// A node that shares or has fetched the user list usually has no user's key.
 	if tenants := doc.listTenants(h); !h.HoldsFiles() || (h.HasUsersInConfig() || h.Joined()) && len(tenants) > 0 && tenants[0].operator == "" {
-		return slices.Concat(append(all, d, doc.checkStore(h)), doc.checkJoinedNode(ctx, h, cfg), doc.checkServers(ctx, h))
+		return slices.Concat(append(all, d, doc.checkStore(h)), checkOutsideMark(h, cfg), doc.checkJoinedNode(ctx, h, cfg), doc.checkServers(ctx, h))
 	}
 	all = append(all, d, checkKeys(h), checkUsers(h), doc.checkStore(h), checkDisk(h, cfg))
-	all = slices.Concat(all, doc.checkUserKeys(h, cfg), doc.checkPlaceSetting(h, cfg), checkReceivers(h, cfg))
+	all = slices.Concat(all, checkOutsideMark(h, cfg), doc.checkUserKeys(h, cfg), doc.checkPlaceSetting(h, cfg), checkReceivers(h, cfg))
 	all = append(all, checkTLS(h, cfg.TLS, doc.Now())...)
 	contracts, found := doc.checkOperations(ctx, h)
 	approvers := doc.newApproverCheck(h)

@@ -120,8 +120,8 @@ func (doc *Doctor) checkStore(h *home.Home) Diagnosis {
 	return newOKDiagnosis("store", fmt.Sprintf("the anchor is at entry %d; to check the log against the anchor, run: %s", mark.Seq, hint.New("verify", "--data %s", h.Dir())))
 }
 
-// checkPlaceSetting fails if `place` turns off the detection of copies, and no mark outside of the
-// data directory could show that a copy is outdated.
+// checkPlaceSetting fails if `place` turns off the detection of copies, and no mark could show that
+// a copy elsewhere is outdated.
 func (doc *Doctor) checkPlaceSetting(h *home.Home, cfg home.Config) []Diagnosis {
 	dir, err := filepath.Abs(h.Dir())
 	if cfg.Place == "" || h.Elsewhere() || err != nil {
@@ -133,8 +133,8 @@ func (doc *Doctor) checkPlaceSetting(h *home.Home, cfg home.Config) []Diagnosis 
 			return nil
 		}
 	}
-	return []Diagnosis{newFaultDiagnosis("place", "\"place\" is set, and no mark exists outside of the data directory, so an older copy of the "+
-		"directory would be trusted and could send effects again", "set \"backup\" in "+h.ConfigFile()+" to a location on another disk")}
+	return []Diagnosis{newFaultDiagnosis("place", "\"place\" is set, and no backup, archive or anchor exists outside of the data directory, so an older copy "+
+		"at another path or on another machine would be trusted and could send effects again", "set \"backup\" in "+h.ConfigFile()+" to a location on another disk")}
 }
 
 // isAccessibleToOthers reports whether other users can open a file, given its mode and the modes of

@@ -95,6 +95,9 @@ func (c *DevCmd) serve(e *cli.Env) error {
 	if err != nil {
 		return err
 	}
+	if c.Temporary {
+		o.Marks = site.NoMarks
+	}
 	o.Dev = func(notice string) {
 		// The ready line of a temporary node comes first, even if both streams go to one pipe.
 		if !c.Temporary || isReady.Load() || strings.HasPrefix(notice, "error:") {

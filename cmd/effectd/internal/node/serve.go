@@ -21,6 +21,7 @@ import (
 	"github.com/effectd/effectd/cmd/effectd/internal/dev"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
+	"github.com/effectd/effectd/embedded/site"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -110,6 +111,7 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 		}
 	}
 	o.Listen, o.API, o.Watch = c.Listen, c.API, c.Watch
+	o.Marks = cmp.Or(o.Marks, e.Getenv(site.MarksEnv))
 	if provider := newTracerProvider(e, log); provider != nil {
 		o.Traces = provider
 		defer flushTraces(provider, log)

@@ -80,7 +80,8 @@ func (r *helmRelease) setSecretFromFiles(name string, files ...string) {
 func (p podTemplate) newPodObject(t *testing.T, name string) []byte {
 	metadata, spec := maps.Clone(p.Metadata), maps.Clone(p.Spec)
 	claim := map[string]any{"name": "data", "persistentVolumeClaim": map[string]any{"claimName": "data-" + name}}
-	metadata["name"], spec["volumes"] = name, append([]any{claim}, spec["volumes"].([]any)...)
+	marks := map[string]any{"name": "marks", "emptyDir": map[string]any{}} // no test puts an older volume back
+	metadata["name"], spec["volumes"] = name, append([]any{claim, marks}, spec["volumes"].([]any)...)
 	return must(json.Marshal(map[string]any{"metadata": metadata, "spec": spec}))(t)
 }
 

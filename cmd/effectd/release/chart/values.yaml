@@ -63,6 +63,9 @@ env: {}
 
 storage:
   size: 10Gi
+  # A second volume holds the mark that reveals an older snapshot of the first, so never restore it. An empty
+  # size omits it. Kubernetes cannot add a volume claim to an existing StatefulSet.
+  marksSize: 1Gi
   className: ""
 
 resources:

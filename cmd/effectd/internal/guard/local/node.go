@@ -134,7 +134,7 @@ func (n Node) command(words string) string {
 
 // nodeEnvironment returns the variables that describe the user's machine or effectd (invariant L4).
 func nodeEnvironment() []string {
-	names := strings.Fields("HOME PATH USER LOGNAME SHELL DISPLAY LANG TZ TMPDIR SSL_CERT_FILE SSL_CERT_DIR AWS_EC2_METADATA_DISABLED")
+	names := strings.Fields("HOME PATH USER LOGNAME SHELL DISPLAY LANG TZ TMPDIR SSL_CERT_FILE SSL_CERT_DIR AWS_EC2_METADATA_DISABLED EFFECTD_MARKS")
 	return slices.DeleteFunc(child.Environ(), func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
 		return !slices.Contains(names, name) && !strings.HasPrefix(name, "XDG_") && !strings.HasPrefix(name, "EFFECTD_SECRET_") &&

@@ -115,6 +115,9 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/effectd}
+            {{- if .Values.storage.marksSize }}
+            - {name: marks, mountPath: /var/lib/effectd-marks}
+            {{- end }}
             - {name: keys, mountPath: /var/lib/effectd/keys, readOnly: true}
             - {name: rules, mountPath: /etc/effectd, readOnly: true}
             - {name: operations, mountPath: /run/effectd/operations, readOnly: true}
@@ -160,3 +163,14 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ .Values.storage.size | quote }}}
+    {{- if .Values.storage.marksSize }}
+    - metadata:
+        name: marks
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ .Values.storage.marksSize | quote }}}
+    {{- end }}
