@@ -100,7 +100,7 @@ func (s *State) ownStanding(e *Effect, attempts step, at events.Instant) standin
 			st.State = wire.StateRefused
 		}
 	}
-	st.inDoubt = st.Disputed || s.precedesGap(e) && s.hasRetryableOutcome(e, at) || s.isContradicted(attempts)
+	st.inDoubt = st.Disputed || s.mayBeDoneInGap(e) && s.hasRetryableOutcome(e, at) || s.isContradicted(attempts)
 	if e.isRevoked() {
 		st.reason = events.ReasonRevoked
 	} else if e.isStopped() && st.reason == events.ReasonPolicyDenied && !e.wasDeniedOutright() && !s.wasDeadEnd(e) {
@@ -198,7 +198,7 @@ func (s *State) shownAdvice(latest *Effect, advice wire.Advice, at events.Instan
 // isBeingQueried reports whether e is unknown, and an automatic query that can resolve its step is running or has a
 // known time. e may be nil.
 func (s *State) isBeingQueried(e *Effect, at events.Instant) bool {
-	if e == nil || e.State != wire.StateUnknown || e.IsCall() || !s.isQueriedAutomatically(e) || s.hasOtherEvidence(e) {
+	if e == nil || e.State != wire.StateUnknown || e.IsCall() || !s.isQueriedAutomatically(e) || s.hasOtherEvidence(e) || s.doubtOfSuccess(e) != "" {
 		return false
 	}
 	if !e.isQueryable(s.contract(&e.Prepared.Binding).Contract) {

@@ -73,7 +73,7 @@ func (r *review) addEvidenceRemedies(v *wire.StepVerdict) {
 	settle := []wire.Remedy{byOperator(wire.EffectSettle)}
 	settle[0].NeedsCost = e.checkOmittedCost(events.OutcomeSucceeded, nil) != nil
 	switch {
-	case len(e.Deferred) > 0 && r.s.canUndoUnknown(e):
+	case slices.ContainsFunc(e.Deferred, events.EvidenceDeferred.IsReturn) && r.s.canUndoUnknown(e):
 		release := wire.Remedy{Who: events.RoleOperator, Verb: wire.EffectCorrect, ReleaseKey: true, After: []wire.Prerequisite{wire.AfterProof}}
 		v.Remedies = append([]wire.Remedy{release}, settle...)
 	case use != queryRepeatsAnswer:
@@ -279,7 +279,7 @@ func (r *review) addGap(remedy *wire.Remedy) {
 	if r.s.awaitsAllow(r.latest, r.at) {
 		remedy.After = append(remedy.After, wire.AfterAllow)
 	}
-	if r.s.precedesGap(r.latest) {
+	if r.s.precedesGap(r.latest) && remedy.Who != events.RoleProducer {
 		remedy.Risks = append(remedy.Risks, wire.RiskGap)
 	}
 }

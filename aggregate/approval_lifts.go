@@ -36,6 +36,11 @@ func (tx *draft) applyControls(e *Effect, producer events.User) controlsResult {
 	if tx.s.isAlreadySentAt(e, tx.in.At) {
 		return controlsResult{refusal: events.ReasonDuplicate}
 	}
+	return tx.applyLoggedControls(e, producer)
+}
+
+// applyLoggedControls is the part of [draft.applyControls] that ignores the keys that were already sent.
+func (tx *draft) applyLoggedControls(e *Effect, producer events.User) controlsResult {
 	if tx.s.hasRival(e, forRequest, tx.in.At) {
 		return controlsResult{refusal: events.ReasonDuplicate}
 	}

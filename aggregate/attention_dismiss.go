@@ -23,8 +23,10 @@ type Dismiss struct {
 }
 
 // DismissDenials records that an operator gives up denied queued requests; see [events.DenialsDismissed].
+// With a cause that concerns keys, it gives up those instead; see [events.KeysDismissed].
 type DismissDenials struct {
 	Caller
+	Cause     wire.AttentionCause
 	Operation events.OperationName
 	Through   events.Instant
 	Reason    string
@@ -123,6 +125,9 @@ func (c DismissDenials) decide(tx *draft) *wire.Error {
 	}
 	if c.Through > tx.in.At {
 		return wire.FieldError(wire.InvalidRequest, "through", "must not be later than the current ledger time")
+	}
+	if c.Cause.ConcernsKeys() {
+		return c.dismissKeys(tx)
 	}
 	tx.d.Repeat = c.Through <= tx.s.DenialsDismissedThrough(c.Tenant, c.Operation)
 	if !tx.d.Repeat {

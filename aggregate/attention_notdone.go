@@ -309,10 +309,11 @@ func (s *State) addKeys(n *NotDone, e *Effect, attempts step) {
 // isSettledAcrossGap reports whether e was open before the latest gap, and has since been shown to have
 // done nothing. Since log format 6, its step is listed with a warning.
 func (s *State) isSettledAcrossGap(e *Effect) bool {
-	if s.Format() < formatWithAttention || e.Unknown == nil || e.Settled == nil || !s.precedesGap(e) {
+	if s.Format() < formatWithAttention || e.Unknown == nil || e.Settled == nil || !s.mayBeDoneInGap(e) {
 		return false
 	}
-	return s.head.Gap.Position.Less(e.Position) && e.provablyDidNothing()
+	isSettledSince := e.IsFromGap() || s.head.Gap.Position.Less(e.Position)
+	return isSettledSince && e.provablyDidNothing()
 }
 
 // notDoneReason returns why e did not perform its action. It returns "" if e may have performed it or

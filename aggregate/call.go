@@ -219,7 +219,7 @@ func (s *State) callObstacle(e *Effect, st *standing) string {
 		return "an approver has denied it"
 	case s.isAlreadySent(e):
 		return "the ledger's owner has recorded its key as already sent"
-	case s.precedesGap(e):
+	case s.mayBeDoneInGap(e):
 		return olderThanGap
 	case st.reason == events.ReasonDuplicate && e.Duplicate != nil && e.Duplicate.Revoked:
 		return "a revoked step held its business key, which another key can use only after effectd revoke --release-key"
@@ -293,7 +293,7 @@ func (s *State) replaceableCall(attempts step) *Effect {
 	if c.Claimed {
 		e.Claim, e.Settled = &Claim{At: c.Call.ClaimedAt}, &events.Settled{Outcome: c.Outcome}
 	}
-	if s.precedesGap(e) || s.hasRivalOfStep(&n, forAttention) || s.numberingObstacle(e, attempts) != "" {
+	if s.mayCollectedBeDoneInGap(&n, c) || s.hasRivalOfStep(&n, forAttention) || s.numberingObstacle(e, attempts) != "" {
 		return nil
 	}
 	return e

@@ -258,7 +258,7 @@ func (s *State) collectedConcern(id events.EffectID) *Concern {
 	case !n.IsFree, n.Cause == causeSuperseded:
 	case !own.Undone && s.isRunCancelled(n.Tenant, n.RunID):
 		return nil
-	case s.mayBeReplacedInGap(n.identity()):
+	case s.mayCollectedBeDoneInGap(&n, own) && !s.wasCreatedAfterGap(n.identity()):
 		c.Cause = causeHistoryMissing
 	}
 	return c

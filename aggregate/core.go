@@ -539,12 +539,13 @@ type (
 		// must then have the run and the step of its key, and Admit.
 		NonceSHA256 events.Digest
 
-		requestedAt  events.Instant // see [Prepare.withLedgerTimes]
-		previous     *Effect        // the attempt being retried; set while the command is being decided
-		replaced     *Effect        // likewise, the attempt being replaced
-		ignoresPause bool           // see [Prepare.replace]
-		evaluation   *evaluation    // set by [State.Evaluate]
-		runSearch    *runSearch     // likewise
+		requestedAt  events.Instant  // see [Prepare.withLedgerTimes]
+		previous     *Effect         // the attempt being retried; set while the command is being decided
+		replaced     *Effect         // likewise, the attempt being replaced
+		fromGap      *events.FromGap // set if the attempt stands for a send in a gap
+		ignoresPause bool            // see [Prepare.replace]
+		evaluation   *evaluation     // set by [State.Evaluate]
+		runSearch    *runSearch      // likewise
 	}
 	// Admit consumes the permit of a prepared effect.
 	Admit struct {

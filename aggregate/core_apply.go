@@ -60,6 +60,9 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 			s.head.Format7From, s.head.Format7At = pos, ev.Time
 			s.head.Retractions++ // the ledger's own attempts now need their token
 		}
+		if s.head.LedgerID != "" && s.Format() < formatWithGapEffects && d.Format >= formatWithGapEffects {
+			s.head.Format9From = pos
+		}
 		s.head.LedgerID, s.head.Fingerprint, s.head.Limits = d.LedgerID, d.StoreFingerprint, d.Limits
 		hadSharedHolds := s.Format() < formatWithVersionHolds
 		s.head.Format = d.Format
@@ -91,6 +94,10 @@ func (s *State) evolve(ev *events.Event, pos events.Position, entryTime events.I
 		s.applyClockConfirmed(d, ev.Time, pos)
 	case events.AlreadySent:
 		s.applyAlreadySent(ev.Operation, d, ev.Time)
+	case events.KeyReported:
+		s.applyKeyReported(ev.Operation, d, ev.Time)
+	case events.KeysDismissed:
+		s.head.KeysDismissed = withEntry(s.head.KeysDismissed, keyDismissalID(ev.Tenant, ev.Operation, wire.AttentionCause(d.Cause)), d.Through)
 	case events.LedgerRecovered:
 		s.applyRecovered(ev, pos, &d)
 	case events.OperationRegistered:
@@ -300,6 +307,9 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 			s.addReserved(e.Tenant, d.Reservation.Lines, +1)
 		}
 		s.addUnknown(e.Tenant, e.reservation(), +1)
+		if s.Format() >= formatWithGapEffects && e.Claim == nil { // the missing history may have the claim
+			s.markReliedOn(&e)
+		}
 		if s.IsGuardedToolError(&e) { // the server has answered normally
 			s.head.forgetFailures(ev.Operation)
 		} else {

@@ -60,7 +60,7 @@ func (s *State) Check() []error {
 			}
 			// If part of the log's history is missing, the reservations also cover what another
 			// copy of the ledger may have spent, so they can exceed the budget.
-			if s.head.Gap == nil && got.Reserved+got.Spent-got.Overrun > got.Max {
+			if s.head.Gap == nil && len(s.head.AlreadySent) == 0 && got.Reserved+got.Spent-got.Overrun > got.Max {
 				errs = append(errs, fmt.Errorf("task %s, unit %s: %d reserved plus %d spent exceeds the budget of %d, and no "+
 					"overrun accounts for the excess", t.ID, u, got.Reserved, got.Spent, got.Max))
 			}

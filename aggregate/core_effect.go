@@ -203,10 +203,13 @@ func (e *Effect) about() *events.About {
 }
 
 // SentAt returns the earliest time at which the request could have been sent: the claim time or, if
-// the log contains no claim, the time at which the effect was prepared.
+// the log contains no claim, the start of the gap that it is from or the time at which it was prepared.
 func (e *Effect) SentAt() events.Instant {
-	if e.Claim != nil {
+	switch {
+	case e.Claim != nil:
 		return e.Claim.At
+	case e.IsFromGap():
+		return e.Prepared.Binding.FromGap.Since
 	}
 	return e.CreatedAt
 }
@@ -330,6 +333,8 @@ type Causal struct {
 	Retry        *events.Retry `json:"retry,omitzero"`
 	Claimed      bool          `json:"claimed,omitzero"`
 	Contradicted bool          `json:"contradicted,omitzero"`
+	// FromGap is copied from the binding, since log format 9.
+	FromGap *events.FromGap `json:"from_gap,omitzero"`
 	// Operation and Free are set when the effect is collected, since log format 4. Free means that the
 	// effect failed and nothing is charged for it.
 	Operation events.OperationName `json:"operation,omitzero"`
@@ -367,7 +372,7 @@ func (c *Causal) StepName() events.CausalID {
 func (e *Effect) causalRecord() *Causal {
 	c := &e.Prepared.Context
 	return &Causal{Tenant: e.Tenant, RunID: c.RunID, CausalID: c.CausalID, EffectID: e.ID, Principal: e.Principal, RequestSHA256: e.Prepared.RequestSHA256,
-		Retry: e.Prepared.Binding.Retry}
+		Retry: e.Prepared.Binding.Retry, FromGap: e.Prepared.Binding.FromGap}
 }
 
 func (e *Effect) causalKey() string {

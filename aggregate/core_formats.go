@@ -113,6 +113,7 @@ const (
 	// restore.go
 	formatWithGaps          = 2 // a restore records the history that is missing
 	formatWithReadsAfterGap = 4 // a gap does not block a read without a business key
+	formatWithGapEffects    = 9 // a request with a listed key becomes unknown, and a list can clear an older step
 
 	// restore_feed.go
 	formatWithNewFeedNumbers = 9 // a gap gives all events new numbers in the feed

@@ -97,6 +97,8 @@ type Head struct {
 	// Format7From and Format7At are the same for log format 7.
 	Format7From events.Position `json:"format7_from,omitzero"`
 	Format7At   events.Instant  `json:"format7_at,omitzero"`
+	// Format9From is the position at which an older log was upgraded to format 9 or later.
+	Format9From events.Position `json:"format9_from,omitzero"`
 	// Gap is the most recent gap in the ledger's history, or nil.
 	Gap *Gap `json:"gap,omitzero"`
 	// Clock relates ledger time to the wall clock.
@@ -139,6 +141,10 @@ type Head struct {
 	// time through which its denied requests are dismissed. Both are recorded since log format 6.
 	Resumed          map[string]events.Position `json:"resumed,omitempty"`
 	DenialsDismissed map[string]events.Instant  `json:"denials_dismissed,omitempty"`
+	// KeysDismissed has the same for the keys that were already sent, by "tenant/operation/cause" (since log format 9).
+	KeysDismissed map[string]events.Instant `json:"keys_dismissed,omitempty"`
+	// SentKeyChanges counts the events that have recorded, removed or reported such keys, apart from revealed ones.
+	SentKeyChanges int64 `json:"sent_key_changes,omitzero"`
 	// Progress and Unpaused, the time at which a pause last stopped holding effects, are keyed by operation.
 	// They are recorded since log format 6, and forgotten once no effect is waiting.
 	Progress map[string]Progress       `json:"progress,omitempty"`

@@ -134,7 +134,7 @@
 //	A22 An effect with a key that the owner has recorded as already sent is not permitted,
 //	    admitted, claimed or resubmitted, and has neither the advice retry nor new_step.
 //	    Recording a key never changes a claimed effect. A new effect with a recorded
-//	    idempotency key has its business key recorded too.
+//	    idempotency key has its business key recorded too; see also A45.
 //	A23 An effect that was sent before a confirmation of the clock is not resubmitted, and
 //	    "not found" does not settle it.
 //	A24 An effect that was admitted before a confirmation of the clock is not claimed while one
@@ -186,4 +186,9 @@
 //	    the step to an operator.
 //	A44 Once an effect other than a notice has been claimed, an attempt that it relies on is replaced or
 //	    reissued only after an operator's decision.
+//	A45 An effect from a gap has its step's latest listed key, and is unknown and holds its budget from the entry
+//	    that prepares it. Without an operator, only a success settles it, and only if its step has no other listed
+//	    key and no webhook was logged under its own.
+//	A46 A producer continues a step from before a gap only if the step had provably not happened by then, has no
+//	    listed key, and each later gap has a list that would have one.
 package aggregate

@@ -78,6 +78,11 @@ func (e *Effect) keptCost(r Result) events.Amounts {
 		if e.Returned != nil {
 			kept[u] = max(kept[u], e.Returned.Cost[u])
 		}
+		for _, c := range e.Contradicted {
+			if c.Outcome == events.OutcomeReturned { // an operator may have applied it
+				kept[u] = max(kept[u], min(c.StatedCost[u], charge))
+			}
+		}
 	}
 	return kept
 }
@@ -277,7 +282,18 @@ func (e *Effect) hasSeveralDeferredActions() bool {
 	})
 }
 
-const awaitsOperator = "an earlier return has left the effect for an operator to settle"
+// deferralCause explains why the conclusive result r cannot settle e without an operator, or returns "".
+func (s *State) deferralCause(e *Effect, r Result) string {
+	switch {
+	case r.Evidence.Source == sourceOperator, e.Settled != nil:
+		return ""
+	case len(e.Deferred) > 0:
+		return "earlier evidence has left the effect for an operator to settle"
+	case e.IsFromGap() && r.Outcome != events.OutcomeSucceeded:
+		return onlySuccessSettles
+	}
+	return s.doubtOfSuccess(e)
+}
 
 // deferEvidence records r for the operator who settles the unknown effect e, unless it is a redelivery.
 func (tx *draft) deferEvidence(e *Effect, actor events.Actor, r Result, why string) {

@@ -18,7 +18,7 @@ func (s *State) ClaimedWithKey(c *Causal) (claimed []events.EffectID) {
 	for _, attempt := range slices.Backward(s.step(c).withKeyOf(c)) {
 		e := s.Effect(attempt.EffectID)
 		hasClaim := e != nil && e.Claim != nil
-		if attempt.Claimed || hasClaim {
+		if attempt.Claimed || hasClaim || attempt.FromGap != nil {
 			claimed = append(claimed, attempt.EffectID)
 		}
 	}
@@ -165,6 +165,11 @@ type Unapplied struct {
 // maxSeenFingerprints limits the length of [Unapplied.Seen].
 const maxSeenFingerprints = 32
 
+// withFingerprint returns a copy of the most recent fingerprints that ends with another one.
+func withFingerprint(seen []events.Digest, next events.Digest) []events.Digest {
+	return append(slices.Clip(seen[max(0, len(seen)+1-maxSeenFingerprints):]), next)
+}
+
 // ReportUnapplied is the command that raises a warning about evidence for an effect that has been
 // collected, whose payload has been shredded, or whose version has no rule for a return. The effect is identified by its run and causal ID,
 // which remain after it has been collected.
@@ -238,7 +243,7 @@ func (s *State) foldUnapplied(ev *events.Event, pos events.Position) {
 	next.Open = raises
 	if raises {
 		next.Raised = pos
-		next.Seen = append(slices.Clip(next.Seen[max(0, len(next.Seen)+1-maxSeenFingerprints):]), d.Fingerprint)
+		next.Seen = withFingerprint(next.Seen, d.Fingerprint)
 	}
 	if c := s.Causal(ev.Tenant, ev.RunID, ev.CausalID); raises && c != nil && c.ReleasedKey != "" {
 		s.reacquireCollectedKey(c, ev.Time, pos)

@@ -46,7 +46,7 @@ func (s *State) replaceObstacle(e *Effect, attempts step, st *standing, at event
 		return cmp.Or(s.reservationObstacle(e, at), s.callObstacle(e, st), s.denialObstacle(e, st), why)
 	}
 	switch {
-	case s.precedesGap(e):
+	case s.mayBeDoneInGap(e):
 		return olderThanGap
 	case st.undone != "" && s.outlastsKey(attempts):
 		return "an earlier attempt of its step may have performed its action"

@@ -335,7 +335,7 @@ func TestEveryKeyOfAStepIsRecognizedAsAlreadySent(t *testing.T) {
 	w.Restore(backup)
 	w.mustDo(sent)
 	w.mustDo(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Allowed: []events.OperationName{"bill"}}})
-	w.wantAlreadySent(w.Do(invoiceRequest(9, "")))
+	w.wantFromGap(w.Do(invoiceRequest(9, "")))
 	w.wantAlreadySent(w.Do(w.billCommand(rehearsal.Producer, 0, 9)))
 }
 

@@ -68,7 +68,9 @@ func (c Prepare) decide(tx *draft) *wire.Error {
 		return wire.FieldError(wire.BindingMismatch, "causal_id", "this ID is reserved for a retry attempt; submit the "+
 			"request with the step's original \"causal_id\"")
 	}
-	if refusal := c.continueStep(tx, user, tx.s.step(known)); refusal != nil {
+	attempts := tx.s.step(known)
+	c = c.withLostAttemptResolved(tx.s, attempts)
+	if refusal := c.continueStep(tx, user, attempts); refusal != nil {
 		return c.stopAfterRefusal(tx, known, refusal)
 	}
 	return nil
@@ -89,6 +91,8 @@ func (c Prepare) beginStep(tx *draft, user events.User) (refusal *wire.Error) {
 	case c.retriesOtherStep(tx.s):
 		return wire.FieldError(wire.BindingMismatch, "retry_of", "the effect belongs to another run or step; to retry it, use its own "+
 			"\"run_id\" and \"causal_id\"")
+	case c.beginFromGap(tx, user):
+		return nil
 	case c.Replaces != "":
 		refusal = c.foreignAttemptError(tx.s)
 	default:
@@ -117,6 +121,9 @@ func (c Prepare) continueStep(tx *draft, user events.User, attempts step) *wire.
 	}
 	if refusal := c.checkNotWithdrawnSince(tx.s, attempts); refusal != nil {
 		return refusal
+	}
+	if c.continueFromGap(tx, user, attempts) {
+		return nil
 	}
 	if previous := tx.s.attemptToReplace(c, attempts, tx.in.At); previous != nil {
 		return c.replace(tx, user, previous)
@@ -315,7 +322,7 @@ func (c Prepare) chooseContract(tx *draft) (*operation.Contract, *wire.Error) {
 	if refusal := tx.checkRecognized(op.Contract); refusal != nil {
 		return nil, refusal
 	}
-	if c.Queued != 0 && tx.s.deduplicatedUntil(tx.s.head.Gap, op.Contract, c.Queued) <= tx.in.At {
+	if c.Queued != 0 && c.fromGap == nil && tx.s.deduplicatedUntil(tx.s.head.Gap, op.Contract, c.Queued) <= tx.in.At {
 		return nil, wire.FieldError(wire.Unsupported, "operation", "the request was already in the queue when part of the "+
 			"ledger's history was lost, so it may have taken effect; check with the service, and resubmit the "+
 			"request only if it did not take effect")
@@ -370,6 +377,9 @@ func (c Prepare) buildBinding(tx *draft, b events.Binding, p *events.Prepared) e
 	if c.replaced != nil {
 		tx.s.linkReplacement(&b, c.replaced, tx.in.At)
 	}
+	if c.fromGap != nil {
+		c.bindListedKey(tx.s, &b)
+	}
 	return b
 }
 
@@ -377,6 +387,9 @@ func (c Prepare) buildBinding(tx *draft, b events.Binding, p *events.Prepared) e
 func (c Prepare) evaluateAndEmit(tx *draft, user events.User, chain []*Task, p *events.Prepared) *wire.Error {
 	about := &Effect{ID: p.Binding.EffectID, Tenant: c.Tenant, Principal: c.Principal, Prepared: p}
 	tx.verdict = c.evaluatePolicy(tx.s, user, about, tx.s.contract(&p.Binding).Contract)
+	if c.fromGap != nil {
+		return c.emitFromGap(tx, user, about)
+	}
 	permit, approvalRequest, ends := tx.authorizeNew(about, user, chain, c.Credential)
 	if permit != nil {
 		if refusal := tx.checkUnreviewedCall(about, c.Sealing); refusal != nil {

@@ -37,6 +37,10 @@ func (tx *draft) resolveReferences(c Prepare, contract *operation.Contract) (eve
 			refusal.Obsolete = contract.Notice && named.isUndone()
 			return nil, refusal
 		}
+		if relies && !contract.Notice && named.IsFromGap() && !named.hasProvenCost() {
+			return nil, wire.FieldError(wire.ConditionUnmet, "payload/"+r.Field, "the value refers to an effect that was sent during a gap in the "+
+				"ledger's history, perhaps with other values, and neither the service nor an operator has stated its cost, so only a notice can rely on it")
+		}
 		if !relies && !contract.ReadsReferences() {
 			continue
 		}

@@ -28,16 +28,19 @@ import (
 // resubmitted, and its advice invites no further request (A22). An effect is astray if it was open
 // at the gap and has not been made unknown yet.
 //
-// restore_alreadysent.go has those keys. [State.precedesGap] in retry.go keeps an older step from
-// being retried or replaced. See "Location", "Missing history" and "Keys that were already sent" in
-// specification section 16. restore_feed.go gives the feed new numbers after a gap.
+// restore_alreadysent.go has those keys, and restore_fromgap.go turns a repeated request with such a
+// key into an unknown effect (A45). restore_unclaimed.go reports the keys that no effect has.
+// restore_older.go keeps an older step from being continued, unless lists show that no gap performed
+// it (A46). restore_feed.go gives the feed new numbers after a gap. See "Effects from a gap" in
+// specification section 9, and "Location", "Missing history" and "Keys that were already sent" in
+// section 16.
 //
-// Replay: Apply reaches [State.applyRecovered], [State.newGap], [State.applyAlreadySent] and the
-// lookups of recorded keys, such as [State.isAlreadySent]. An edit there can change how existing
-// logs are replayed. The rest only serves new commands and views. aggregate/audit rechecks astray
-// effects in its gap.go and recorded keys in its alreadysent.go, which need the same change. It
-// calls [State.Recognized] itself, so a stricter rule there can make `effectd verify` reject an
-// existing log.
+// Replay: Apply reaches [State.applyRecovered], [State.newGap], [State.applyAlreadySent], the
+// lookups of recorded keys, such as [State.isAlreadySent], and restore_older.go. An edit there can
+// change how existing logs are replayed. The rest only serves new commands and views.
+// aggregate/audit rechecks astray effects in its gap.go, recorded keys in its alreadysent.go and
+// their effects in its fromgap.go, which need the same change. It calls [State.Recognized] itself,
+// so a stricter rule there can make `effectd verify` reject an existing log.
 
 // Gap describes a period of history that is missing from the log, either because another copy of
 // the ledger may have kept running or because part of the log was lost.
@@ -54,6 +57,8 @@ type Gap struct {
 	// Allowed lists the operations for which the owner has chosen to accept new effects, even
 	// though a duplicate of a request from this gap or an earlier one would go undetected.
 	Allowed []events.OperationName `json:"allowed,omitempty"`
+	// Lists has the allowed operations for which the owner has listed this gap's keys, since log format 9.
+	Lists []events.SentList `json:"lists,omitempty"`
 	// OtherKeys is set if the missing history was written in log format 1. That format derives
 	// idempotency keys differently, so a repeated request would not get the key that it had
 	// originally.
@@ -75,6 +80,9 @@ func (s *State) HasGapDuring(since, until events.Instant) bool {
 // decide records the location from which the ledger resumes writing.
 func (c ConfirmPlace) decide(tx *draft) *wire.Error {
 	h := tx.s.head
+	if tx.s.Format() < formatWithGapEffects {
+		c.Place.Lists = nil
+	}
 	recovered := events.LedgerRecovered{Confirmed: &c.Place, From: "place", LastGood: h.Last, OldFingerprint: h.Fingerprint, NewFingerprint: h.Fingerprint}
 	if c.HistoryMissing {
 		recovered.HistoryMissing, recovered.Since = true, c.Since
@@ -108,6 +116,7 @@ func (s *State) applyRecovered(ev *events.Event, pos events.Position, d *events.
 			s.head.Keys = append(slices.Clip(s.head.Keys), events.KeyChanged{Key: events.KeyOfHeads, Former: s.head.HeadKey(), PublicKey: d.Confirmed.HeadKey})
 		}
 		next.Allowed = append(slices.Clip(next.Allowed), d.Confirmed.Allowed...)
+		next.Lists = append(slices.Clip(next.Lists), d.Confirmed.Lists...)
 	}
 	s.head.Gap = &next
 }

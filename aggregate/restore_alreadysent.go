@@ -25,6 +25,10 @@ type sentKey struct {
 	Until events.Instant `json:"until,omitzero"` // zero if the key never lapses
 	// HasRevealed is set for an idempotency key once a request has revealed its business key.
 	HasRevealed bool `json:"has_revealed,omitzero"`
+
+	// The remaining fields are set only for an idempotency key, since log format 9. So is Since.
+	Text   string     `json:"text,omitzero"` // the key as it was listed
+	Report *keyReport `json:"report,omitzero"`
 }
 
 func (k *sentKey) isActive(c Clock, at events.Instant) bool {
@@ -155,12 +159,15 @@ func (s *State) sentKeyLapse(o events.OperationName, at events.Instant) (until e
 }
 
 func (s *State) applyAlreadySent(o events.OperationName, d events.AlreadySent, at events.Instant) {
-	forever, lapsing := &sentKey{HasRevealed: d.Tenant != ""}, &sentKey{Since: at, Until: d.Until}
+	lapsing := &sentKey{Since: at, Until: d.Until}
 	if d.Removed {
-		forever, lapsing = nil, nil
+		lapsing = nil
 	}
 	for _, key := range d.IdempotencyKeys {
-		s.updateKeyRecord(sentIdempotencyKeyID(o, key), func(k *businessKey) { k.Sent = forever })
+		s.updateKeyRecord(sentIdempotencyKeyID(o, key), func(k *businessKey) { k.Sent = s.nextSentKey(k.Sent, key, d, at) })
+	}
+	if s.Format() >= formatWithGapEffects && d.Tenant == "" {
+		s.head.SentKeyChanges++
 	}
 	for _, key := range d.BusinessKeys {
 		s.updateKeyRecord(sentBusinessKeyID(d.Tenant, o, key), func(k *businessKey) { k.Sent = lapsing })
@@ -169,6 +176,21 @@ func (s *State) applyAlreadySent(o events.OperationName, d events.AlreadySent, a
 		s.head.AlreadySent = append(slices.Clip(s.head.AlreadySent), o)
 	}
 	s.head.Retractions++ // triggers a sweep that ends the unclaimed effects with these keys
+}
+
+// nextSentKey returns the record of an idempotency key after an event that names it. `old` may be nil.
+func (s *State) nextSentKey(old *sentKey, key string, d events.AlreadySent, at events.Instant) *sentKey {
+	next := sentKey{}
+	switch {
+	case d.Removed:
+		return nil
+	case old != nil:
+		next = *old
+	case s.Format() >= formatWithGapEffects:
+		next.Since, next.Text = at, key
+	}
+	next.HasRevealed = d.Tenant != ""
+	return &next
 }
 
 // AssumeSentKeys returns a branch of s in which c has taken effect, for planning further changes

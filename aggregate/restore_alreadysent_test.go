@@ -43,6 +43,14 @@ func (w *billFixture) wantAlreadySent(d aggregate.Decision) {
 	w.wantAdvice(d.EffectID, wire.AdviceStop)
 }
 
+func (w *billFixture) wantFromGap(d aggregate.Decision) events.EffectID {
+	w.t.Helper()
+	if v := w.view(d.EffectID); v.State != wire.StateUnknown || v.FromGap == nil || v.Permit.State != wire.PermitRefused {
+		w.t.Errorf("state = %s, from_gap = %v, permit = %v, want an unknown effect from the gap without a permit", v.State, v.FromGap, v.Permit)
+	}
+	return d.EffectID
+}
+
 // loseSend loses a request's effect in a gap, and then records its idempotency key.
 func (w *billFixture) loseSend(request aggregate.Prepare) {
 	backup := len(w.Entries)
@@ -65,9 +73,14 @@ func TestAlreadySentKeyStopsEveryWayToSend(t *testing.T) {
 				w.Restore(backup)
 				w.mustDo(sent)
 				w.mustDo(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Allowed: []events.OperationName{"bill"}}})
-				w.wantAlreadySent(w.Do(request))
-				w.Tick(2 * rehearsal.BillWithin)
-				wantRefusal(w.t, w.Do(request), wire.DuplicateEffect)
+				for range 2 {
+					if len(sent.IdempotencyKeys) > 0 {
+						w.wantFromGap(w.Do(request))
+					} else {
+						w.wantAlreadySent(w.Do(request))
+					}
+					w.Tick(2 * rehearsal.BillWithin)
+				}
 			},
 			"admission": func(w *billFixture, request aggregate.Prepare) {
 				request.Admit = false
@@ -144,7 +157,7 @@ func TestAlreadySentStepStopsOtherStepsOfItsAction(t *testing.T) {
 			w.loseSend(request)
 			listed := sentAccount
 			w.mustDo(listed)
-			w.wantAlreadySent(w.Do(request))
+			w.mustDo(w.Settle(rehearsal.Operator, w.wantFromGap(w.Do(request)), events.OutcomeNoEffect))
 			listed.Remove = true
 			w.mustDo(listed)
 		},

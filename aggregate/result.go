@@ -81,14 +81,14 @@ type settleOptions struct {
 
 // settleWithEvidence settles an effect with typed evidence. The first settlement wins. Later
 // evidence is ignored if it agrees with the settlement, and is otherwise recorded as a
-// contradiction. After an unclear return, only an operator's evidence settles the effect.
+// contradiction. Evidence that must wait for an operator is deferred.
 func (tx *draft) settleWithEvidence(e *Effect, actor events.Actor, r Result, as settleOptions) {
 	if e.State == wire.StateSettled {
 		tx.recordContradiction(e, actor, r)
 		return
 	}
-	if len(e.Deferred) > 0 && r.Evidence.Source != sourceOperator {
-		tx.deferEvidence(e, actor, r, awaitsOperator)
+	if why := tx.s.deferralCause(e, r); why != "" {
+		tx.deferEvidence(e, actor, r, why)
 		return
 	}
 	if a := e.Running(); a != nil && a.AttemptID != as.attempt {

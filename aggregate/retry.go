@@ -184,10 +184,13 @@ func (c *Causal) isReplacement() bool { return c.Retry != nil && c.Retry.Replace
 func (c *Causal) isReissue() bool { return c.Retry != nil && c.Retry.Reissues }
 
 func (c *Causal) keyChanges() int {
-	if c.Retry == nil {
-		return 0
+	switch {
+	case c.Retry != nil:
+		return c.Retry.KeyChanges
+	case c.FromGap != nil:
+		return c.FromGap.KeyChanges
 	}
-	return c.Retry.KeyChanges
+	return 0
 }
 
 // isContradicted reports whether later evidence disputes any attempt of step p.
@@ -372,25 +375,7 @@ func (s *State) canHaveNextAttempt(p step, e *Effect, at events.Instant) bool {
 	if hasUsedRetries || len(p) == events.MaxAttemptNumber {
 		return false
 	}
-	return !s.precedesGap(e) && !s.isContradicted(p)
-}
-
-// precedesGap reports whether e was prepared before a gap in the log's history, which may contain
-// a later attempt. Only an operator's reissue continues such a step.
-func (s *State) precedesGap(e *Effect) bool {
-	began := e.PreparedIn
-	if began.IsZero() && e.Claim != nil { // before log format 3; an effect is never claimed across a gap
-		began = e.Claim.Position
-	}
-	return s.head.Gap != nil && began.Less(s.head.Gap.Position) && e.ReopenedIn.Less(s.head.Gap.Position)
-}
-
-// mayBeReplacedInGap reports whether the missing history may contain a new step for e's action.
-func (s *State) mayBeReplacedInGap(e *Effect) bool {
-	if gap := s.head.Gap; gap != nil && gap.Confirmed && e.CreatedAt > gap.Since {
-		return false // before log format 3, an unclaimed effect has only its time to show that
-	}
-	return s.precedesGap(e)
+	return !s.mayBeDoneInGap(e) && !s.isContradicted(p)
 }
 
 // Repeated returns the latest attempt of the request's step, or nil if the step is new. It also
@@ -401,7 +386,8 @@ func (s *State) Repeated(c Prepare, at events.Instant) (latest *Causal, retries 
 		return nil, false
 	}
 	p := s.step(known)
-	return p.latest(), s.attemptToReplace(c, p, at) != nil || s.attemptToRetry(c, p, at) != nil
+	isFromGap := c.withLostAttemptResolved(s, p).findNextListedKey(s, p, at) != nil
+	return p.latest(), isFromGap || s.attemptToReplace(c, p, at) != nil || s.attemptToRetry(c, p, at) != nil
 }
 
 // retriesOtherStep reports whether c, whose step is new, names its producer's effect with the same
@@ -483,6 +469,8 @@ func (e *Effect) nextRetry() *events.Retry {
 	if r := e.Prepared.Binding.Retry; r != nil {
 		next.Number, next.FirstClaimAt = r.Number+1, r.FirstClaimAt
 		next.KeyChanges, next.KeyEffectID = r.KeyChanges, r.KeyEffectID
+	} else if from := e.Prepared.Binding.FromGap; from != nil && from.KeyChanges > 0 {
+		next.KeyChanges, next.KeyEffectID = from.KeyChanges, e.ID
 	}
 	if next.FirstClaimAt == 0 && e.Claim != nil {
 		next.FirstClaimAt = e.Claim.At

@@ -370,7 +370,7 @@ func (tx *draft) copyAttempt(previous *Effect, link *events.Retry, to destinatio
 	p.Context.CausalID = AttemptName(link.FirstCausalID, link.Number)
 	p.OnPermit, p.Preview, p.Previewed, p.RequestedExpiry = events.OnPermitAdmit, nil, nil, tx.s.requestedExpiry(previous)
 	b := &p.Binding
-	b.EffectID, b.Retry, b.ExpiresAt = events.EffectID(tx.nextID()), link, expires
+	b.EffectID, b.Retry, b.ExpiresAt, b.FromGap = events.EffectID(tx.nextID()), link, expires, nil
 	b.PolicyRevision, b.ContextSHA256 = tx.s.rules.revision, events.DigestOf(&p.Context)
 	b.BusinessKey, _ = tx.s.currentKey(e)
 	if link.Reissues {

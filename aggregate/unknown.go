@@ -72,7 +72,7 @@ func (c StartAttempt) decide(tx *draft) *wire.Error {
 	case e.State != wire.StateUnknown && !completes:
 		return wire.NewError(wire.IllegalTransition, "an effect can be reconciled only if its outcome is unknown")
 	case len(e.Deferred) > 0:
-		return wire.NewError(wire.IllegalTransition, "the service has reported a return that could not be applied, so only an operator can "+
+		return wire.NewError(wire.IllegalTransition, "the service has reported an outcome that could not be applied, so only an operator can "+
 			"settle the effect; check the service's records, and use effectd settle, or effectd correct --release-key if the action came back")
 	case e.Running() != nil:
 		return wire.NewError(wire.AttemptInProgress, "a reconciliation attempt is already running")
@@ -181,15 +181,16 @@ func (c EndAttempt) decide(tx *draft) *wire.Error {
 	// The service's result is stored with the settlement or completion, not with the attempt.
 	evidence.Result, evidence.ResultSealed = nil, ""
 	lacksFinalOutcome := settled && !result.isFinal()
-	if result.Outcome == events.OutcomeUnknown || lacksFinalOutcome || len(e.Deferred) > 0 {
+	deferral := tx.s.deferralCause(e, result)
+	if result.Outcome == events.OutcomeUnknown || lacksFinalOutcome || deferral != "" {
 		e = tx.emitEffectEvent(e, actor, events.ReconcileEnded{AttemptID: c.AttemptID, Result: events.AttemptInconclusive, Evidence: &evidence,
 			Unanswered: c.Unanswered})
 		tx.hasAdvanced = true
 		if tx.s.ReportsOtherJob(e, result) {
 			tx.recordContradiction(e, actor, result)
 		}
-		if len(e.Deferred) > 0 && result.Outcome != events.OutcomeUnknown && !c.queryResult().showsNoRecord() {
-			tx.deferEvidence(e, actor, result, awaitsOperator)
+		if deferral != "" && result.Outcome != events.OutcomeUnknown && !c.queryResult().showsNoRecord() {
+			tx.deferEvidence(e, actor, result, deferral)
 		}
 		return nil
 	}
@@ -356,6 +357,9 @@ func (s *State) nextAutoAttemptTime(e *Effect) events.Instant {
 		return 0
 	}
 	from, made := e.Unknown.Since.Add(o.Contract.Reconcile.SettlingWindow), e.countAutoAttempts()
+	if made == 0 && e.IsFromGap() { // the service has already listed the action
+		from = e.Unknown.Since
+	}
 	for _, a := range e.Attempts {
 		from = max(from, a.StartedAt)
 	}

@@ -72,7 +72,7 @@ func (s *State) absenceKindOf(e *Effect, r queryResult) absenceKind {
 		return strictAbsence
 	case r.showsNoRecord():
 		return plainAbsence
-	case s.mayHaveLostAttempt(e):
+	case s.mayHaveLostAttempt(e) && !e.IsFromGap():
 		return recordBeforeGap
 	}
 	return noAbsence
@@ -96,7 +96,8 @@ func (s *State) sharesKeyWithEarlierSend(e *Effect) bool {
 
 // mayHaveLostAttempt reports whether a gap may hide a later attempt with e's key and a record of its own.
 func (s *State) mayHaveLostAttempt(e *Effect) bool {
-	return s.precedesGap(e) && s.head.Gap.Confirmed && s.hasRecordPerAttempt(e)
+	isHidden := e.IsFromGap() || s.precedesGap(e) && s.head.Gap.Confirmed
+	return isHidden && s.hasRecordPerAttempt(e)
 }
 
 // hasRecordPerAttempt is false if e's service enforces the key, and so has one record for all attempts.
@@ -196,6 +197,8 @@ func (s *State) absenceTermOf(e *Effect, kind absenceKind, at events.Instant) ab
 	}
 	c, window := op.Contract, op.Contract.Reconcile.SettlingWindow
 	switch {
+	case e.IsFromGap():
+		return never(onlySuccessSettles)
 	case kind == recordBeforeGap && window > 0:
 		return absenceTerm{from: s.head.Gap.Since.Add(window)}
 	case e.IsCall():

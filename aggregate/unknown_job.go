@@ -319,8 +319,8 @@ func (c ReportWebhook) decide(tx *draft) *wire.Error {
 		return wire.NewError(wire.LedgerUnavailable, "the effect is still being sent; deliver the webhook again")
 	case r.isReturn():
 		tx.recordReturn(e, events.SystemActor, r, "")
-	case len(e.Deferred) > 0:
-		tx.deferEvidence(e, events.SystemActor, r, awaitsOperator)
+	case tx.s.deferralCause(e, r) != "":
+		tx.settleWithEvidence(e, events.SystemActor, r, settleOptions{})
 	case e.State == wire.StateUnknown && isAmbiguous && !r.isFinal(): // the effect stays unknown
 	case e.State == wire.StateUnknown && isAmbiguous:
 		// No event can hold this failure yet. If it were dropped, a delayed report of the success that it

@@ -52,7 +52,7 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 		CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt, ExpiresAt: e.ExpiresAt(), Position: s.head.Last,
 	}
 	v.Tool, v.Guarded = s.toolOf(e)
-	v.Returned, v.Deferred = e.returnView(), e.Deferred
+	v.Returned, v.Deferred, v.FromGap = e.returnView(), e.Deferred, p.Binding.FromGap
 	v.TokenID, v.StepEnded, v.Unapplied = p.Context.Auth.TokenID, e.StepEnded, s.openWarning(e.ID)
 	if op := s.contract(&p.Binding); op != nil {
 		if sent := op.Contract.KeySent(v.IdempotencyKey); sent != v.IdempotencyKey {
@@ -150,7 +150,7 @@ func newPermitView(e *Effect, v *wire.Effect) *wire.Permit {
 		p.State = wire.PermitExpired
 	case v.State == wire.StateRefused && e.Permit != nil:
 		p.State = wire.PermitRevoked
-	case v.State == wire.StateRefused:
+	case v.State == wire.StateRefused, e.Permit == nil && e.Unknown != nil: // after a gap, nobody can approve it
 		p.State = wire.PermitRefused
 	}
 	return p
@@ -159,7 +159,7 @@ func newPermitView(e *Effect, v *wire.Effect) *wire.Permit {
 // CollectedView returns the API representation of a garbage-collected effect.
 func (s *State) CollectedView(c *Causal) *wire.Effect {
 	v := &wire.Effect{EffectID: c.EffectID, State: c.State, Outcome: c.Outcome, RunID: c.RunID, CausalID: c.CausalID, Step: c.StepName(),
-		Tenant: c.Tenant, Principal: c.Principal, Position: s.head.Last, Collected: true}
+		Tenant: c.Tenant, Principal: c.Principal, Position: s.head.Last, Collected: true, FromGap: c.FromGap}
 	if c.Retry != nil {
 		v.RetryNumber = c.Retry.Number
 	}

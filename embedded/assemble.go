@@ -21,6 +21,7 @@ import (
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/internal/api"
 	"github.com/effectd/effectd/embedded/internal/archiver"
+	"github.com/effectd/effectd/embedded/internal/attention"
 	"github.com/effectd/effectd/embedded/internal/capacity"
 	"github.com/effectd/effectd/embedded/internal/checkpointer"
 	"github.com/effectd/effectd/embedded/internal/keys"
@@ -340,7 +341,8 @@ func (n *Node) connectListeners() {
 	l.Lookup = func(ctx context.Context) replay.Lookup { return n.queries.Lookup(ctx) }
 	l.APIRoutes = func() map[string]http.Handler {
 		hooks := webhook.New(webhook.Config{Ledger: n.ledger, Current: n.store.CurrentState, AttemptsWithKey: n.queries.AttemptsWithKey,
-			Collected: n.queries.Collected, Payloads: n.payloads, Secret: n.sending.secret, Now: time.Now, Observe: n.monitor.Webhook, Logger: n.logger})
+			Collected: n.queries.Collected, Payloads: n.payloads, Secret: n.sending.secret, Now: time.Now, Observe: n.monitor.Webhook, Logger: n.logger,
+			AwaitsRepeats: func(o events.OperationName) (bool, error) { return attention.AwaitsRepeats(n.store.Projection, o) }})
 		return map[string]http.Handler{wire.HTTPPrefix: n.api.HTTPHandler(), webhook.Prefix: hooks}
 	}
 }

@@ -36,7 +36,7 @@ func (inc *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger
 	// logPart logs one part of the confirmation, and leaves the rest in the data directory.
 	logPart := func(part, rest *home.Confirmation) error {
 		command := aggregate.ConfirmPlace{HistoryMissing: part.HistoryMissing, Since: part.Since,
-			Place: events.PlaceConfirmed{Allowed: part.Allowed, Node: inc.self.Node, Place: place.String(), HeadKey: part.HeadKey}}
+			Place: events.PlaceConfirmed{Allowed: part.Allowed, Lists: part.Lists, Node: inc.self.Node, Place: place.String(), HeadKey: part.HeadKey}}
 		if err := leadership.AsError(l.Do(ctx, events.SystemActor, command)); err != nil {
 			return err
 		}
@@ -52,7 +52,7 @@ func (inc *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger
 	// operations are blocked wherever the node is interrupted.
 	if c.HistoryMissing && len(c.AlreadySent) > 0 {
 		gap := &home.Confirmation{HistoryMissing: true, Since: c.Since, HeadKey: c.HeadKey}
-		c = &home.Confirmation{Allowed: c.Allowed, AlreadySent: c.AlreadySent}
+		c = &home.Confirmation{Allowed: c.Allowed, Lists: c.Lists, AlreadySent: c.AlreadySent}
 		if err := logPart(gap, c); err != nil {
 			return err
 		}

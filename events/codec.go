@@ -219,7 +219,7 @@ func Types() []Data {
 		AlreadySent{}, ClockConfirmed{},
 		Dismissed{}, DenialsDismissed{},
 		StepReopened{}, CallEnded{}, NodeStopped{}, PayloadShredded{},
-		KeyReserved{}, KeyReleased{}, Returned{}, EvidenceDeferred{},
+		KeyReserved{}, KeyReleased{}, Returned{}, EvidenceDeferred{}, KeyReported{}, KeysDismissed{},
 	}
 }
 
@@ -283,6 +283,8 @@ var dataDecoders = map[Type]dataDecoder{
 	TypeKeyReleased:         newDataDecoder[KeyReleased](),
 	TypeReturned:            newDataDecoder[Returned](),
 	TypeEvidenceDeferred:    newDataDecoder[EvidenceDeferred](),
+	TypeKeyReported:         newDataDecoder[KeyReported](),
+	TypeKeysDismissed:       newDataDecoder[KeysDismissed](),
 	TypeNodeStopped:         newDataDecoder[NodeStopped](),
 	TypePayloadShredded:     newDataDecoder[PayloadShredded](),
 	TypeStepEnded:           newDataDecoder[StepEnded](),

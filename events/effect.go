@@ -52,6 +52,7 @@ type Binding struct {
 	ContextSHA256    Digest         `json:"context_sha256"`
 	EffectID         EffectID       `json:"effect_id"`
 	ExpiresAt        Instant        `json:"expires_at"`
+	FromGap          *FromGap       `json:"from_gap,omitzero"` // added in log format 9
 	IdempotencyKey   IdempotencyKey `json:"idempotency_key"`
 	MaxCost          Amounts        `json:"max_cost"`
 	Operation        OperationName  `json:"operation"`

@@ -81,6 +81,9 @@ const (
 
 	TypeReturned         Type = "returned"          // added in log format 9
 	TypeEvidenceDeferred Type = "evidence-deferred" // added in log format 9
+
+	TypeKeyReported   Type = "key-reported"   // added in log format 9
+	TypeKeysDismissed Type = "keys-dismissed" // added in log format 9
 )
 
 // Data is the type-specific part of an event.

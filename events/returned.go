@@ -18,8 +18,9 @@ type Returned struct {
 	Released    Amounts  `json:"released,omitempty"` // amount by which the cost falls
 }
 
-// EvidenceDeferred records a return that cannot settle an unknown effect, or any evidence that follows such a
-// return. Only an operator can then settle the effect, and the evidence is applied in the same entry.
+// EvidenceDeferred records evidence that cannot settle an unknown effect: an unclear return, evidence about an
+// effect with [FromGap] that is not a clear success, or any that follows these. Only an operator can then settle
+// the effect, and the evidence is applied in the same entry.
 type EvidenceDeferred struct {
 	CostInvalid bool     `json:"cost_invalid,omitzero"`
 	Evidence    Evidence `json:"evidence"`
@@ -36,3 +37,6 @@ func (EvidenceDeferred) Type() Type { return TypeEvidenceDeferred }
 
 func (Returned) isData()         {}
 func (EvidenceDeferred) isData() {}
+
+// IsReturn reports whether the evidence is a return.
+func (d EvidenceDeferred) IsReturn() bool { return d.Outcome == OutcomeReturned }

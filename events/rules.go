@@ -100,8 +100,10 @@ type PlaceConfirmed struct {
 	// rotated because the previous key may have been used to sign heads for the missing part of the
 	// history.
 	HeadKey string `json:"head_key,omitzero"`
-	Node    string `json:"node"`
-	Place   string `json:"place"`
+	// Lists has the operations in Allowed that came with a list of sent keys. It was added in log format 9.
+	Lists []SentList `json:"lists,omitempty"`
+	Node  string     `json:"node"`
+	Place string     `json:"place"`
 }
 
 // KeyChanged records the rotation of one of the ledger's keys. Data signed or sealed with the

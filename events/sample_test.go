@@ -162,6 +162,8 @@ var sampleDataAfterFormat1 = []Data{
 	Returned{About: sampleAbout, Cost: Amounts{"usd_cents": 300}, Released: Amounts{"usd_cents": 4700}, ProviderRef: "po_1", Evidence: Evidence{Source: "webhook", Rule: "webhook.rules[1]"}},
 	EvidenceDeferred{Outcome: OutcomeReturned, ProviderRef: "po_1", CostInvalid: true, Why: "its cost is invalid",
 		Evidence: Evidence{Source: "webhook", Rule: "webhook.rules[1]"}},
+	KeyReported{Fingerprint: ZeroDigest, IdempotencyKey: "ek_" + string(ZeroDigest), Outcome: OutcomeReturned},
+	KeysDismissed{Cause: "already_sent", Reason: "declined", Through: mustParseInstant("2026-03-13T09:26:53Z")},
 }
 
 var (
@@ -217,6 +219,11 @@ var sampleDataWithNewerFields = map[string]Data{
 	"returned.fee":              Returned{Cost: Amounts{"usd_cents": 300}, Charged: Amounts{"usd_cents": 300}, ProviderRef: "po_1", Evidence: sampleEvidence},
 	"evidence-deferred.success": EvidenceDeferred{Outcome: OutcomeSucceeded, Means: MeansCompleted, StatedCost: Amounts{"usd_cents": 5000}, Evidence: sampleEvidence},
 	"payload-shredded.deleted":  PayloadShredded{By: "main/operator", AlreadyDeleted: true},
+
+	"prepared.from-gap": Prepared{Payload: samplePayload, OnPermit: OnPermitAdmit, Context: Context{V: 1},
+		Binding: Binding{V: 1, FromGap: &FromGap{KeyChanges: 1, Since: mustParseInstant("2026-03-13T09:26:53Z")}}},
+	"ledger-recovered.lists": LedgerRecovered{From: "place", NewFingerprint: ZeroDigest, OldFingerprint: ZeroDigest,
+		Confirmed: &PlaceConfirmed{Allowed: []OperationName{"pay"}, Lists: []SentList{{HasBusinessKeys: true, Operation: "pay"}}, Node: "a", Place: "vm:/srv/effectd"}},
 
 	"prepared.queued": Prepared{Payload: samplePayload, OnPermit: OnPermitAdmit, QueuedAt: mustParseInstant("2026-04-13T09:26:53Z"), Context: Context{V: 1}, Binding: Binding{V: 1}},
 	"settled.stated":  Settled{Outcome: OutcomeFailed, Reason: ReasonClassified, Cost: Amounts{"usd_cents": 0}, StatedCost: Amounts{"usd_cents": 0}, Evidence: sampleEvidence},

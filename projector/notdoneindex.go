@@ -2,6 +2,7 @@ package projector
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"maps"
@@ -108,17 +109,11 @@ func (p *Projection) writeNotDone(rows pebble.Reader, b *pebble.Batch, from, to 
 	return affectsDropped, nil
 }
 
-// affectsEveryStep reports whether the transition between two states includes a gap, an upgrade, or a change
-// to how business keys are computed. All are rare.
+// affectsEveryStep reports whether the transition between two states includes a gap, a list of its keys, an
+// upgrade, or a change to how business keys are computed. All are rare.
 func affectsEveryStep(from, to *aggregate.State) bool {
-	return gapPosition(from) != gapPosition(to) || !to.HasSameKeyRules(from)
-}
-
-func gapPosition(s *aggregate.State) events.Position {
-	if gap := s.Head().Gap; gap != nil {
-		return gap.Position
-	}
-	return events.Position{}
+	was, is := cmp.Or(from.Head().Gap, &aggregate.Gap{}), cmp.Or(to.Head().Gap, &aggregate.Gap{})
+	return was.Position != is.Position || len(was.Lists) != len(is.Lists) || !to.HasSameKeyRules(from)
 }
 
 // addDependents adds to ids the effects whose rows depend on a record that the batch changes, or all

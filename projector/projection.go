@@ -66,6 +66,8 @@ type Projection struct {
 	monitor *storeMonitor
 	done    chan struct{} // closed by Close
 
+	openKeys openKeys
+
 	applying   sync.Mutex
 	base       *aggregate.State // the private state that the next entry is applied to
 	trace      aggregate.Trace  // the trace that corresponds to the `base` state

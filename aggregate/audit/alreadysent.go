@@ -25,8 +25,8 @@ func (a *Audit) checkAlreadySent(ev *events.Event, d events.AlreadySent) {
 	}
 	record := func(name string, until events.Instant) {
 		k := &keyRecord{}
-		if !d.Removed {
-			k.Sent = &keyHold{Since: a.now, Until: until}
+		if old := a.keys.get(name); !d.Removed {
+			k.Sent, k.IsReported = &keyHold{Since: a.now, Until: until}, old != nil && old.IsReported
 		}
 		a.keys.set(name, k)
 		a.keys.markChanged(name, k)

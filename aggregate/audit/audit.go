@@ -194,6 +194,10 @@ func (a *Audit) checkEvent(ev *events.Event, s *eventDigests) {
 		a.checkPayloadShredded(ev, d)
 	case events.AlreadySent:
 		a.checkAlreadySent(ev, d)
+	case events.KeyReported:
+		a.checkKeyReported(ev, d)
+	case events.KeysDismissed:
+		a.checkKeysDismissed(ev, d)
 	case events.Archived:
 		a.checkArchived(ev, d)
 	case events.TaskOpened:

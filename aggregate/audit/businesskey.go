@@ -23,6 +23,8 @@ type keyRecord struct {
 	Waiting []events.EffectID `json:"waiting,omitempty"`
 	// Sent is set while the owner states that the key was already sent.
 	Sent *keyHold `json:"sent,omitzero"`
+	// IsReported is set if a webhook has since been logged under that key.
+	IsReported bool `json:"reported,omitzero"`
 }
 
 // A keyHold records that an effect holds a business key, and for how long.

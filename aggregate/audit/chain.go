@@ -21,6 +21,8 @@ type head struct {
 	IDs map[events.EventID]bool `json:"ids"`
 	// Gaps is the number of gaps in the ledger's history so far.
 	Gaps int `json:"gaps,omitzero"`
+	// Periods has one record for each run of gaps that a confirmation has ended, or will end.
+	Periods []gapPeriod `json:"periods,omitempty"`
 	// GapsBeforeFormat7 is the number of those that are older than the upgrade to log format 7.
 	GapsBeforeFormat7 int                           `json:"gaps_before_format7,omitzero"`
 	IDsOf             uint64                        `json:"ids_of"`

@@ -37,6 +37,8 @@ func (a *Audit) checkContradicted(ev *events.Event, e *effectRecord, d events.Co
 	}
 	if d.Outcome != events.OutcomeReturned {
 		e.DisputedCost = sumAmounts(e.DisputedCost, excess(d.StatedCost, e.DisputedCost))
+	} else {
+		e.UnclearFee = sumAmounts(e.UnclearFee, excess(d.StatedCost, e.UnclearFee))
 	}
 	if a.hasReturnRule(e) {
 		e.DisputedRefs = append(e.DisputedRefs, d.ProviderRef)

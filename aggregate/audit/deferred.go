@@ -11,7 +11,8 @@ import (
 // This file checks the evidence that waits for an operator after an unclear return, and the operator's settlement
 // ("Returns" and "Corrections" in section 9 of the specification).
 
-// checkDeferred checks that evidence is deferred only if it is an unclear return, or follows one.
+// checkDeferred checks that evidence is deferred only if it is an unclear return, cannot settle an effect from a gap,
+// or follows such evidence.
 func (a *Audit) checkDeferred(e *effectRecord, d events.EvidenceDeferred) {
 	a.checkWebhook(e, d.Outcome, &d.Evidence)
 	_, terms, _ := a.checkVerdict(e, verdict{&d.Evidence, d.Outcome, &d.Means, &d.ProviderRef})
@@ -20,6 +21,8 @@ func (a *Audit) checkDeferred(e *effectRecord, d events.EvidenceDeferred) {
 	}
 	if d.Outcome == events.OutcomeReturned {
 		a.checkUnclear(e, &d.Evidence, returnReport{reference: d.ProviderRef, fee: d.StatedCost, isInvalid: d.CostInvalid})
+	} else if e.isFromGap() && len(e.Deferred) == 0 {
+		a.check(ruleTransitions, a.needsOperator(e, d.Outcome), IllegalTransition, "the evidence was deferred, although it settles the effect")
 	}
 	a.noteDeferred(e, d)
 }
@@ -29,7 +32,7 @@ func (a *Audit) noteDeferred(e *effectRecord, d events.EvidenceDeferred) {
 	// A webhook is delivered again once the send has ended, but the result of an earlier attempt's query is not.
 	canBegin := e.Stage == stageUnknown || d.Evidence.Source == string(events.MethodQuery)
 	isFirst := canBegin && d.Outcome == events.OutcomeReturned
-	a.check(ruleTransitions, isFirst || len(e.Deferred) > 0, IllegalTransition, "the evidence was deferred, but no return of an unknown effect was unclear")
+	a.check(ruleTransitions, isFirst || e.isFromGap() || len(e.Deferred) > 0, IllegalTransition, "the evidence was deferred, but no return of an unknown effect was unclear")
 	a.check(ruleTransitions, d.Outcome != events.OutcomeUnknown && d.Evidence.Source != sourceOperator, IllegalTransition,
 		"the deferred evidence is inconclusive, or an operator's")
 	a.check(ruleTransitions, !slices.ContainsFunc(e.Deferred, func(known events.EvidenceDeferred) bool { return hasSameValues(known, d) }),

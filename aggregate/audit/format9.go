@@ -2,16 +2,20 @@ package audit
 
 import "github.com/effectd/effectd/events"
 
-// describeFormat9Feature names the part of an event that needs log format 9, or returns "". It covers returns
-// and [events.About].
+// describeFormat9Feature names the part of an event that needs log format 9, or returns "". It covers returns,
+// gaps and [events.About].
 func describeFormat9Feature(data events.Data) string {
 	if about, _ := aboutOf(data); about != nil {
 		return `"about"`
 	}
 	what, isUsed := "a return", false
 	switch d := data.(type) {
-	case events.Returned, events.EvidenceDeferred:
+	case events.Returned, events.EvidenceDeferred, events.KeyReported, events.KeysDismissed:
 		what, isUsed = "the event "+string(d.Type()), true
+	case events.Prepared:
+		what, isUsed = `"from_gap"`, d.Binding.FromGap != nil
+	case events.LedgerRecovered:
+		what, isUsed = `"lists"`, d.Confirmed != nil && len(d.Confirmed.Lists) > 0
 	case events.Contradicted:
 		isUsed = d.Outcome == events.OutcomeReturned
 	case events.EvidenceUnapplied:

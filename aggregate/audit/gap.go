@@ -2,7 +2,9 @@ package audit
 
 import (
 	"math"
+	"slices"
 
+	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
 )
 
@@ -11,16 +13,55 @@ import (
 // effects, so it does not matter that some of them may have been evicted from memory.
 func (a *Audit) markEffectsOpenAtGap() {
 	a.head.Gaps++
+	if n := len(a.head.Periods); n == 0 || a.head.Periods[n-1].IsConfirmed {
+		a.head.Periods = append(a.head.Periods, gapPeriod{Seq: a.at.Seq})
+	}
+	a.head.Periods[len(a.head.Periods)-1].Gaps = a.head.Gaps
 	a.eachOpenEffect(func(e *effectRecord) { e.Astray = e.Astray || e.Stage < stageUnknown })
 }
 
 func (a *Audit) precedesGap(e *effectRecord) bool { return e.Gaps != a.head.Gaps }
 
+// A gapPeriod is the missing history that one confirmation covers.
+type gapPeriod struct {
+	Seq         uint64            `json:"seq"`  // the entry that records its first gap
+	Gaps        int               `json:"gaps"` // the number of gaps up to its last one
+	IsConfirmed bool              `json:"confirmed,omitzero"`
+	Lists       []events.SentList `json:"lists,omitempty"`
+}
+
+// noteConfirmation records the lists with which the owner has allowed operations after the newest gap.
+func (a *Audit) noteConfirmation(d *events.PlaceConfirmed) {
+	for _, list := range d.Lists {
+		a.check(ruleLedger, slices.Contains(d.Allowed, list.Operation), EnvelopeMismatch, "the confirmation has a list for an operation that it does not allow")
+	}
+	if n := len(a.head.Periods); n > 0 {
+		last := &a.head.Periods[n-1]
+		last.IsConfirmed, last.Lists = true, append(last.Lists, d.Lists...)
+	}
+}
+
+// isClearedByLists reports whether e had ended without its action before each later gap, and the lists of all of them
+// lack its keys.
+func (a *Audit) isClearedByLists(e *effectRecord) bool {
+	b := &e.Prepared.Binding
+	needsBusinessKeys := slices.ContainsFunc(a.rules.versions[b.Operation], func(c *operation.Contract) bool { return c.Unique != nil })
+	if len(a.head.Periods) == 0 || e.isFromGap() || e.KeyOverride == overrideUndone || needsBusinessKeys && b.BusinessKey == "" || a.isAlreadySent(e) {
+		return false
+	}
+	return !slices.ContainsFunc(a.head.Periods, func(p gapPeriod) bool {
+		hasList := slices.ContainsFunc(p.Lists, func(l events.SentList) bool {
+			return l.Operation == b.Operation && (l.HasBusinessKeys || !needsBusinessKeys)
+		})
+		return p.Gaps > e.Gaps && (!hasList || e.EndedIn >= p.Seq)
+	})
+}
+
 // needsAmendment reports whether the effect could have been admitted by another copy of the ledger
 // only if that copy had first amended the effect's task. In log format 3 and later, no budget is
 // reserved for such an effect after a gap in the history.
 func (a *Audit) needsAmendment(e *effectRecord) bool {
-	if a.head.Format < 3 {
+	if a.head.Format < 3 || e.isFromGap() {
 		return false
 	}
 	for _, l := range a.expectedReservation(e) {
@@ -57,6 +98,9 @@ func (a *Audit) checkUnknownReservation(e *effectRecord, d events.Unknown) {
 	}
 	a.check(ruleTransitions, e.Astray, IllegalTransition, "the effect was not open when the gap in the ledger's history began")
 	e.Astray, e.Lost = false, true
+	if a.head.Format >= 9 && e.Claim == nil {
+		a.markReliedOn(e)
+	}
 	if e.Admitted {
 		a.check(ruleReservations, d.Reservation == nil, ReservationWrong, "the event reserves budget that was already "+
 			"reserved when the effect was admitted")

@@ -36,6 +36,7 @@ func (a *Audit) checkPrepared(ev *events.Event, d events.Prepared, s *eventDiges
 		a.requireFormat3("a tracestate")
 	}
 	a.checkContract(e)
+	a.checkFromGap(e)
 	a.noteWaiting(e)
 	a.effects.set(string(ev.EffectID), e)
 	r := a.lookupRun(e)
@@ -84,7 +85,7 @@ func (a *Audit) idempotencyKey(b *events.Binding, c *events.Context) events.Idem
 	if b.Retry != nil {
 		return a.stepKey(c, b.Retry.FirstCausalID, b.Retry.KeyChanges)
 	}
-	return a.stepKey(c, c.CausalID, 0)
+	return a.stepKey(c, c.CausalID, cmp.Or(b.FromGap, &events.FromGap{}).KeyChanges)
 }
 
 // stepKey returns the idempotency key of a step in c's run after the given number of changes.

@@ -20,7 +20,11 @@ func (e *effectRecord) link() events.Retry {
 	if r := e.Prepared.Binding.Retry; r != nil {
 		return *r
 	}
-	return events.Retry{FirstEffectID: e.ID, FirstCausalID: e.Prepared.Context.CausalID, Number: 1}
+	first := events.Retry{FirstEffectID: e.ID, FirstCausalID: e.Prepared.Context.CausalID, Number: 1}
+	if from := e.Prepared.Binding.FromGap; from != nil && from.KeyChanges > 0 {
+		first.KeyChanges, first.KeyEffectID = from.KeyChanges, e.ID
+	}
+	return first
 }
 
 // isRetryable reports whether the effect ended in a way that allows another attempt.
@@ -79,6 +83,8 @@ func (a *Audit) checkLaterAttempt(e *effectRecord) {
 		want.FirstClaimAt = previous.Claimed
 	}
 	switch {
+	case e.isFromGap():
+		a.checkSuccessorFromGap(e, previous, &want)
 	case link.Replaces:
 		a.checkReplacement(e, previous, &want)
 	case link.Reissues:
@@ -94,7 +100,8 @@ func (a *Audit) checkLaterAttempt(e *effectRecord) {
 	previous.Retried = true
 	require(*link == want, "the link to the previous attempt is incorrect")
 	require(!a.isStepContradicted(e), "new evidence contradicts the recorded outcome of an earlier attempt of this step")
-	require(!a.precedesGap(previous) || link.Reissues, "the step cannot have another attempt, because it began before a gap in the ledger's history")
+	mayCrossGap := link.Reissues || e.isFromGap() || link.By == "" && a.isClearedByLists(previous)
+	require(!a.precedesGap(previous) || mayCrossGap, "the step cannot have another attempt, because it began before a gap in the ledger's history")
 	hasRetriesLeft := e.Retries < events.MaxStepAttempts || a.keepsTrying(e) || link.Reissues
 	require(hasRetriesLeft && link.Number <= events.MaxAttemptNumber, "the step has too many attempts")
 	hasSameProducer := e.actor() == previous.actor() && a.isOwnedByCurrentUser(previous)

@@ -93,7 +93,7 @@ func (a *Audit) checkReturned(e *effectRecord, d events.Returned) {
 	a.check(ruleTransitions, !e.hasRecorded(r), IllegalTransition, "the return has already been recorded, and has no higher fee")
 	want := zeroAmounts(e.Charged)
 	for u := range want {
-		want[u] = max(r.fee[u], e.Fee[u])
+		want[u] = max(r.fee[u], e.Fee[u], min(e.UnclearFee[u], e.Charged[u]))
 		if e.KeyOverride == overrideUndone && r.fee[u] == 0 {
 			want[u] = max(want[u], e.Charged[u])
 		}

@@ -100,6 +100,9 @@ func (a *Audit) applyRuleChange(ev *events.Event) {
 		if d.HistoryMissing {
 			a.markEffectsOpenAtGap()
 		}
+		if d.Confirmed != nil {
+			a.noteConfirmation(d.Confirmed)
+		}
 	case events.OperationRegistered:
 		a.checkOperationRegistered(ev, d)
 	case events.OperationRetired:

@@ -17,6 +17,10 @@ func (a *Audit) checkSettled(ev *events.Event, e *effectRecord, d events.Settled
 	a.checkOutcome(e, d)
 	a.checkRetryRule(e, d)
 	a.checkLostSend(e, d)
+	if e.isFromGap() {
+		a.check(ruleAuthority, d.Reason == events.ReasonOperatorEstablished || !a.needsOperator(e, d.Outcome), Unauthorized,
+			"the effect is from a gap, and only an operator can settle it, except by a success under its step's only listed key")
+	}
 	switch {
 	case e.Stage == stageAdmitted:
 		a.checkEndReason(ev, e, d.Reason)

@@ -49,7 +49,7 @@ func (e *Endpoints) dismiss(ctx context.Context, c aggregate.Caller, r wire.Dism
 }
 
 func (e *Endpoints) dismissDenials(ctx context.Context, c aggregate.Caller, r wire.DenialDismissRequest) (any, *wire.Error) {
-	o, refusal := e.do(ctx, c, aggregate.DismissDenials{Caller: c, Operation: r.Operation, Through: r.Through, Reason: r.Reason})
+	o, refusal := e.do(ctx, c, aggregate.DismissDenials{Caller: c, Cause: r.Cause, Operation: r.Operation, Through: r.Through, Reason: r.Reason})
 	if refusal != nil {
 		return nil, refusal
 	}

@@ -123,3 +123,10 @@ func (r *rule) mayMatch(request *WebhookRequest) bool {
 	needsEffect := err != nil && v.missed
 	return match == types.True || needsEffect || v.abort.cause != ""
 }
+
+// alwaysMatches reports whether the rule matches the request for every effect.
+func (r *rule) alwaysMatches(request *WebhookRequest) bool {
+	v := &scope{response: &request.vars, collected: true}
+	match, _ := r.when.eval(v)
+	return match == types.True && !v.missed
+}

@@ -165,6 +165,21 @@ func (w *Webhook) MayMatch(r *WebhookRequest) bool {
 	return slices.ContainsFunc(w.rules, func(one rule) bool { return one.mayMatch(r) })
 }
 
+// PossibleSetback returns the outcome of the first rule that could match the request for some effect, and is not
+// for a success. It returns "" if there is none.
+func (w *Webhook) PossibleSetback(r *WebhookRequest) events.Outcome {
+	for _, one := range w.rules {
+		switch {
+		case !one.mayMatch(r):
+		case one.outcome != events.OutcomeSucceeded:
+			return one.outcome
+		case one.alwaysMatches(r):
+			return ""
+		}
+	}
+	return ""
+}
+
 // Proves reports whether any webhook rule produces the given outcome. The receiver may be nil.
 func (w *Webhook) Proves(o events.Outcome) bool {
 	return w != nil && slices.ContainsFunc(w.rules, func(r rule) bool { return r.outcome == o })

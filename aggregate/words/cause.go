@@ -2,12 +2,13 @@ package words
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
 
-// causes has the words that follow a number of effects, or "a request is" for the two causes without effects.
+// causes has the words that follow a number of effects, or of requests or keys for the causes without effects.
 // They fit both one and several, and never name a remedy, which only a verdict can.
 var causes = map[wire.AttentionCause]string{
 	wire.AttentionUnknown:      "may have happened",
@@ -26,6 +27,8 @@ var causes = map[wire.AttentionCause]string{
 	wire.AttentionStalled:      "made no progress for over a minute",
 	wire.AttentionDenied:       "denied",
 	wire.AttentionQueued:       "stuck in the queue",
+	wire.AttentionAlreadySent:  "listed as already sent, but without an unknown or successful effect",
+	wire.AttentionKeyReported:  "listed as already sent, and named by a webhook that may report a failure or a return",
 
 	wire.AttentionCause(wire.NotDoneFailed):      "failed at no cost",
 	wire.AttentionCause(wire.NotDoneKeyReleased): "came back, or had the action undone",
@@ -57,4 +60,18 @@ func Cause(c wire.AttentionCause) string {
 		return "waiting: " + hold
 	}
 	return cmp.Or(causes[c], "could not be sent ("+string(c)+")") // any code can refuse an admission
+}
+
+// ItemsWithoutEffects names what a cause counts, if `denial.dismiss` applies to it.
+func ItemsWithoutEffects(c wire.AttentionCause) string {
+	if c.ConcernsKeys() {
+		return "listed keys"
+	}
+	return "denied requests"
+}
+
+// CountWithoutEffects returns a number of [ItemsWithoutEffects].
+func CountWithoutEffects(n int64, c wire.AttentionCause) string {
+	plural := ItemsWithoutEffects(c)
+	return Count(int(n), strings.TrimSuffix(plural, "s"), plural)
 }

@@ -84,7 +84,7 @@ func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Am
 			"; confirm this outcome only if its process and all its children have ended" + orInWorker + "; otherwise the action can happen twice"
 	}
 	if len(x.Deferred) > 0 {
-		f.Caution = strings.TrimPrefix(f.Caution+"; "+deferredCaution, "; ")
+		f.Caution = strings.TrimPrefix(f.Caution+"; "+cautionOnDeferred(x.Deferred), "; ")
 	}
 	for u, n := range stated {
 		f.NeedsSignature = f.NeedsSignature || n < max(x.MaxCost[u], f.Before[u])
@@ -99,7 +99,7 @@ func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Am
 	}
 	switch {
 	case x.BusinessKey == "":
-	case outcome == events.OutcomeSucceeded && len(x.Deferred) > 0:
+	case outcome == events.OutcomeSucceeded && slices.ContainsFunc(x.Deferred, events.EvidenceDeferred.IsReturn):
 		f.Key = "stays held, unless the deferred return then releases it"
 	case outcome == events.OutcomeSucceeded:
 		f.Key = "stays held"
@@ -188,8 +188,10 @@ func describeLaterEvents(x *wire.Effect) (text string) {
 	if x.Undone {
 		text += ", undone"
 	}
-	if len(x.Deferred) > 0 {
+	if slices.ContainsFunc(x.Deferred, events.EvidenceDeferred.IsReturn) {
 		text += ", return reported"
+	} else if len(x.Deferred) > 0 {
+		text += ", outcome reported"
 	}
 	if x.Unapplied != nil {
 		text += ", evidence not applied"

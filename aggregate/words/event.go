@@ -142,6 +142,10 @@ func (u Units) describeLedgerEvent(ev *events.Event) string {
 			keys += " removed"
 		}
 		return joinNonEmpty(string(ev.Operation), keys)
+	case events.KeyReported:
+		return joinNonEmpty(string(ev.Operation), d.IdempotencyKey, "may be "+string(d.Outcome))
+	case events.KeysDismissed:
+		return joinNonEmpty(string(ev.Operation), d.Cause, "given up by "+string(ev.Actor), d.Reason)
 	case events.MarkForgotten:
 		return joinNonEmpty(d.Mark, d.Location, d.Node)
 	case events.Archived:

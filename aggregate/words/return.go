@@ -14,8 +14,34 @@ import (
 const IfItCameBack = "if the service's records show that the whole action came back, and that no other one stands, " +
 	"correct the cost to the fee that the service kept, or to 0, and release the key"
 
-const deferredCaution = "the service has reported a return, which is applied after this outcome: it undoes a success that it fits, " +
-	"and otherwise raises an alarm; " + IfItCameBack + " instead"
+// DeferredReport states what the evidence that waits for an operator shows. A return matters most.
+func DeferredReport(all []events.EvidenceDeferred) string {
+	return "the service has reported " + nameDeferred(all)
+}
+
+func nameDeferred(all []events.EvidenceDeferred) string {
+	switch {
+	case slices.ContainsFunc(all, events.EvidenceDeferred.IsReturn):
+		return "a return"
+	case HasSetback(all):
+		return "an outcome other than a success"
+	}
+	return "a success"
+}
+
+// HasSetback reports whether any of the deferred evidence is not a success.
+func HasSetback(all []events.EvidenceDeferred) bool {
+	return slices.ContainsFunc(all, func(d events.EvidenceDeferred) bool { return d.Outcome != events.OutcomeSucceeded })
+}
+
+// cautionOnDeferred tells an operator who settles an effect what becomes of its deferred evidence.
+func cautionOnDeferred(all []events.EvidenceDeferred) string {
+	text := DeferredReport(all) + ", which is applied after this outcome: it "
+	if !slices.ContainsFunc(all, events.EvidenceDeferred.IsReturn) {
+		return text + "raises an alarm if it differs"
+	}
+	return text + "undoes a success that it fits, and otherwise raises an alarm; " + IfItCameBack + " instead"
+}
 
 // Return describes a return, as in "by webhook, provider reference po_1, fee USD 3.00".
 func (u Units) Return(r *wire.Return) string {

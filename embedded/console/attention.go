@@ -115,7 +115,7 @@ func (w unfinishedWork) isEmpty() bool {
 
 // HasEffects reports whether the item's cause selects a list of effects.
 func (i attentionItem) HasEffects() bool {
-	return i.Count > 0 && i.Operation != "" && i.Cause != wire.AttentionDenied && i.Cause != wire.AttentionQueued && i.Cause != causeQuota
+	return i.Count > 0 && i.Operation != "" && !i.Cause.IsDismissedAsItem() && i.Cause != wire.AttentionQueued && i.Cause != causeQuota
 }
 
 // URL returns the address of a page for the item's work.

@@ -121,7 +121,7 @@ func (v *userRequest) handleBacklog() {
 		refusal = v.newRoleError()
 	case wire.CheckOptionalID("task", p.Task) != nil:
 		refusal = wire.CheckOptionalID("task", p.Task)
-	case v.r.FormValue("cause") == string(wire.AttentionDenied) && !p.IsRetry:
+	case wire.AttentionCause(v.r.FormValue("cause")).IsDismissedAsItem() && !p.IsRetry:
 		refusal = v.handleDenials(p)
 	case p.IsResult:
 		refusal = v.applyToBacklog(p, strings.Fields(v.formText("effects")))
@@ -335,13 +335,17 @@ func (v *userRequest) retryOrDismiss(p *backlogPage, id events.EffectID) (*wire.
 	return x, words.CheckRetried(x)
 }
 
-// handleDenials is [userRequest.handleBacklog] for the denied requests of one operation.
+// handleDenials is [userRequest.handleBacklog] for the denied requests or the listed keys of one operation.
 func (v *userRequest) handleDenials(p *backlogPage) *wire.Error {
-	operation := events.OperationName(v.formText("operation"))
+	operation, cause := events.OperationName(v.formText("operation")), wire.AttentionCause(v.r.FormValue("cause"))
 	if p.IsResult {
 		through, _ := events.ParseInstant(v.formText("through")) // the ledger refuses zero
-		p.Denials = &wire.AttentionItem{}
-		_, refusal := call[any](v, wire.DenialDismiss, wire.DenialDismissRequest{Operation: operation, Through: through, Reason: v.formText("reason")})
+		p.Denials = &wire.AttentionItem{Cause: cause}
+		r := wire.DenialDismissRequest{Operation: operation, Through: through, Reason: v.formText("reason")}
+		if cause.ConcernsKeys() { // a leader of 0.10.0 has no such items, and refuses the member
+			r.Cause = cause
+		}
+		_, refusal := call[any](v, wire.DenialDismiss, r)
 		return refusal
 	}
 	a, refusal := call[*wire.Attention](v, wire.LedgerAttention, wire.EmptyRequest{})
@@ -349,7 +353,7 @@ func (v *userRequest) handleDenials(p *backlogPage) *wire.Error {
 		return refusal
 	}
 	for _, item := range a.Items {
-		if item.Cause == wire.AttentionDenied && item.Operation == operation {
+		if item.Cause == cause && item.Operation == operation {
 			p.Denials = &item
 		}
 	}

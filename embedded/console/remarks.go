@@ -33,7 +33,7 @@ func listRemarks(units words.Units, x *wire.Effect) (all []remark) {
 		add(false, "The service returned it, and kept a fee of "+units.FormatCost(r.Cost))
 	}
 	if len(x.Deferred) > 0 {
-		add(true, "The service has reported a return, which only an operator can apply")
+		add(true, capitalize(words.DeferredReport(x.Deferred))+", which only an operator can apply")
 	}
 	for _, c := range listContradictions(x) {
 		add(c.IsOpen, c.Heading()+" (recorded: "+underscoresToSpaces(recorded)+"; later evidence: "+underscoresToSpaces(c.Outcome)+")")

@@ -46,6 +46,8 @@ type Place struct {
 // location.
 type Confirmation struct {
 	Allowed []events.OperationName `json:"allowed,omitzero"`
+	// Lists has the operations in Allowed that came with a list of keys.
+	Lists []events.SentList `json:"lists,omitzero"`
 	// HistoryMissing is set if another copy of the ledger may have advanced past the end of this
 	// log.
 	HistoryMissing bool           `json:"history_missing,omitzero"`

@@ -170,6 +170,7 @@ func confirmLocation(h *home.Home, o PlaceOptions, end *aggregate.State) (r Conf
 	}
 	confirmation.Allowed = append(confirmation.Allowed, o.Allow...)
 	confirmation.AlreadySent = append(confirmation.AlreadySent, changes...)
+	confirmation.Lists = append(confirmation.Lists, describeLists(changes, summaries)...)
 	gap, renew := head.Gap, true
 	switch whole := moved.Ends(head.Seq, head.SHA256); {
 	case recorded.Lost != 0 && gap != nil && !gap.Confirmed:

@@ -47,6 +47,15 @@ func planSentKeys(o PlaceOptions, end *aggregate.State, pending []home.SentKeys,
 	return changes, summaries, alsoRemoved, nil
 }
 
+// describeLists returns what the log records about the file that [planSentKeys] has read.
+func describeLists(changes []home.SentKeys, summaries []sentkeys.Summary) (all []events.SentList) {
+	for _, s := range summaries {
+		listed := changes[slices.IndexFunc(changes, func(k home.SentKeys) bool { return k.Operation == s.Operation })]
+		all = append(all, events.SentList{Operation: s.Operation, HasBusinessKeys: len(listed.BusinessKeys) > 0 && !s.LacksBusinessKeys})
+	}
+	return all
+}
+
 func readSentKeys(o PlaceOptions, end *aggregate.State, at events.Instant) (lists []home.SentKeys, summaries []sentkeys.Summary, err error) {
 	if len(o.Allow) == 0 {
 		return nil, nil, errors.New("--already-sent requires --allow with the operation that the keys belong to")

@@ -162,7 +162,7 @@ func DiscardLossConfirmation(d *site.Directory) error {
 	d.Options.Logger.Info("another node is the leader and has the complete log, so no effects will be marked unknown and the " +
 		"signing key will not change")
 	if c := current.Confirmed; len(c.AlreadySent) > 0 { // the leader may not have these keys
-		return d.Home.Settle(d.Config, &home.Confirmation{Allowed: c.Allowed, AlreadySent: c.AlreadySent})
+		return d.Home.Settle(d.Config, &home.Confirmation{Allowed: c.Allowed, Lists: c.Lists, AlreadySent: c.AlreadySent})
 	}
 	return d.Home.Settle(d.Config, nil)
 }

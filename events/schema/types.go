@@ -64,7 +64,7 @@ func memberType(t reflect.Type, f reflect.StructField) reflect.Type {
 	if t == reflect.TypeFor[wire.FinishRequest]() && f.Name == "Outcome" {
 		return reflect.TypeFor[reportedOutcome]()
 	}
-	isLaterEvidence := t == reflect.TypeFor[events.Contradicted]() || t == reflect.TypeFor[events.EvidenceDeferred]()
+	isLaterEvidence := t == reflect.TypeFor[events.Contradicted]() || t == reflect.TypeFor[events.EvidenceDeferred]() || t == reflect.TypeFor[events.KeyReported]()
 	if isLaterEvidence && f.Name == "Outcome" {
 		return reflect.TypeFor[evidenceOutcome]()
 	}

@@ -29,7 +29,20 @@ const (
 	AttentionStalled      AttentionCause = "stalled" // it does not move, for no known reason
 	AttentionDenied       AttentionCause = "denied"  // a queued request was denied, and has no effect
 	AttentionQueued       AttentionCause = "queued"  // a queued request has not been decided
+	// AttentionAlreadySent counts the idempotency keys that are recorded as already sent, and that no unknown or
+	// successful effect has.
+	AttentionAlreadySent AttentionCause = "already_sent"
+	// AttentionKeyReported counts such keys for which a webhook has reported something other than a success.
+	AttentionKeyReported AttentionCause = "key_reported"
 )
+
+// ConcernsKeys reports whether the cause counts keys that were already sent, instead of effects or requests.
+func (c AttentionCause) ConcernsKeys() bool {
+	return c == AttentionAlreadySent || c == AttentionKeyReported
+}
+
+// IsDismissedAsItem reports whether `denial.dismiss` dismisses the work with this cause, which has no effects.
+func (c AttentionCause) IsDismissedAsItem() bool { return c == AttentionDenied || c.ConcernsKeys() }
 
 // AttentionRequest is the request of `ledger.attention`.
 type AttentionRequest struct {
@@ -74,7 +87,7 @@ type AttentionItem struct {
 	Since     events.Instant `json:"since"`
 	Message   string         `json:"message"`
 	Remedy    string         `json:"remedy,omitzero"` // a command that an operator can run as it is
-	// Through is the time of the newest denial, if the cause is [AttentionDenied].
+	// Through is the time of the newest denial, list or webhook, if `denial.dismiss` applies to the cause.
 	Through events.Instant `json:"through,omitzero"`
 	// Summary, Details and Choices are the parts of Message, which also has the risks of the choices.
 	Summary string            `json:"summary,omitzero"`
@@ -144,14 +157,18 @@ func (r *DismissRequest) check() *Error {
 	return firstError(CheckID("effect_id", r.EffectID), checkDismissalReason(r.Reason), CheckPosition("unchanged_since", r.UnchangedSince))
 }
 
-// A DenialDismissRequest stops reporting the denied requests of one [AttentionItem], and no newer ones.
+// A DenialDismissRequest stops reporting the denied requests or the keys of one [AttentionItem], and no newer ones.
 type DenialDismissRequest struct {
+	Cause     AttentionCause       `json:"cause,omitzero"` // the default is [AttentionDenied]
 	Operation events.OperationName `json:"operation,omitzero"`
 	Through   events.Instant       `json:"through"`
 	Reason    string               `json:"reason"`
 }
 
 func (r *DenialDismissRequest) check() *Error {
+	if r.Cause != "" && !r.Cause.IsDismissedAsItem() {
+		return FieldError(InvalidRequest, "cause", `must be "denied", "already_sent" or "key_reported"; effect.dismiss handles the other causes`)
+	}
 	if r.Through == 0 {
 		return FieldError(InvalidRequest, "through", "is required; copy it from the item")
 	}

@@ -28,7 +28,7 @@ func NodeVerbs() []NodeVerb {
 }
 
 // An UnappliedRequest reports evidence for an effect that has been collected, or whose payload has
-// been shredded.
+// been shredded. With IdempotencyKey, it reports evidence for a key that was already sent, and names no step.
 type UnappliedRequest struct {
 	V           int                  `json:"v"`
 	LedgerID    events.LedgerID      `json:"ledger_id"`
@@ -37,9 +37,16 @@ type UnappliedRequest struct {
 	CausalID    events.CausalID      `json:"causal_id"`
 	Operation   events.OperationName `json:"operation"`
 	Fingerprint events.Digest        `json:"fingerprint"`
+	// The remaining fields are set only in log format 9.
+	IsReturn       bool           `json:"is_return,omitzero"`
+	IdempotencyKey string         `json:"idempotency_key,omitzero"`
+	Outcome        events.Outcome `json:"outcome,omitzero"`
 }
 
 func (r *UnappliedRequest) check() *Error {
+	if r.IdempotencyKey != "" {
+		return firstError(CheckID("ledger_id", r.LedgerID), CheckToken("operation", r.Operation), CheckID("fingerprint", r.Fingerprint))
+	}
 	return firstError(CheckID("ledger_id", r.LedgerID), CheckToken("tenant", r.Tenant), CheckID("run_id", r.RunID),
 		CheckID("causal_id", r.CausalID), CheckToken("operation", r.Operation), CheckID("fingerprint", r.Fingerprint))
 }

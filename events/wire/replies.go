@@ -162,7 +162,11 @@ type Effect struct {
 	Undone bool `json:"undone,omitzero"`
 	// Returned is set once the service has reported a return, even if later evidence has cleared Undone.
 	Returned *Return `json:"returned,omitzero"`
-	// Deferred lists the evidence that waits for an operator to settle the unknown effect. The first is a return.
+	// FromGap is set if the effect stands for a request that was sent during a gap in the ledger's history. This
+	// ledger never sends it, and the request that was sent may have differed.
+	FromGap *events.FromGap `json:"from_gap,omitzero"`
+	// Deferred lists the evidence that waits for an operator to settle the unknown effect. The first is a return,
+	// unless FromGap is set.
 	Deferred []events.EvidenceDeferred `json:"deferred,omitempty"`
 	// ReliedOnBy lists up to 8 claimed effects that keep the producer from replacing this one.
 	ReliedOnBy []events.EffectID `json:"relied_on_by,omitempty"`

@@ -148,7 +148,10 @@ func (r *Remote) Do(ctx context.Context, who events.Actor, c aggregate.Command) 
 			EffectID: c.EffectID, Result: wire.SendResult(c.Result)}))
 	case aggregate.ReportUnapplied:
 		return r.request(ctx, wire.NodeSubject(id, wire.NodeUnapplied), events.CanonicalOf(wire.UnappliedRequest{V: events.Format, LedgerID: id,
-			Tenant: c.Tenant, RunID: c.RunID, CausalID: c.CausalID, Operation: c.Operation, Fingerprint: c.Fingerprint}))
+			Tenant: c.Tenant, RunID: c.RunID, CausalID: c.CausalID, Operation: c.Operation, Fingerprint: c.Fingerprint, IsReturn: c.IsReturn}))
+	case aggregate.ReportKey:
+		return r.request(ctx, wire.NodeSubject(id, wire.NodeUnapplied), events.CanonicalOf(wire.UnappliedRequest{V: events.Format, LedgerID: id,
+			Operation: c.Operation, Fingerprint: c.Fingerprint, IdempotencyKey: c.IdempotencyKey, Outcome: c.Outcome}))
 	case aggregate.EnterStandby:
 		return r.request(ctx, wire.NodeSubject(id, wire.NodeEnter), events.CanonicalOf(wire.EnterRequest{V: events.Format, LedgerID: id,
 			Dispatcher: events.Dispatcher{Node: c.Node, Incarnation: c.Incarnation}, Program: c.Program}))

@@ -132,8 +132,13 @@ func (s *server) decodeCommand(verb wire.NodeVerb, body []byte) (aggregate.Comma
 		return aggregate.ReportWebhook{EffectID: r.EffectID, Result: aggregate.Result(r.Result)}, s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)
 	case wire.NodeUnapplied:
 		r, refusal := wire.Decode[wire.UnappliedRequest](body)
-		return aggregate.ReportUnapplied{Tenant: r.Tenant, RunID: r.RunID, CausalID: r.CausalID, Operation: r.Operation, Fingerprint: r.Fingerprint},
-			s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)
+		refusal = s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)
+		if r.IdempotencyKey != "" {
+			return aggregate.ReportKey{Operation: r.Operation,
+				KeyReported: events.KeyReported{Fingerprint: r.Fingerprint, IdempotencyKey: r.IdempotencyKey, Outcome: r.Outcome}}, refusal
+		}
+		return aggregate.ReportUnapplied{Tenant: r.Tenant, RunID: r.RunID, CausalID: r.CausalID, Operation: r.Operation, Fingerprint: r.Fingerprint,
+			IsReturn: r.IsReturn}, refusal
 	case wire.NodePropose:
 		r, refusal := wire.Decode[wire.ProposeRequest](body)
 		refusal = s.checkLedger(wire.NodeEffect{LedgerID: r.LedgerID}, refusal)

@@ -9,6 +9,7 @@
 //	queued.go        the pause, the full quota or storage, or the correction that stops a queue
 //	denied.go        the denied requests, and an expired user or an unregistered operation behind them
 //	refused.go       the tokens or operations for which a producer's direct requests are refused
+//	sentkeys.go      the keys that were sent during a gap, and that no effect accounts for
 package attention
 
 import (
@@ -151,7 +152,8 @@ func (x Sources) Report(ctx context.Context, c *aggregate.Caller) (Report, error
 	b.fullQuotas = b.findFullQuotas(c)
 	b.addQuotaItems()
 	denied := b.deniedItems()
-	for _, item := range slices.Concat(b.queuedItems(), denied, b.refusedItems()) {
+	keys, keysErr := b.keyItems()
+	for _, item := range slices.Concat(b.queuedItems(), denied, b.refusedItems(), keys) {
 		if b.maySeeRequests(c, scope{item.Tenant, item.Operation}) {
 			b.report.Items = append(b.report.Items, item)
 		}
@@ -168,7 +170,7 @@ func (x Sources) Report(ctx context.Context, c *aggregate.Caller) (Report, error
 		return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Cause, b.Cause),
 			cmp.Compare(a.Producer, b.Producer))
 	})
-	return b.report, cmp.Or(err, s.Unread())
+	return b.report, cmp.Or(err, keysErr, s.Unread())
 }
 
 // Reply returns the reply to `ledger.attention`.

@@ -20,7 +20,9 @@ var recordReturn = hint.New("correct", "--cost UNIT=FEE --release-key --source T
 
 func (x sample) isReturned() bool { return x.effect != nil && x.effect.Returned != nil }
 
-func (x sample) hasDeferredReturn() bool { return x.effect != nil && len(x.effect.Deferred) > 0 }
+func (x sample) hasDeferredReturn() bool {
+	return x.effect != nil && slices.ContainsFunc(x.effect.Deferred, events.EvidenceDeferred.IsReturn)
+}
 
 // isReliedOn reports whether a remedy needs a review of each step, so that a retry of the whole item would skip it.
 func isReliedOn(r wire.Remedy) bool { return slices.Contains(r.Risks, wire.RiskReliedOn) }
@@ -43,13 +45,13 @@ func (b *builder) adviseOnReturns(a groupAdvice) []choice {
 	return []choice{suggest(ifReturned+", "+toRecordReturn, recordReturn)}
 }
 
-// describeDeferred tells why the returns of unknown effects have settled nothing.
+// describeDeferred tells why the evidence about unknown effects has settled nothing.
 func describeDeferred(samples []sample) (all []string) {
 	for _, x := range samples {
-		if !x.hasDeferredReturn() {
+		if x.effect == nil || len(x.effect.Deferred) == 0 {
 			continue
 		}
-		text := "the service has reported a return, but only an operator can apply it, because " + x.effect.Deferred[0].Why
+		text := words.DeferredReport(x.effect.Deferred) + ", but only an operator can apply it, because " + x.effect.Deferred[0].Why
 		if len(samples) > 1 {
 			text = "for some, " + text
 		}

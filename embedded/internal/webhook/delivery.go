@@ -51,6 +51,9 @@ func (h *Handler) record(ctx context.Context, d *delivery) (Result, error) {
 	if result == Unmatched {
 		result, err = h.recordStrayReturn(ctx, d)
 	}
+	if result == Unmatched && len(matches) == 0 {
+		result, err = h.recordForListedKey(ctx, d)
+	}
 	switch {
 	case result != Unmatched:
 		return result, err

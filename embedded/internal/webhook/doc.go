@@ -18,5 +18,6 @@
 //	    or a rule needs its shredded payload, the ledger raises a warning. If the key's latest attempt
 //	    has no rule for the evidence, the attempts that it has replaced are tried.
 //	K6  A return that the effect's version cannot apply raises a warning. One that names only an unknown
-//	    reference gets 503 while an effect of the operation is unknown.
+//	    reference gets 503 while an effect of the operation is unknown, or a key that was already sent awaits one.
+//	K7  A webhook for such a key is logged under that key, unless it can only report a success.
 package webhook

@@ -58,6 +58,8 @@ type Config struct {
 	AttemptsWithKey func(events.IdempotencyKey) ([]events.EffectID, error)
 	// Collected returns the record that remains of a collected effect, or nil if the effect is live.
 	Collected func(events.EffectID) (*aggregate.Causal, error)
+	// AwaitsRepeats, if set, reports whether an operation has keys that were already sent, and still await their effects.
+	AwaitsRepeats func(events.OperationName) (bool, error)
 	// Payloads decrypts protected payloads, and encrypts the results of the effects that they
 	// belong to.
 	Payloads interface {

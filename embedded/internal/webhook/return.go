@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -48,6 +49,11 @@ func (h *Handler) recordStrayReturn(ctx context.Context, d *delivery) (Result, e
 	}
 	if result == Unmatched && hasUnknownEffect(s, d.name) {
 		return "", errors.New("no effect has this provider reference yet, but the return may be that of an effect whose outcome is unknown")
+	}
+	if result == Unmatched && h.cfg.AwaitsRepeats != nil {
+		if awaits, err := h.cfg.AwaitsRepeats(d.name); awaits || err != nil {
+			return "", cmp.Or(err, errors.New("no effect has this provider reference yet, but the return may be that of a key that was already sent"))
+		}
 	}
 	return result, s.Unread()
 }

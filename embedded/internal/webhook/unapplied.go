@@ -61,11 +61,39 @@ func (h *Handler) latestCollected(c *operation.Contract, subject string) (_ *agg
 
 // warn records that a delivery cannot be applied to the effect that `report` identifies.
 func (h *Handler) warn(ctx context.Context, d *delivery, c *operation.Contract, report aggregate.ReportUnapplied) (Result, error) {
-	// The digest is keyed, because the body can contain values of a protected payload.
+	report.Operation, report.Fingerprint = d.name, h.fingerprint(d, c)
+	return h.submitWarning(ctx, report)
+}
+
+// recordForListedKey logs a delivery under its key if that is recorded as already sent, and no effect can have been
+// sent with it (invariant K7). A success is not logged, because it is what the listing states.
+func (h *Handler) recordForListedKey(ctx context.Context, d *delivery) (Result, error) {
+	s := h.cfg.Ledger.State().Reading()
+	for _, c := range d.verified {
+		key := c.ParseKeySent(c.Webhook.Subject(d.request))
+		if c.Webhook.ByReference || !s.IsListed(d.name, key) {
+			continue
+		}
+		if outcome := c.Webhook.PossibleSetback(d.request); outcome != "" {
+			return h.submitWarning(ctx, aggregate.ReportKey{Operation: d.name,
+				KeyReported: events.KeyReported{Fingerprint: h.fingerprint(d, c), IdempotencyKey: key, Outcome: outcome}})
+		}
+	}
+	if err := s.Unread(); err != nil {
+		return "", err
+	}
+	return Unmatched, nil
+}
+
+// fingerprint returns a digest of a delivery. It is keyed, because the body can contain values of a protected payload.
+func (h *Handler) fingerprint(d *delivery, c *operation.Contract) events.Digest {
 	secret, _ := h.cfg.Secret(c.Webhook.Verify.Secret)
 	mac := hmac.New(sha256.New, []byte("effectd unapplied evidence\x00"+secret))
 	mac.Write(d.body)
-	report.Operation, report.Fingerprint = d.name, events.Digest(hex.EncodeToString(mac.Sum(nil)))
+	return events.Digest(hex.EncodeToString(mac.Sum(nil)))
+}
+
+func (h *Handler) submitWarning(ctx context.Context, report aggregate.Command) (Result, error) {
 	o, err := h.cfg.Ledger.Do(ctx, events.SystemActor, report)
 	switch {
 	case err != nil:

@@ -157,6 +157,7 @@ export interface Binding {
   context_sha256: string;
   effect_id: string;
   expires_at: string;
+  from_gap?: FromGap;
   idempotency_key: string;
   max_cost: Amounts;
   operation: string;
@@ -373,6 +374,7 @@ export interface Decided {
   step_in_doubt?: boolean;
   undone?: boolean;
   returned?: Return;
+  from_gap?: FromGap;
   deferred?: EvidenceDeferred[];
   relied_on_by?: string[];
   step_ended?: StepEnded;
@@ -450,6 +452,7 @@ export interface DenialDismissReply {
 }
 
 export interface DenialDismissRequest {
+  cause?: string;
   operation?: string;
   through: string;
   reason: string;
@@ -586,6 +589,7 @@ export interface Effect {
   step_in_doubt?: boolean;
   undone?: boolean;
   returned?: Return;
+  from_gap?: FromGap;
   deferred?: EvidenceDeferred[];
   relied_on_by?: string[];
   step_ended?: StepEnded;
@@ -753,6 +757,11 @@ export interface FinishRequest {
   provider_ref?: string;
   cost?: Amounts;
   error?: string;
+}
+
+export interface FromGap {
+  key_changes?: number;
+  since: string;
 }
 
 export interface Gap {

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/connect"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/events"
@@ -163,7 +164,7 @@ func (p *Plan) recordEffect(r *row, x *wire.Effect) {
 	} else if x.IsBeingQueried() {
 		r.result.note = "the outcome is unknown, and " + display.NextQuery(x)
 	} else if len(x.Deferred) > 0 {
-		r.result.note = "the service has reported a return, which an operator must review"
+		r.result.note = words.DeferredReport(x.Deferred) + ", which an operator must review"
 	} else if x.NotReplaceable != "" {
 		r.result.note = "the step cannot be replaced, because " + x.NotReplaceable
 	}

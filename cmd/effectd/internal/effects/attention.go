@@ -198,6 +198,8 @@ func hintForRequests(e *cli.Env, cause wire.AttentionCause) string {
 	switch cause {
 	case wire.AttentionDenied:
 		return e.Sprintf("only its producer can publish a denied request again; to list them, an operator can run: %s", hint.New("denials", ""))
+	case wire.AttentionAlreadySent, wire.AttentionKeyReported:
+		return e.Sprintf("a listed key gets an effect when its producer repeats the request; to see the keys, an operator can run: %s", showAttention)
 	case wire.AttentionQueued:
 		return e.Sprintf("a queued request has no effect until it is decided; to see why the queue waits, an operator can run: %s", showAttention)
 	case wire.AttentionCause(wire.QuotaExceeded):

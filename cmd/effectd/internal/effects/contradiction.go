@@ -73,7 +73,7 @@ func printAlarmHints(e *cli.Env, x *wire.Effect) {
 			e.Note("  → another step may have performed the same action; to check, run: %s", hint.New("list", "--search %s", same))
 		}
 	case len(x.Deferred) > 0:
-		e.Note("  → the service has reported a return that could not be applied, so only an operator can record the outcome")
+		e.Note("  → %s that could not be applied, so only an operator can record the outcome", words.DeferredReport(x.Deferred))
 	case x.Unapplied != nil && x.Unapplied.Cause == events.UnappliedNoReturnRule && !x.Undone && !x.Collected:
 		e.Note("  → the action may have come back; an operator must check the service's records, record any return, and then acknowledge the warning")
 		e.Note("  → "+onlyIfReturned, suggestReturn(x.EffectID))

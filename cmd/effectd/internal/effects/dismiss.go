@@ -27,8 +27,8 @@ func (c *DismissCmd) Validate() error {
 	switch {
 	case c.Cause == "" && c.Step == "" && len(c.Effects) == 0:
 		return clierr.UsageWithCommand("specify effect IDs, --cause, or --run-id and --step", toSeeAttention, showAttention)
-	case c.Cause == wire.AttentionDenied && (c.Task+c.RunID != "" || c.Absent != nil):
-		return clierr.Usage("denied requests can be selected only by --operation", "")
+	case c.Cause.IsDismissedAsItem() && (c.Task+c.RunID != "" || c.Absent != nil):
+		return clierr.Usage(words.ItemsWithoutEffects(c.Cause)+" can be selected only by --operation", "")
 	case strings.TrimSpace(c.Reason) == "":
 		return clierr.Usage("explain with --reason why the work needs no more attention", "")
 	}
@@ -38,8 +38,8 @@ func (c *DismissCmd) Validate() error {
 // Run implements the command.
 func (c *DismissCmd) Run(e *cli.Env) error {
 	return c.Call(e, events.RoleOperator, func(ctx context.Context, l *client.Client) error {
-		if c.Cause == wire.AttentionDenied {
-			return c.dismissDenials(e, l)
+		if c.Cause.IsDismissedAsItem() {
+			return c.dismissItems(e, l)
 		}
 		b, err := c.load(e, l, c.buildRequest())
 		if err != nil {
@@ -62,7 +62,8 @@ func (c *DismissCmd) Run(e *cli.Env) error {
 	})
 }
 
-func (c *DismissCmd) dismissDenials(e *cli.Env, l *client.Client) error {
+// dismissItems dismisses denied requests or keys, which have no effects.
+func (c *DismissCmd) dismissItems(e *cli.Env, l *client.Client) error {
 	if err := view.CheckAttentionSupport(e.Ctx, l); err != nil {
 		return err
 	}
@@ -72,7 +73,7 @@ func (c *DismissCmd) dismissDenials(e *cli.Env, l *client.Client) error {
 	}
 	items := slices.DeleteFunc(a.Items, func(item wire.AttentionItem) bool {
 		isOtherOperation := c.Operation != "" && c.Operation != string(item.Operation)
-		return item.Cause != wire.AttentionDenied || isOtherOperation
+		return item.Cause != c.Cause || isOtherOperation
 	})
 	name := func(item wire.AttentionItem) string { return cmp.Or(string(item.Operation), "no registered operation") }
 	if len(items) == 0 {
@@ -87,6 +88,9 @@ func (c *DismissCmd) dismissDenials(e *cli.Env, l *client.Client) error {
 	var result BacklogResult
 	for _, item := range items {
 		r := wire.DenialDismissRequest{Operation: item.Operation, Through: item.Through, Reason: c.Reason}
+		if c.Cause.ConcernsKeys() { // a node of 0.10.0 has no such items, and refuses the member
+			r.Cause = c.Cause
+		}
 		_, failure := client.Call[wire.DenialDismissRequest, wire.DenialDismissReply](e.Ctx, l, wire.DenialDismiss, r)
 		if failure == nil {
 			result.Count += item.Count
@@ -96,10 +100,10 @@ func (c *DismissCmd) dismissDenials(e *cli.Env, l *client.Client) error {
 		if _, isRefused := refusalOfOneStep(failure); !isRefused {
 			break
 		}
-		e.Note("skipped the denied requests of %s", cli.Sanitize(name(item)+": "+failure.Error()))
+		e.Note("skipped the %s of %s", words.ItemsWithoutEffects(c.Cause), cli.Sanitize(name(item)+": "+failure.Error()))
 	}
 	e.Show(result, func(p *cli.Page) {
-		p.Field("dismissed", words.Count(int(result.Count), "denied request", "denied requests"))
+		p.Field("dismissed", words.CountWithoutEffects(result.Count, c.Cause))
 	})
 	return err
 }

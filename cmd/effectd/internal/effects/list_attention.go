@@ -78,7 +78,7 @@ func noteRequestsWithoutEffects(e *cli.Env, l *client.Client, r wire.ListRequest
 			}
 		}
 	}
-	for _, cause := range []wire.AttentionCause{wire.AttentionDenied, wire.AttentionQueued} {
+	for _, cause := range []wire.AttentionCause{wire.AttentionDenied, wire.AttentionQueued, wire.AttentionAlreadySent, wire.AttentionKeyReported} {
 		if causes[cause] {
 			e.Note("note: %s requests are not included; %s", cause, hintForRequests(e, cause))
 		}

@@ -185,8 +185,8 @@ func (r *Result) classifyOne(e *Entry, m movements) (Class, string) {
 func (r *Result) checkProof(e *Entry, m movements, others int) (Class, string) {
 	row := m.payments[0]
 	switch word := r.findReturnWord(e, row); {
-	case e.isDeferred:
-		return Differs, "not settled from a statement, because the service has reported a return; see effectd get " + string(e.ID)
+	case e.setback != "":
+		return Differs, "not settled from a statement, because " + e.setback + "; see effectd get " + string(e.ID)
 	case len(m.void) > others:
 		return Differs, m.void[0].remark
 	case word != "":

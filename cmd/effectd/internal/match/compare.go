@@ -216,13 +216,19 @@ func (r *Result) addMissing(g *group) {
 		case charged, failedInFull:
 			f.Class = OnlyInLedger
 		case unknown:
-			f.Class, f.missing = StillUnknown, f.Entries
+			f.Class = StillUnknown
+			if !e.isFromGap {
+				f.missing = f.Entries
+			}
 		default:
 			continue
 		}
 		r.noteExcluded(&f, g)
 		if e.Key == "" {
 			f.Detail = "the effect has no " + string(r.By) + ", so the statement was not searched for it"
+		}
+		if e.isFromGap {
+			f.Detail = strings.TrimSuffix("its key is listed as already sent, at any time during the gap; "+f.Detail, "; ")
 		}
 		if e.running != "" {
 			f.Detail = strings.TrimSuffix("the call "+e.running+"; "+f.Detail, "; ")

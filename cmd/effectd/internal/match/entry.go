@@ -46,7 +46,7 @@ type Entry struct {
 	returnedAt         events.Instant
 	fee                int64   // Amount, if the effect is undone
 	paid               []int64 // the costs that an undone effect has had
-	isDeferred         bool    // evidence waits for an operator
+	setback            string  // describes the evidence against a success that waits for an operator
 	requested          int64
 	maxCost            string // in all units
 	businessKey        string
@@ -57,6 +57,7 @@ type Entry struct {
 	lacksCurrentKey    bool
 	wasSent, canBeSent bool                 // the second includes a retry
 	isAlreadySent      bool                 // refused, because its key was sent during a gap
+	isFromGap          bool                 // its service has listed its key, and its time is only the earliest possible
 	rival              events.OperationName // another operation that has an effect with this key and amount
 	restoredAt         events.Instant       // the last known restore before the send, or zero
 }
@@ -66,7 +67,7 @@ func NewEntry(x *wire.Effect, o *Options) *Entry {
 	e := &Entry{Review: Review{x.EffectID, x.Position, x.UpdatedAt}, Run: x.RunID, Step: display.OriginalCausalID(x), At: SentAt(x),
 		requested: x.MaxCost[o.Unit], standing: standingOf(x, o.Unit), Amount: x.Charged[o.Unit], isAlreadySent: x.AlreadySent}
 	e.maxCost, e.businessKey = fmt.Sprint(x.MaxCost), x.BusinessKey
-	e.restoredAt = o.lastRestore(e.At)
+	e.restoredAt, e.isFromGap = o.lastRestore(e.At), x.FromGap != nil
 	e.wasSent, e.canBeSent = x.SentAt != 0, x.LatestAttempt == "" && canBeSent(x)
 	e.stepKey, e.IsCall, e.running = x.IdempotencyKey, x.ByCaller, x.DescribeRunning()
 	if x.ReplacedBy != "" && e.standing == reversed {
@@ -127,7 +128,12 @@ func IsMoney(units words.Units, unit events.Unit) bool {
 }
 
 // SentAt returns the time of an effect's send, or the earliest possible time if the log has none.
-func SentAt(x *wire.Effect) events.Instant { return cmp.Or(x.SentAt, admittedAt(x)) }
+func SentAt(x *wire.Effect) events.Instant {
+	if x.FromGap != nil {
+		return x.FromGap.Since
+	}
+	return cmp.Or(x.SentAt, admittedAt(x))
+}
 
 // admittedAt returns the time under which reports count an effect.
 func admittedAt(x *wire.Effect) events.Instant {

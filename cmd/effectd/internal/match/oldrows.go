@@ -65,7 +65,7 @@ func (r *Result) noteMissing(f *Finding, g *group) {
 	f.mayBeExcluded = slices.ContainsFunc(g.excluded, func(row *Row) bool { return r.mayBePayment(row) && !g.isOld(row) })
 	for _, e := range f.Entries {
 		mayFit := slices.ContainsFunc(g.rows, func(row *Row) bool { return r.statement.hasFittingDate(e, row) })
-		if e.standing == unknown && r.isInPeriod(e.At) && !e.isForeign && !mayFit {
+		if e.standing == unknown && r.isInPeriod(e.At) && !e.isForeign && !e.isFromGap && !mayFit {
 			f.missing = append(f.missing, e)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
 )
@@ -35,7 +36,9 @@ func (e *Entry) noteReturn(x *wire.Effect, unit events.Unit) {
 	} else if len(x.Corrections) > 0 {
 		e.returnedAt = x.Corrections[0].At
 	}
-	e.isDeferred = len(x.Deferred) > 0
+	if words.HasSetback(x.Deferred) {
+		e.setback = words.DeferredReport(x.Deferred)
+	}
 }
 
 // payment returns the charge without the fee.

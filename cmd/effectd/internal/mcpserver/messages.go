@@ -227,7 +227,7 @@ func describeUnknown(x *wire.Effect) string {
 		what += " The budget for this effect (" + formatAmounts(held) + ") remains reserved."
 	}
 	if len(x.Deferred) > 0 {
-		what += " The service has reported a return that could not be applied."
+		what += " In addition, " + words.DeferredReport(x.Deferred) + " that could not be applied."
 	}
 	if x.IsBeingQueried() {
 		return what + " No person is needed yet, because " + display.NextQuery(x) + "."

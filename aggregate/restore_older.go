@@ -1,0 +1,84 @@
+package aggregate
+
+import (
+	"slices"
+
+	"github.com/effectd/effectd/events"
+)
+
+// This file decides what a gap means for the steps that are older (invariant A46).
+//
+// For example, a payout was declined on Monday, and Monday's backup is restored on Wednesday. The payout may have been
+// corrected and paid on Tuesday, so its producer cannot continue it. That changes once the owner has listed the
+// keys of all payouts, and the list lacks those of this step.
+
+// precedesGap reports whether a gap in the log's history may contain a later attempt of e's step, or evidence
+// about it. An operator continues such a step only by a reissue.
+func (s *State) precedesGap(e *Effect) bool {
+	if e.IsFromGap() && e.ReopenedIn.IsZero() {
+		return true
+	}
+	return s.head.Gap != nil && s.head.Gap.follows(e)
+}
+
+// follows reports whether e was prepared before the gap, and has not been reopened since.
+func (g *Gap) follows(e *Effect) bool {
+	began := e.PreparedIn
+	if began.IsZero() && e.Claim != nil { // before log format 3; an effect is never claimed across a gap
+		began = e.Claim.Position
+	}
+	return began.Less(g.Position) && e.ReopenedIn.Less(g.Position)
+}
+
+// beganAfterEndOf reports whether the ended effect e has had no news since the gap began.
+func (g *Gap) beganAfterEndOf(e *Effect) bool {
+	return e.UpdatedAt < g.From || e.UpdatedAt == g.From && e.Position.Less(g.Position)
+}
+
+// mayBeDoneInGap reports whether a gap keeps e's producer from continuing its step.
+func (s *State) mayBeDoneInGap(e *Effect) bool {
+	if !s.precedesGap(e) {
+		return false
+	}
+	hadNotHappened := e.hasEnded() && e.provablyDidNothing() && !e.isKeyReleasedByOperator()
+	return !hadNotHappened || !s.isCoveredByLists(e, e.BusinessKey()) || s.isAlreadySent(e)
+}
+
+// mayCollectedBeDoneInGap is [State.mayBeDoneInGap] for a collected attempt that does not stand.
+func (s *State) mayCollectedBeDoneInGap(n *NotDone, c *Causal) bool {
+	e := n.identity()
+	if c.FromGap == nil && !s.precedesGap(e) {
+		return false
+	}
+	return c.FromGap != nil || c.Undone || !s.isCoveredByLists(e, n.BusinessKey) || s.isAnySent(n.sentKeyIDs(), n.CreatedAt)
+}
+
+// isCoveredByLists reports whether the ended effect e had ended before each later gap, and each of them has a list that
+// would have one of e's keys if the gap had performed its action.
+func (s *State) isCoveredByLists(e *Effect, businessKey string) bool {
+	needsBusinessKeys := s.countKeyedVersions(e.Operation()) > 0
+	if e.IsFromGap() || e.PreparedIn.IsZero() || needsBusinessKeys && businessKey == "" {
+		return false
+	}
+	fits := func(l events.SentList) bool {
+		return l.Operation == e.Operation() && (l.HasBusinessKeys || !needsBusinessKeys)
+	}
+	for g := s.head.Gap; g != nil && g.follows(e); g = g.Before {
+		if !g.beganAfterEndOf(e) || !slices.ContainsFunc(g.Lists, fits) {
+			return false
+		}
+	}
+	return true
+}
+
+// mayBeReplacedInGap reports whether the missing history may contain a new step for e's action.
+func (s *State) mayBeReplacedInGap(e *Effect) bool {
+	return !s.wasCreatedAfterGap(e) && s.mayBeDoneInGap(e)
+}
+
+// wasCreatedAfterGap reports whether e is newer than the last gap, although the log has no position for that, as
+// for an unclaimed effect before log format 3.
+func (s *State) wasCreatedAfterGap(e *Effect) bool {
+	gap := s.head.Gap
+	return e.PreparedIn.IsZero() && gap != nil && gap.Confirmed && e.CreatedAt > gap.Since
+}
