@@ -104,6 +104,27 @@ func TestCopyFromBeforeTheFirstMarkIsARollback(t *testing.T) {
 	l.followRemedies()
 }
 
+// The remedy must accept a loss, because the backup is ahead of the copy and behind the mark.
+func TestRecreatedDirectoryIsARollbackBeyondItsBackup(t *testing.T) {
+	tiertest.System(t)
+	l := newOutsideLedger(t)
+	backup := filepath.Join(t.TempDir(), "backup")
+	appendToFile(t, filepath.Join(l.dir, "effectd.yaml"), "\nbackup: "+backup+"\n")
+	l.pay("before")
+	olderData := copyDirWithCp(t, l.dir)
+	l.pay("backed-up")
+	olderBackup := copyDirWithCp(t, backup)
+	l.pay("paid")
+	for dir, older := range map[string]string{l.dir: olderData, backup: olderBackup} {
+		l.remove(dir)
+		l.must(os.Rename(older, dir))
+	}
+	l.run("doctor").want(t, 4).wantStdout(t, "--export "+filepath.Join(backup, "log.jsonl")+" --accept-loss")
+	l.followRemedies()
+	l.pay("after")
+	wantAliceCharged(t, l.service, 4)
+}
+
 // The default directory is written while the node runs, and is never ahead of a node that is killed.
 func TestOutsideMarkSurvivesKill(t *testing.T) {
 	tiertest.System(t)
