@@ -59,7 +59,8 @@ func (r *Rehash) run(ctx context.Context, s Store, skipped uint64, minBytes int)
 	switch s := s.(type) {
 	case directory:
 		var isResized bool
-		if isResized, err = r.measure(ctx, s); isResized { // only the chain shows where
+		isResized, err = r.measure(ctx, s)
+		if isResized { // only the chain shows where
 			r.Done, r.Goal, share = 0, skipped, skipped
 		}
 	case objects:
