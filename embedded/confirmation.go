@@ -46,6 +46,7 @@ func (inc *incarnation) recordConfirmation(ctx context.Context, l *ledger.Ledger
 		if err := inc.home.Settle(inc.config, rest); err != nil {
 			return err
 		}
+		inc.home.RemoveRestoreReport()
 		return markAstray(ctx, l)
 	}
 	// The keys can take many entries. The gap precedes them and the allowance follows them, so that the

@@ -214,11 +214,7 @@ func (h *Home) LoadConfig() (Config, error) {
 		return Config{}, fmt.Errorf("read configuration: %w", err)
 	}
 	c, err := parseConfig(h.ConfigFile(), text, h.parseFile)
-	for _, file := range []*string{&c.TLS.Cert, &c.TLS.Key, &c.TLS.CA, &c.Backup, &c.Archive.Dir} {
-		if *file != "" && !filepath.IsAbs(*file) && !objectstore.IsURL(*file) {
-			*file = filepath.Join(h.ConfigDir(), *file)
-		}
-	}
+	c.ResolvePaths(h.ConfigDir())
 	c.Backup = cmp.Or(h.backup, c.Backup)
 	// Make the path absolute, because it is recorded in the log for other processes to use.
 	if err == nil && c.Archive.Dir != "" && !objectstore.IsURL(c.Archive.Dir) {
@@ -231,6 +227,15 @@ func (h *Home) LoadConfig() (Config, error) {
 		err = h.withhold(&c)
 	}
 	return c, err
+}
+
+// ResolvePaths joins the relative paths in the settings to a configuration directory.
+func (c *Config) ResolvePaths(dir string) {
+	for _, file := range []*string{&c.TLS.Cert, &c.TLS.Key, &c.TLS.CA, &c.Backup, &c.Archive.Dir} {
+		if *file != "" && !filepath.IsAbs(*file) && !objectstore.IsURL(*file) {
+			*file = filepath.Join(dir, *file)
+		}
+	}
 }
 
 // UseBackup makes [Home.LoadConfig] replace the `backup` setting with a location, unless that is

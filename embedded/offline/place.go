@@ -78,6 +78,8 @@ type ConfirmedPlace struct {
 	SharedBackup string `json:"shared_backup,omitzero"`
 	// Differences lists the configuration files that differ from a recovered log.
 	Differences []RuleDifference `json:"differences,omitzero"`
+
+	Resumption Resumption `json:"-"`
 }
 
 // ConfirmPlace confirms that this directory contains the copy of the ledger that should be used.
@@ -242,6 +244,7 @@ func hasUnrecordedRollback(h *home.Home, head aggregate.Head) bool {
 func describeConfirmation(current home.Place, mismatch string, confirmation home.Confirmation, end *aggregate.State) ConfirmedPlace {
 	r := ConfirmedPlace{Place: current.String(), Reason: mismatch, HistoryMissing: confirmation.HistoryMissing, Since: end.Head().Clock.WallTime(confirmation.Since)}
 	r.listBlocked(confirmation, end)
+	r.Resumption = describeResumption(confirmation, end)
 	if !confirmation.HistoryMissing {
 		return r
 	}

@@ -81,6 +81,8 @@ type Recovered struct {
 	// NeedsRaisedLimit is true if the log has room for new effects only with the log_bytes in
 	// effectd.yaml, which a confirmation loads if [PlaceOptions.Rules] is "files".
 	NeedsRaisedLimit bool `json:"needs_raised_limit,omitzero"`
+
+	Resumption Resumption `json:"-"`
 }
 
 // Recover rebuilds the log of a stopped node in a new store. It reads the entries from a copy of
@@ -488,5 +490,5 @@ func (rec *recovery) result(m anchor.Mark) Recovered {
 	restored, _ := rec.node.dir.Home.Restoration() // the recovery has just read it
 	return Recovered{LedgerID: string(m.LedgerID), Data: rec.node.dir.Home.Dir(), From: rec.from, LastGood: rec.LastGood, Own: rec.salvaged, Fresh: rec.recreated, DeniedRequests: rec.deniedRequests, Store: m.Fingerprint, Unconfirmed: rec.historyMissing,
 		AlreadySent: rec.otherSends, MissingKey: rec.findMissingKey(), BackupWithheld: restored != nil,
-		MissingPayloads: rec.missingPayloads, NeedsRaisedLimit: rec.needsRaisedLimit}
+		MissingPayloads: rec.missingPayloads, NeedsRaisedLimit: rec.needsRaisedLimit, Resumption: rec.describeResumption()}
 }

@@ -123,16 +123,19 @@ func (n *offlineNode) resetAnchor(ctx context.Context, m anchor.Mark) error {
 	if n.anchor != nil {
 		return errors.Join(n.anchor.Replace(ctx, m), n.dir.Home.ReachEntry(reached))
 	}
-	dir := site.AnchorDir(n.dir.Options, n.dir.Home)
-	// The existing anchor is unreadable. Its directory may be a mount point that holds other files.
+	if err := recreateAnchor(site.AnchorDir(n.dir.Options, n.dir.Home), m); err != nil { // the existing anchor is unreadable
+		return err
+	}
+	return errors.Join(n.dir.Home.Anchored(n.dir.Config), n.dir.Home.ReachEntry(reached))
+}
+
+// recreateAnchor keeps the directory, which may be a mount point that holds other files.
+func recreateAnchor(dir string, m anchor.Mark) error {
 	if err := errors.Join(os.RemoveAll(filepath.Join(dir, "anchor")), anchor.ForgetHead(vfs.Default, dir)); err != nil {
 		return err
 	}
 	if err := atomicfile.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	if err := anchor.Create(vfs.Default, dir, m); err != nil {
-		return err
-	}
-	return errors.Join(n.dir.Home.Anchored(n.dir.Config), n.dir.Home.ReachEntry(reached))
+	return anchor.Create(vfs.Default, dir, m)
 }

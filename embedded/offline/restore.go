@@ -47,8 +47,12 @@ type Restored struct {
 	Damage string `json:"damage,omitzero"`
 	// Archive is the location of the archive, if entries were archived and it cannot be read.
 	Archive string `json:"archive,omitzero"`
+	// Backup is the directory to which the node will write its backup, if that lacks the backup.
+	Backup string `json:"backup,omitzero"`
 	// SpareSeq is the last entry that a spare had audited, or 0 if no spare was used.
 	SpareSeq uint64 `json:"spare_seq,omitzero"`
+
+	Plan StartPlan `json:"-"`
 }
 
 // ErrRestoreUnfinished is returned when [Restore] fails after it has written the keys and the
@@ -102,11 +106,13 @@ func restore(ctx context.Context, opts site.Options, location string, s *spare) 
 	if r.Recovered, err = RecoverFromBackup(ctx, RecoverOptions{Options: opts, AcceptLoss: true, backup: backup}, location); err != nil {
 		return r, fmt.Errorf("%w: %w", ErrRestoreUnfinished, err)
 	}
-	if err := h.UpdateRestoration(func(r *home.Restoration) { r.Finished, r.Server = true, opts.NATSURL }); err != nil {
-		return r, err
-	}
+	r.Plan = planStart(opts, h, location, survey.launch)
 	r.listMissing(h, survey.loggedRules)
-	return r, nil
+	report := restoreReport{Result: r, Plan: r.Plan, Resumption: r.Resumption, BackupEnd: survey.backupEnd, KeepsSpare: s.isEvidence}
+	if err := report.write(h); err != nil {
+		return r, fmt.Errorf("%w: %w", ErrRestoreUnfinished, err)
+	}
+	return r, h.UpdateRestoration(func(r *home.Restoration) { r.Finished, r.Server = true, opts.NATSURL })
 }
 
 // RestoreFiles is the first half of [Restore]. It writes the keys and the configuration files, from
@@ -132,7 +138,7 @@ func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location
 	if err := home.CheckRestorable(opts.Data, isExternal); err != nil {
 		return nil, nil, err
 	}
-	store, _, err := openExistingBackup(ctx, location)
+	store, end, err := openExistingBackup(ctx, location)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -148,6 +154,7 @@ func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location
 		return nil, nil, fmt.Errorf("read the backup in %s: %w", location, err)
 	}
 	rules := survey.loggedRules
+	survey.backupEnd = end.SHA256
 	switch {
 	case rules.access.Revision == 0 || rules.policy.Revision == 0:
 		return nil, nil, fmt.Errorf("the backup in %s ends before the ledger's first users and policy", location)
@@ -157,7 +164,7 @@ func (r *Restored) restoreFiles(ctx context.Context, opts site.Options, location
 	begin := home.RestoreOptions{Data: opts.Data, Config: opts.Config, LedgerID: rules.ledger, Backups: []string{home.AbsoluteLocation(location)}, External: isExternal, Now: site.Now().Wall,
 		KeepConfig: opts.Private.KeepsConfig}
 	if ring != nil && ring.Settings != nil {
-		begin.Backups = append(begin.Backups, ring.Settings.Backup)
+		begin.Backups, survey.launch = append(begin.Backups, ring.Settings.Backup), ring.Settings.Launch
 		if opts.Private.KeepsConfig {
 			ring.Settings = nil
 		}
@@ -362,22 +369,26 @@ func (r *Restored) listMissing(h *home.Home, rules *loggedRules) {
 	contracts, _ := rulesync.LoadContracts(h, func(v rulesync.OperationVersion) events.Digest {
 		return rules.contracts[v].Digest
 	})
+	final, _ := home.Open(h.Dir(), r.Plan.Launch.Config) // where the node will look for its files
+	final = cmp.Or(final, h)
 	secrets, roots := map[string]bool{}, map[string]bool{}
 	for _, c := range contracts {
 		if c.Wrapped != nil || slices.Contains(rules.retired, home.Retired{Operation: c.Name, Version: c.Version}) {
 			continue
 		}
 		for _, name := range c.Secrets {
-			if _, err := home.Secret(h.SecretsDir(), name); err != nil {
-				secrets[name] = true
-			}
+			secrets[name] = true
 		}
 		if root := c.FileRoot(); root != "" && !site.PathExists(root) {
 			roots[root] = true
 		}
 	}
-	r.Secrets, r.Directories = slices.Sorted(maps.Keys(secrets)), slices.Sorted(maps.Keys(roots))
-	c, _ := h.LoadConfig()
+	r.Plan.Secrets, r.Directories = slices.Sorted(maps.Keys(secrets)), slices.Sorted(maps.Keys(roots))
+	r.Secrets = r.Plan.MissingSecrets(final.SecretsDir())
+	c := readFinalSettings(h, final)
+	if dir := cmp.Or(r.Plan.Launch.Backup, c.Backup); dir != "" && !objectstore.IsURL(dir) && !site.PathExists(filepath.Join(dir, "log.jsonl")) {
+		r.Backup = dir
+	}
 	if dir := cmp.Or(c.Archive.Dir, rules.archive); rules.archive != "" {
 		if found, _ := archive.HasSegments(dir); !found {
 			r.Archive = dir
@@ -388,6 +399,18 @@ func (r *Restored) listMissing(h *home.Home, rules *loggedRules) {
 			r.Files = append(r.Files, file)
 		}
 	}
+}
+
+// readFinalSettings returns the settings that apply once the restored files have been moved to the
+// configuration directory of `final`, against which their paths are then resolved.
+func readFinalSettings(h, final *home.Home) home.Config {
+	text, err := os.ReadFile(final.ConfigFile())
+	if err != nil {
+		text, _ = os.ReadFile(h.ConfigFile())
+	}
+	c, _ := home.ParseConfig(final.ConfigFile(), text)
+	c.ResolvePaths(home.AbsoluteLocation(final.ConfigDir()))
+	return c
 }
 
 // A LogSnapshot is a copy of a running node's log, so it may end before the node's anchor.

@@ -17,6 +17,8 @@ import (
 
 // A backupSurvey is what a restore learns from a backup's log before it creates anything.
 type backupSurvey struct {
+	launch    *home.Launch // from the keyring, or nil
+	backupEnd events.Digest
 	*loggedRules
 	logBytes int64 // of all entries, in a stream
 	// last and sha256 identify the last entry that a spare has read.

@@ -99,12 +99,16 @@ type Private struct {
 	// These fields are set when [Bootstrap] restores a ledger. With KeepsConfig, nothing is written to
 	// the configuration directory.
 	IsUnattended, KeepsConfig bool
+	// LogFormat is the format of Logger, unless that is the default. See [home.Launch].
+	LogFormat string
 }
+
+const defaultListen = "127.0.0.1:4222"
 
 func WithDefaults(o Options) Options {
 	o.Config = cmp.Or(o.Config, o.Data)
 	o.NKeyFile = cmp.Or(o.NKeyFile, o.NATS.Creds)
-	o.Listen = cmp.Or(o.Listen, "127.0.0.1:4222")
+	o.Listen = cmp.Or(o.Listen, defaultListen)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Private.Clock == nil {
 		o.Private.Clock = Now

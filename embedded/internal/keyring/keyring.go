@@ -22,6 +22,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/events"
 )
 
@@ -50,11 +51,13 @@ type Key struct {
 	IsNext bool `json:"next,omitzero"`
 }
 
-// Settings is a node's effectd.yaml.
+// Settings is a node's effectd.yaml, and how the node was started.
 type Settings struct {
 	Text []byte `json:"text"`
 	// Backup is the location of the backup, as the node resolved it.
 	Backup string `json:"backup"`
+	// Launch is nil if the node was older than 0.11.0.
+	Launch *home.Launch `json:"launch,omitzero"`
 }
 
 // Has reports whether the keyring contains the key with the given public key.

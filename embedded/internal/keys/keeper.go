@@ -5,11 +5,11 @@
 package keys
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -201,12 +201,12 @@ func writeKeyring(ctx context.Context, store backupstore.Store, ring *keyring.Ke
 	return store.WriteKeyring(ctx, text, merged)
 }
 
-// addSettings puts effectd.yaml into the keyring, and reports whether that changed the keyring. It
+// addSettings puts effectd.yaml and the launch into the keyring, and reports whether that changed the keyring. It
 // skips an invalid file, with which a restored ledger could not start.
 func (k *Keeper) addSettings(ring *keyring.Keyring) (changed bool) {
 	text, err := os.ReadFile(k.Dir.Home.ConfigFile())
-	s := &keyring.Settings{Text: text, Backup: home.AbsoluteLocation(k.Dir.Config.Backup)}
-	if err != nil || ring.Settings != nil && bytes.Equal(ring.Settings.Text, s.Text) && ring.Settings.Backup == s.Backup {
+	s := &keyring.Settings{Text: text, Backup: home.AbsoluteLocation(k.Dir.Config.Backup), Launch: new(site.LaunchOf(k.Dir.Options, k.Dir.Home))}
+	if err != nil || reflect.DeepEqual(ring.Settings, s) {
 		return false
 	}
 	if _, err := k.Dir.Home.LoadConfig(); err != nil {

@@ -114,11 +114,7 @@ func (o *restoreOracle) drill(m restoreMethod, target restoreTarget, end uint64)
 func (o *restoreOracle) recoverLog(m restoreMethod, server []string) string {
 	args := append([]string{"recover", "--from", o.backup, "--accept-loss", "--json"}, server...)
 	if m.isKilled {
-		r := o.killUntilDone(args...)
-		if !strings.Contains(r.out+r.err, "a ledger already exists") { // if killed just before its exit
-			r.want(o.T, 0)
-		}
-		return r.err
+		return o.killUntilDone(args...).want(o.T, 0).err
 	}
 	r := o.must(args...)
 	seq, hasSpare := decodeMap(o.T, r)["spare_seq"]

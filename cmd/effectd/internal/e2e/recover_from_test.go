@@ -144,10 +144,9 @@ func TestRestoreFromBackupAlone(t *testing.T) {
 
 	dir := filepath.Join(t.TempDir(), "new")
 	restore := []string{"recover", "--data", dir, "--from", l.backup, "--accept-loss"}
-	withRootKey(testRootKey).run(t, restore...).want(t, 0).wantStdout(t, payments.Token, "user rotate operator", "user rotate producer",
-		"user rotate approver", "user rotate auditor", "--allow", "confirm-place --data "+dir+" --show", "confirm-place --data "+dir+" --take-backup", "effectd serve")
+	withRootKey(testRootKey).run(t, restore...).want(t, 0).wantStdout(t, payments.Token, "user rotate operator", "--allow",
+		"confirm-place --data "+dir+" --show", "confirm-place --data "+dir+" --take-backup", "effectd serve")
 	effectd(t, "doctor", "--data", dir).wantStdout(t, "user rotate operator", "user rotate producer", "user rotate approver", "user rotate auditor")
-	withRootKey(testRootKey).run(t, restore...).want(t, 1).wantStderr(t, "a ledger already exists")
 	if exists(filepath.Join(dir, "keys", "operator.nk")) || exists(filepath.Join(dir, "secrets")) {
 		t.Error("a user's key or a secret was restored, want neither in the backup")
 	}
@@ -155,6 +154,7 @@ func TestRestoreFromBackupAlone(t *testing.T) {
 	effectd(t, "user", "rotate", "operator", "--data", dir).want(t, 0)
 	node := withRootKey(testRootKey).serve(t, dir)
 	effectd(t, "ledger", "confirm-place", "--data", dir).want(t, 0)
+	withRootKey(testRootKey).run(t, restore...).want(t, 1).wantStderr(t, "a ledger already exists")
 	copyUserKey(t, l.dir, dir, "producer")
 	if again := submitPayment(t, dir, "paid"); !again.Repeat || again.EffectID != paid.EffectID {
 		t.Errorf("the repeat gave effect %s, want %s", again.EffectID, paid.EffectID)

@@ -19,7 +19,7 @@ import (
 // printedCommandPattern matches a command at the end of a line, and captures its arguments.
 var printedCommandPattern = regexp.MustCompile(`(?m)(?:: |^ +)effectd (.*)$`)
 
-// The commands that a restore prints work in their order, and so do the commands that those print.
+// The commands that a restore prints work in their order, and the last confirmation repeats the rest.
 func TestRestoreCommandsRunAsPrinted(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
@@ -54,34 +54,36 @@ func TestRestoreCommandsRunAsPrinted(t *testing.T) {
 			supplyChargeSecret(t, config)
 			sent := writeTempFile(t, "sent.txt", string(paid.IdempotencyKey)+"\n")
 
-			var follow func(printed string)
-			follow = func(printed string) {
-				for _, match := range printedCommandPattern.FindAllStringSubmatch(printed, -1) {
-					args := strings.Fields(match[1])
-					t.Log("effectd", match[1])
-					switch {
-					case args[0] == "nats-config":
-						file := server.cmd.Args[slices.Index(server.cmd.Args, "-a")-1]
-						text := owner.run(t, append(args, "--store", store)...).want(t, 0).out
-						writeFileInDir(t, filepath.Dir(file), filepath.Base(file), text+longAuthTimeoutConfig)
-						if err := server.cmd.Process.Signal(syscall.SIGHUP); err != nil {
-							t.Fatal(err)
-						}
-						// A reload is asynchronous, and closes the connections that it interrupts.
-						eventually(t, "the server accepts the operator's new key", func() bool { return acceptsKey(t, url, filepath.Join(dir, "keys", "operator.nk")) })
-					case args[0] == "serve":
-						owner.start(t, append(args, "--listen", "127.0.0.1:0", "--console", "127.0.0.1:0", "--json")...).wantReady(t)
-					case slices.Contains(args, "FILE"):
-						args[slices.Index(args, "FILE")], args[slices.Index(args, "--allow")+1] = sent, "charge"
-						owner.run(t, args...).want(t, 0)
-					case slices.Contains(args, "--take-backup"):
-						follow(owner.run(t, args...).want(t, 0).wantStdout(t, "Next").out)
-					default:
-						owner.run(t, args...).want(t, 0)
+			var confirmed string
+			for _, match := range printedCommandPattern.FindAllStringSubmatch(printed, -1) {
+				args := strings.Fields(match[1])
+				t.Log("effectd", match[1])
+				switch {
+				case args[0] == "nats-config":
+					file := server.cmd.Args[slices.Index(server.cmd.Args, "-a")-1]
+					text := owner.run(t, append(args, "--store", store)...).want(t, 0).out
+					writeFileInDir(t, filepath.Dir(file), filepath.Base(file), text+longAuthTimeoutConfig)
+					if err := server.cmd.Process.Signal(syscall.SIGHUP); err != nil {
+						t.Fatal(err)
 					}
+					// A reload is asynchronous, and closes the connections that it interrupts.
+					eventually(t, "the server accepts the operator's new key", func() bool { return acceptsKey(t, url, filepath.Join(dir, "keys", "operator.nk")) })
+				case args[0] == "serve":
+					owner.start(t, append(args, "--json")...).wantReady(t)
+				case slices.Contains(args, "hush"): // it has never been sent
+					confirmed = owner.run(t, args[:len(args)-2]...).want(t, 0).out
+				case slices.Contains(args, "FILE"):
+					args[len(args)-1] = sent
+					confirmed = owner.run(t, args...).want(t, 0).out
+				default:
+					owner.run(t, args...).want(t, 0)
 				}
 			}
-			follow(printed)
+			_, rest, _ := strings.Cut(printed, "--allow charge")
+			if got, want := printedCommandPattern.FindAllString(confirmed, -1), printedCommandPattern.FindAllString(rest, -1); !slices.Equal(got, want) {
+				t.Errorf("the last confirmation printed %q, want the restore's remaining commands %q", got, want)
+			}
+			copyUserKey(t, l.dir, dir, "producer")
 			if again := submitPayment(t, dir, "paid"); again.EffectID != paid.EffectID {
 				t.Errorf("the repeat gave effect %s, want %s", again.EffectID, paid.EffectID)
 			}

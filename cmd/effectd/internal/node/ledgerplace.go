@@ -36,6 +36,9 @@ type ledgerConfirmPlaceCmd struct {
 	NotSent     []string `placeholder:"OPERATION=KEY" sep:"none" help:"Remove a key that was recorded as already sent by mistake. Write TENANT/OPERATION to remove a business key for one tenant only. You can repeat this flag."`
 
 	TakeBackup bool `help:"Let a restored or copied ledger write to the original's backup and archive. That stops the original. A separate ledger needs its own backup."`
+
+	Config string `placeholder:"DIR" type:"path" help:"After recover --from, and with --take-backup, move the configuration to the lost node's directory. Files that are already there are kept, and compared with the log."`
+	Anchor string `placeholder:"DIR" type:"path" help:"After recover --from, and with --take-backup, move the anchor to the lost node's directory."`
 }
 
 // confirmPlaceResult is the command's JSON output.
@@ -55,14 +58,20 @@ type confirmPlaceResult struct {
 	removed []string // the values of --not-sent
 	rules   string   // the value of --rules
 	command string   // this command, without the flags that change something
+
+	isExternal, isRunning bool
 }
 
 // Run implements the command.
 func (c *ledgerConfirmPlaceCmd) Run(e *cli.Env) error {
+	if err := c.takePaths(e); err != nil {
+		return err
+	}
 	h, err := home.Open(c.Data, "")
 	if err != nil {
 		return err
 	}
+	plan := offline.ReadStartPlan(h) // a running node removes it
 	o := offline.PlaceOptions{Data: c.Data, External: c.NATS != "" || h.Elsewhere(), Show: c.Show, Rules: c.Rules, TakeBackup: c.TakeBackup}
 	node, err := connect.Node(h)
 	if err == nil {
@@ -94,8 +103,30 @@ func (c *ledgerConfirmPlaceCmd) Run(e *cli.Env) error {
 	}
 	r.command = "effectd ledger confirm-place --data " + hint.Quote(h.Dir()) + c.formatConnectionFlags()
 	r.KeysPending = h.HasUnloggedKeys()
-	e.Show(&r, func(p *cli.Page) { printConfirmPlaceResult(p, &r, r.endsAt.Time()) })
+	r.isExternal, r.isRunning = o.External, cli.IsNodeRunning(c.Data)
+	if configured, err := home.Open(c.Data, h.LoadedConfigDir()); err == nil {
+		h = configured
+	}
+	e.Show(&r, func(p *cli.Page) {
+		printConfirmPlaceResult(p, &r, r.endsAt.Time())
+		printNextSteps(&r, &restoreSteps{Resumption: r.Resumption, page: p, home: h, plan: plan, config: h.LoadedConfigDir()})
+	})
 	return err
+}
+
+// takePaths applies --config and --anchor.
+func (c *ledgerConfirmPlaceCmd) takePaths(e *cli.Env) error {
+	switch {
+	case c.Config == "" && c.Anchor == "":
+		return nil
+	case !c.TakeBackup:
+		return clierr.Usage("--config and --anchor take over the original's directories, so they require --take-backup",
+			"for a drill or a separate ledger, leave them out, or pass its own directories to recover")
+	case c.Show:
+		e.Note("note: --show moves nothing, so it does not compare the files in --config with the log")
+		return nil
+	}
+	return offline.TakePaths(c.Data, c.Config, c.Anchor)
 }
 
 // confirm changes nothing if a record of the state is unreadable.

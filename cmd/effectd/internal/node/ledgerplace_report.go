@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/display"
@@ -16,10 +15,9 @@ import (
 	"github.com/effectd/effectd/events"
 )
 
-// printConfirmPlaceResult shows the blocked operations, what the confirmation changes, and the next
-// command.
+// printConfirmPlaceResult shows the blocked operations, and what the confirmation changes.
 func printConfirmPlaceResult(p *cli.Page, r *confirmPlaceResult, now time.Time) {
-	blocked := printBlocked(p, r)
+	printBlocked(p, r)
 	if r.Confirmed {
 		p.Line("Confirmed: this is the ledger's location.")
 	} else {
@@ -55,7 +53,6 @@ func printConfirmPlaceResult(p *cli.Page, r *confirmPlaceResult, now time.Time) 
 		}
 		p.Line("These operations " + verb + " new effects because you allowed them: " + strings.Join(r.allowed, ", ") + ".")
 	}
-	printUnblockCommand(p, r, blocked)
 }
 
 // printPlaceReview shows the last state recorded in this copy of the ledger, and explains what could
@@ -93,7 +90,7 @@ func printPlaceReview(p *cli.Page, r *confirmPlaceResult, now time.Time) {
 	p.Line("All other data in the missing entries is also lost, including business keys, limit usage, pauses, task amendments and " +
 		"token revocations. As a result, the ledger may accept effects that a limit or a business key would otherwise have blocked. " +
 		"Reapply any pauses, amendments and revocations that you still need.")
-	p.Line(readersNote)
+	p.Line(describeReadersStep(r.Resumption.LogFormat))
 }
 
 func printGap(p *cli.Page, r *confirmPlaceResult) {
@@ -110,12 +107,15 @@ func printGap(p *cli.Page, r *confirmPlaceResult) {
 	if r.RestoredRequests > 0 {
 		p.Line(words.Count(r.RestoredRequests, "request", "requests") + " from the backup will be decided again.")
 	}
-	p.Line("Reapply later pauses, revocations and changes to users, budgets and policy (see --show).")
-	p.Line("Reset the log's readers.")
+	if !r.hasFinalSteps() {
+		p.Line("Reapply later pauses, revocations and changes to users, budgets and policy (see --show).")
+		p.Line("Tell the log's readers.")
+	}
 }
 
-// printBlocked shows and returns the operations that refuse new effects after the confirmation, or will.
-func printBlocked(p *cli.Page, r *confirmPlaceResult) (names []string) {
+// printBlocked shows the operations that refuse new effects after the confirmation, or will.
+func printBlocked(p *cli.Page, r *confirmPlaceResult) {
+	var names []string
 	for _, name := range r.Refused {
 		names = append(names, string(name))
 	}
@@ -129,21 +129,37 @@ func printBlocked(p *cli.Page, r *confirmPlaceResult) (names []string) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Until)) {
 		p.Line("Operation " + string(name) + " accepts new effects only until " + display.Time(r.Until[name]) + ".")
-		names = append(names, string(name))
 	}
-	return names
 }
 
-func printUnblockCommand(p *cli.Page, r *confirmPlaceResult, names []string) {
-	if len(names) == 0 {
+// hasFinalSteps reports whether the command has ended the confirmations of a ledger that replaces its
+// original. A drill or a separate ledger must not be told to repeat the producers' requests.
+func (r *confirmPlaceResult) hasFinalSteps() bool {
+	followsGap := r.HistoryMissing || len(r.AlreadySent) > 0
+	return r.Confirmed && followsGap && !r.BackupWithheld && len(r.Resumption.Blocked) == 0
+}
+
+// printNextSteps shows the command that unblocks the next operation, or else the steps after that.
+func printNextSteps(r *confirmPlaceResult, steps *restoreSteps) {
+	p := steps.page
+	if r.hasFinalSteps() {
+		p.Line("The remaining steps are:")
+		steps.addSecrets()
+		steps.addResumption(r.isRunning)
+		return
+	}
+	if r.HistoryMissing && steps.LogFormat < formatWithGapPayments {
+		p.Line("Before the producers start, run: effectd ledger upgrade" + steps.dataFlag())
+	}
+	if len(steps.Blocked) == 0 {
 		return
 	}
 	next := "Next: "
-	if len(names) > 1 {
+	if len(steps.Blocked) > 1 {
 		next = "Next, for each operation: "
 	}
-	p.Line(next + r.command + " --allow " + names[0] + " --already-sent FILE")
-	p.Line(aggregate.SentKeysFile + ". Keys of once also work.")
+	p.Line(next + allowCommands(r.command, "", steps.Blocked)[0])
+	p.Line(sentKeysNote)
 }
 
 // printSentKeys shows the result of --already-sent and --not-sent.
@@ -153,7 +169,7 @@ func printSentKeys(p *cli.Page, r *confirmPlaceResult) {
 		verb = "to record"
 	}
 	for _, s := range r.AlreadySent {
-		p.Line(fmt.Sprintf("Operation %s: the file has %s, and %s that the log knows; %s %s as already sent. They do not count against budgets and limits.",
+		p.Line(fmt.Sprintf("Operation %s: the file has %s, and %s that the log knows; %s %s as already sent.",
 			s.Operation, words.Count(s.New, "new key", "new keys"), words.Number(int64(s.Known)), words.Count(s.Recorded, "key", "keys"), verb))
 		if s.Ambiguous > 0 {
 			p.Line(words.Count(s.Ambiguous, "key has", "keys have") + " a separator or a % that may be part of a value, as in \"Nord A/S/7\". " +
@@ -183,9 +199,11 @@ func printSentKeys(p *cli.Page, r *confirmPlaceResult) {
 		p.Line("Warning: this also frees the other readings " + strings.Join(r.AlsoRemoved, ", ") + ", in which %2f stands for a / inside a value. " +
 			"Check them in the service's records too, and list any that was sent with --allow and --already-sent.")
 	}
-	if r.KeysPending {
+	if r.KeysPending && r.isExternal {
 		p.Line("The keys are not in the log yet. The node of this data directory logs them, and allows their operations, when it next becomes the leader. " +
 			"If it starts as a standby, run effectd ledger confirm-place again.")
+	} else if r.KeysPending {
+		p.Line("The node logs the keys before it allows their operations.")
 	}
 }
 

@@ -1,23 +1,21 @@
 package node
 
 import (
-	"cmp"
 	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
-	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/connect"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/home"
 	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/embedded/site"
-	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/objectstore"
 )
@@ -73,6 +71,10 @@ func (c *RecoverCmd) restore(e *cli.Env, bars *cli.Progress) error {
 		return clierr.Usage("--nkey and --creds must be used together with --nats", "effectd recover --help")
 	}
 	if err := home.CheckRestorable(c.Data, c.NATS != ""); errors.Is(err, home.ErrExists) {
+		if r := offline.FindRestored(e.Ctx, embedded.Options{Data: c.Data, Config: c.Config, Anchor: c.Anchor, NATSURL: c.NATS}, c.From); r != nil {
+			e.Note("note: this backup has already been restored to %s", c.Data)
+			return showRestored(e, r)
+		}
 		return clierr.Hint(err, "nothing was changed; specify an empty directory with --data, or recover that ledger from the backup with --export instead of --from")
 	}
 	if !c.AcceptLoss {
@@ -99,78 +101,81 @@ func (c *RecoverCmd) restore(e *cli.Env, bars *cli.Progress) error {
 	case err != nil:
 		return err
 	}
-	e.Show(r, func(p *cli.Page) { c.printRestored(p, &r) })
+	return showRestored(e, &r)
+}
+
+func showRestored(e *cli.Env, r *offline.Restored) error {
+	h, err := home.Open(r.Data, "")
+	if err == nil {
+		h, err = home.Open(r.Data, h.LoadedConfigDir())
+	}
+	if err != nil {
+		return err
+	}
+	e.Show(r, func(p *cli.Page) { printRestored(p, r, h) })
 	noteMissingPayloads(e, r.MissingPayloads)
 	return nil
 }
 
-// readersNote is the step for the readers of the log after a loss.
-const readersNote = "Tell the log's readers: they may hold events that the log has lost, and those numbers are reused. " +
-	"Recreate any mirror of the feed, and move watch's cursor file away. A rebuilt feed's timestamps are new."
+func fileExists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
 
 const takeBackupWarning = "Warning: " + home.TakeBackupWarning + ". Leave that flag out in a drill."
 
-func (c *RecoverCmd) printRestored(p *cli.Page, r *offline.Restored) {
+func printRestored(p *cli.Page, r *offline.Restored, h *home.Home) {
 	p.Field("ledger", r.LedgerID)
 	p.Field("last good", r.LastGood.String())
 	printMissingPayloads(p, r.MissingPayloads)
 	if r.Damage != "" {
 		p.Line("Warning: " + r.Damage + ". Everything else was restored.")
 	}
-	data := " --data " + hint.Quote(r.Data)
-	if c.NATS != "" && c.Creds == "" {
-		c.NKey = r.NKeyFile
+	plan := &r.Plan
+	steps := &restoreSteps{Resumption: r.Resumption, page: p, home: h, plan: plan, config: plan.Launch.Config}
+	confirm := "effectd ledger confirm-place" + steps.dataFlag() + connect.FormatServerFlags(plan.NATSURL, plan.NKeyFile, plan.NATS)
+	p.Line("The ledger was restored. It may be missing effects after " + display.Time(steps.Since) + ".")
+	if plan.Launch.External && plan.NATSURL == "" {
+		p.Line("The lost node used external NATS servers. To restore the log to such servers, repeat this command with --nats before you confirm.")
 	}
-	confirm := "effectd ledger confirm-place" + data + c.FormatFlags(c.NATS, c.NKey)
-	p.Line("The ledger was restored. It may be missing effects that were sent after the last backup.")
 	p.Line("If this is a drill, skip the steps below, and review the ledger: " + confirm + " --show")
-	p.Line("To replace the original, make sure that it cannot start again. The remaining steps are:")
-	number := 0
-	step := func(text string) { number++; p.Line(strconv.Itoa(number) + ". " + text) }
-	if len(r.Secrets) > 0 {
-		step("Put these secrets in " + filepath.Join(cmp.Or(c.Config, r.Data), "secrets") + " or in the node's environment: " + strings.Join(r.Secrets, ", "))
-	}
+	p.Line("To replace the original, make sure that it cannot start again, and stop the producers. The remaining steps are:")
+	steps.addSecrets()
 	if r.MissingKey != "" {
-		step(describeMissingKey(r.MissingKey))
+		steps.add(describeMissingKey(r.MissingKey))
 	}
 	if len(r.Files) > 0 {
-		step("Restore these files, or remove them from effectd.yaml: " + strings.Join(r.Files, ", "))
+		steps.add("Restore these files, or remove them from effectd.yaml: " + strings.Join(r.Files, ", "))
 	}
 	if len(r.Directories) > 0 {
-		step("Mount or create these directories, to which file operations write: " + strings.Join(r.Directories, ", "))
+		steps.add("Mount or create these directories, to which file operations write: " + strings.Join(r.Directories, ", "))
 	}
 	if r.Settings != "" {
-		step("Restore your settings in " + r.Settings + ". The backup did not have that file, so it names only the backup and any archive.")
+		steps.add("Restore your settings in " + r.Settings + ". The backup did not have that file, so it names only the backup and any archive.")
+	}
+	if r.Backup != "" {
+		steps.add("The node writes its backup to " + r.Backup + ". Mount the backup there, or name another location in its settings.")
 	}
 	if r.Archive != "" {
-		step("Mount the archive at " + r.Archive + ". The backup had all of its entries, so if it is lost, run: effectd ledger forget-mark archive" + data)
+		steps.add("Mount the archive at " + r.Archive + ". The backup had all of its entries, so if it is lost, run: effectd ledger forget-mark archive" + steps.dataFlag())
 	}
-	rotate := func(user events.Actor) string {
-		tenant, name, _ := strings.Cut(string(user), "/")
-		if events.Tenant(tenant) != home.DefaultTenant {
-			name += " --tenant " + tenant
-		}
-		return "effectd user rotate " + name + data
+	flags := " --take-backup"
+	config, anchor := offline.PendingPaths(h, plan.Launch.Config, plan.Launch.Anchor)
+	if config != "" {
+		flags += " --config " + hint.Quote(config)
 	}
-	keyless := slices.DeleteFunc([][]events.Actor{r.Operators, r.Producers, r.Approvers, r.Auditors}, func(users []events.Actor) bool { return len(users) == 0 })
-	if len(keyless) > 0 {
-		step("Users' keys still work, but are not in the backup. Copy those that you use on this machine to " + filepath.Join(r.Data, "keys") +
-			". If a key is lost, replace it; a producer's repeated requests are still recognized. For example:")
-	}
-	for _, users := range keyless {
-		p.Line("   " + rotate(users[0]))
-	}
-	if len(keyless) > 0 && c.NATS != "" {
-		step("If you replaced a key, reload the NATS servers. Add the flags that you used before, such as --store, to: effectd nats-config" + data)
+	if anchor != "" {
+		flags += " --anchor " + hint.Quote(anchor)
 	}
 	if r.NeedsRaisedLimit {
-		step(raisedLimitNote)
-		confirm += " --rules files"
+		steps.add(raisedLimitNote)
+		flags += " --rules files"
 	}
-	step("Review the ledger, and enable writes: " + confirm + " --take-backup")
-	step("confirm-place lists the operations that refuse new effects. For each one, repeat confirm-place with --allow NAME --already-sent FILE. " + aggregate.SentKeysFile + ".")
-	step("Start the node, with the root key in its environment: effectd serve" + c.formatNodeFlags(r.Data))
-	step("Resolve the unknown effects before the producers resume: effectd reconcile" + data + " --all")
-	step(readersNote + " On this machine, run watch with" + data)
+	if len(steps.Blocked) == 0 {
+		steps.add("Confirm the loss:", confirm+flags)
+	} else {
+		steps.add("Confirm the loss, and record what was already sent. "+sentKeysNote, allowCommands(confirm, flags, steps.Blocked)...)
+	}
+	steps.addResumption(false)
 	p.Line(takeBackupWarning)
 }

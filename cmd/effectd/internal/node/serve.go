@@ -117,6 +117,9 @@ func (c *ServeCmd) runNode(e *cli.Env, o embedded.Options, bars *cli.Progress, o
 		defer flushTraces(provider, log)
 	}
 	o.Metrics = c.Metrics
+	if c.LogFormat == logFormatJSON {
+		o.Private.LogFormat = string(c.LogFormat)
+	}
 	switch c.Console {
 	case "":
 		o.Console, o.ConsoleAnyPort = cmp.Or(background.ConsoleAddress(c.Data), "127.0.0.1:8222"), true
