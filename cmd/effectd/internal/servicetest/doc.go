@@ -29,6 +29,11 @@
 // 1,000 payouts and their mails. It kills the node and the producer twice each, and compares the
 // producer's table, the task and the feed with the bank's record.
 //
+// # A total loss
+//
+// TestTotalLossEndsInTheBanksRecord loses a node's disk with 200 payments in the gap, and runs only the
+// commands that are printed. It compares the producer's results and the task with the bank's record.
+//
 // # A quarter of invoices
 //
 // Two tests each pay 900 invoices at a bank that keeps its own record, and does not detect
