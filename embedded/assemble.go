@@ -245,7 +245,7 @@ func (n *Node) newFeed() (*feed.Feed, error) {
 		MaxBytes: int64(config.FeedBytes), MaxAge: time.Duration(config.FeedAge), KeepLimits: !n.dir.Home.HoldsSettings(config), NewEpoch: site.NewID,
 		End: func() feed.End {
 			head := s.Projection.State().Head()
-			return feed.End{Seq: head.Seq, Events: head.Events, SHA256: head.SHA256, Archived: head.Archived.Last}
+			return feed.End{Seq: head.Seq, Events: head.Events, SHA256: head.SHA256, Archived: head.Archived.Last, Offset: head.FeedOffset}
 		},
 		Await: func(ctx context.Context, seq uint64) error {
 			return s.Projection.AwaitPosition(ctx, events.Position{Seq: seq})

@@ -175,18 +175,13 @@ func TestLaggingNodeDoesNotRebuildFeed(t *testing.T) {
 	f, stop := s.startFeed()
 	epoch := s.awaitCaughtUp(f).Epoch
 	stop()
-	shows := func(end End) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.end = end
-	}
 	all := s.end
-	shows(early)
+	s.setEnd(early)
 	f, _ = s.startFeed()
 	s.awaitStatus(f, func(now wire.Feed) bool {
 		return strings.Contains(now.Reason, "only 1 of the log's 3 entries have been read")
 	})
-	shows(all)
+	s.setEnd(all)
 	if now := s.awaitCaughtUp(f); now.Epoch != epoch {
 		t.Errorf("epoch %q, then %q", epoch, now.Epoch)
 	}

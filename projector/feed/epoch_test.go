@@ -8,8 +8,8 @@ import (
 	"github.com/effectd/effectd/events/wire"
 )
 
-// appendRecovery appends an entry that records a recovery.
-func (fx *fixture) appendRecovery(historyMissing bool) {
+// appendRecovery appends an entry that records a recovery, after which the log has the given offset.
+func (fx *fixture) appendRecovery(historyMissing bool, offset uint64) {
 	fx.Helper()
 	seq := fx.last.Seq + 1
 	data := events.LedgerRecovered{From: "place", HistoryMissing: historyMissing, LastGood: events.Position{Seq: fx.last.Seq},
@@ -21,11 +21,11 @@ func (fx *fixture) appendRecovery(historyMissing bool) {
 	}
 	fx.mu.Lock()
 	defer fx.mu.Unlock()
-	fx.last, fx.end = next, End{Seq: seq, Events: fx.end.Events + 1, SHA256: next.SHA256}
+	fx.last, fx.end = next, End{Seq: seq, Events: fx.end.Events + 1, SHA256: next.SHA256, Offset: offset}
 }
 
 // A copy of a data directory has a stream that matches its log, but the original may have used the next
-// numbers (invariant F6).
+// numbers. A gap in log format 8 keeps them (invariant F6).
 func TestEpochChangesAtGap(t *testing.T) {
 	s := newFixture(t)
 	s.appendEntries(3, 2)
@@ -37,12 +37,12 @@ func TestEpochChangesAtGap(t *testing.T) {
 		return s.awaitCaughtUp(f).Epoch
 	}
 	restart()
-	s.appendRecovery(false)
+	s.appendRecovery(false, 0)
 	if got := s.awaitCaughtUp(f).Epoch; got != original {
 		t.Errorf("epoch after a move = %q, want %q", got, original)
 	}
 	s.appendEntries(1)
-	s.appendRecovery(true)
+	s.appendRecovery(true, 0)
 	s.appendEntries(2)
 	renewed := s.awaitCaughtUp(f).Epoch
 	if renewed == original {

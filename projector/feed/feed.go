@@ -34,6 +34,7 @@ type End struct {
 	Seq, Events uint64
 	SHA256      events.Digest
 	Archived    uint64 // sequence number of the last archived entry, or 0 if there is none
+	Offset      uint64 // is added to an event's ordinal to give its number (invariant F8)
 }
 
 // Config configures a feed and its stream. Zero values select defaults.
@@ -147,20 +148,9 @@ var errResync = errors.New("the feed stream changed unexpectedly")
 // follow opens the stream, continues after its last message, and publishes new events until an
 // error occurs.
 func (f *Feed) follow(ctx context.Context) error {
-	var at cursor
-	stream, err := f.openStream(ctx)
-	if errors.Is(err, jetstream.ErrStreamNotFound) {
-		stream, at, err = f.create(ctx)
-	}
-	if err == nil {
-		f.search = nil
-		err = f.cfg.Opened(ctx)
-	}
-	if err == nil && at.number == 0 { // the stream is not new
-		at, err = f.resume(ctx, stream)
-	}
+	stream, at, err := f.findPlace(ctx)
 	if errors.Is(err, errMismatch) {
-		if err = f.deleteStream(ctx); err == nil {
+		if err = f.deleteStream(ctx, err); err == nil {
 			return errResync
 		}
 	}
@@ -173,28 +163,71 @@ func (f *Feed) follow(ctx context.Context) error {
 	}
 	defer p.close()
 	for {
-		first := at.number
+		first := at.ordinal
 		if at, err = f.publishAvailable(ctx, p, at); err != nil {
 			return err
 		}
 		f.stallReason.Store(nil)
 		// Skip the pause if a full batch of events is already waiting (invariant F5).
-		if f.cfg.End().Events >= at.number+publishWindow && at.number > first {
+		if f.cfg.End().Events >= at.ordinal+publishWindow && at.ordinal > first {
 			continue
 		}
-		if !wait.For(ctx, batchPause(at.number-first, f.cfg.Replicas)) {
+		if !wait.For(ctx, batchPause(at.ordinal-first, f.cfg.Replicas)) {
 			return ctx.Err()
 		}
-		if err = f.awaitNextEvent(ctx, at); err != nil {
+		if err = f.awaitNextEvent(ctx, at, p.offset); err != nil {
 			return err
 		}
 	}
 }
 
+// findPlace opens or creates the stream, and returns the cursor of the next event to publish. It
+// returns [errMismatch] if the stream has to be rebuilt.
+func (f *Feed) findPlace(ctx context.Context) (stream jetstream.Stream, at cursor, err error) {
+	stream, err = f.openStream(ctx)
+	isMissing := errors.Is(err, jetstream.ErrStreamNotFound)
+	if err != nil && !isMissing {
+		return nil, at, err
+	}
+	// The stream was read first, so a gap that another node has applied to it is in this part of the log.
+	if err = f.awaitEndOfLog(ctx); err != nil {
+		return nil, at, err
+	}
+	switch offset := f.cfg.End().Offset; {
+	case isMissing:
+		stream, at, err = f.create(ctx, offset)
+	case OffsetOf(stream.CachedInfo()) != offset:
+		err = errRenumbered
+	}
+	if err == nil {
+		f.search = nil
+		err = f.cfg.Opened(ctx)
+	}
+	if err == nil && !isMissing {
+		at, err = f.resume(ctx, stream)
+	}
+	return stream, at, err
+}
+
+// awaitEndOfLog waits until this node has read the log. An earlier end could lack a gap (invariant F8),
+// and would give a new stream an earlier start.
+func (f *Feed) awaitEndOfLog(ctx context.Context) error {
+	last, err := f.log.Last(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot determine the end of the log: %w", err)
+	}
+	waiting, cancel := context.WithTimeout(ctx, 2*f.cfg.Wait)
+	defer cancel()
+	if err = f.cfg.Await(waiting, last); errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("only %d of the log's %d entries have been read so far", f.cfg.End().Seq, last)
+	}
+	return err
+}
+
 // awaitNextEvent blocks until the log contains the event that the cursor points to. While waiting,
 // it periodically checks that the stream has not been deleted or truncated, since that would
 // otherwise go unnoticed until the next event is published.
-func (f *Feed) awaitNextEvent(ctx context.Context, at cursor) error {
+func (f *Feed) awaitNextEvent(ctx context.Context, at cursor, offset uint64) error {
 	for {
 		waiting, cancel := context.WithTimeout(ctx, pollInterval)
 		err := f.cfg.Await(waiting, at.seq)
@@ -203,7 +236,8 @@ func (f *Feed) awaitNextEvent(ctx context.Context, at cursor) error {
 			return err
 		}
 		stream, err := f.js.Stream(ctx, wire.FeedStream)
-		if errors.Is(err, jetstream.ErrStreamNotFound) || err == nil && stream.CachedInfo().State.LastSeq+1 < at.number {
+		isTruncated := err == nil && CountPublished(stream.CachedInfo(), offset)+1 < at.ordinal
+		if isTruncated || errors.Is(err, jetstream.ErrStreamNotFound) {
 			return errResync
 		}
 	}
@@ -222,7 +256,11 @@ func batchPause(fed uint64, replicas int) time.Duration {
 // publishAvailable publishes all events from the cursor to the current end of the log, and returns
 // a cursor that points to the next event.
 func (f *Feed) publishAvailable(ctx context.Context, p *publisher, at cursor) (cursor, error) {
-	for end := f.cfg.End(); at.seq <= end.Seq; {
+	end := f.cfg.End()
+	if end.Offset != p.offset {
+		return at, errResync
+	}
+	for at.seq <= end.Seq {
 		entries, err := eventlog.Since(ctx, f.log, at.seq, eventlog.Tip{Seq: end.Seq, SHA256: end.SHA256}, entriesPerRead)
 		// the result can be empty if the server that replied is lagging
 		if err != nil || len(entries) == 0 {
@@ -237,67 +275,73 @@ func (f *Feed) publishAvailable(ctx context.Context, p *publisher, at cursor) (c
 	return at, nil
 }
 
-// A cursor identifies an event both by its sequence number in the feed and by its position in the
-// log, which consists of an entry and an index within that entry.
+// A cursor identifies an event both by its ordinal and by its position in the log, which consists of
+// an entry and an index within that entry.
 type cursor struct {
-	number uint64 // starts at 1
-	seq    uint64
-	index  int
+	ordinal uint64
+	seq     uint64
+	index   int
 }
 
 // publishEntry publishes the events of entry e, starting at the cursor, and returns a cursor that
 // points to the next entry. If `last` is true, it waits until the server has stored all of the
 // messages.
 func (f *Feed) publishEntry(ctx context.Context, p *publisher, e *events.Stored, at cursor, last bool) (cursor, error) {
-	if at.index == 0 && slices.ContainsFunc(e.Events, recordsGap) {
+	if p.offset == 0 && at.index == 0 && slices.ContainsFunc(e.Events, recordsGap) {
 		if err := f.renewEpoch(ctx); err != nil {
 			return at, err
 		}
 	}
 	for ; at.index < len(e.Events); at.index++ {
-		if err := p.publishEvent(ctx, e, at.index, at.number, last && at.index == len(e.Events)-1); err != nil {
+		if err := p.publishEvent(ctx, e, at.index, p.offset+at.ordinal, last && at.index == len(e.Events)-1); err != nil {
 			return at, err
 		}
-		at.number++
+		at.ordinal++
 	}
-	return cursor{number: at.number, seq: at.seq + 1}, nil
+	return cursor{ordinal: at.ordinal, seq: at.seq + 1}, nil
 }
 
 // Status returns the range of events in the stream, the feed's lag, and the reason for any stall.
 func (f *Feed) Status(ctx context.Context) wire.Feed {
-	var s wire.Feed
+	s, _ := f.measure(ctx)
+	return s
+}
+
+// measure returns the feed's status, and the ordinal of its last event.
+func (f *Feed) measure(ctx context.Context) (s wire.Feed, published uint64) {
 	if reason := f.stallReason.Load(); reason != nil {
 		s.Reason = *reason
 	}
-	end := f.cfg.End().Events
+	end := f.cfg.End()
 	stream, err := f.js.Stream(ctx, wire.FeedStream)
 	switch {
 	case err == nil:
 		info := stream.CachedInfo()
 		s.Epoch, s.First, s.Last = info.Config.Metadata[Epoch], info.State.FirstSeq, info.State.LastSeq
+		published = CountPublished(info, end.Offset)
 	case s.Reason != "":
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		s.Reason = "the stream " + wire.FeedStream + " is missing"
 	default:
 		s.Reason = "the stream " + wire.FeedStream + " is not responding"
 	}
-	s.Behind = max(end, s.Last) - s.Last
-	return s
+	s.Behind = max(end.Events, published) - published
+	return s, published
 }
 
-// AwaitEvent blocks until the stream has reached the event with the given number. A rebuild can take
+// AwaitEvent blocks until the stream has reached the event with the given ordinal. A rebuild can take
 // any time, so it fails only once the feed has made no progress for the duration `patience`.
-func (f *Feed) AwaitEvent(ctx context.Context, number uint64, patience time.Duration) error {
+func (f *Feed) AwaitEvent(ctx context.Context, ordinal uint64, patience time.Duration) error {
 	var last, measured uint64
 	stalled := time.NewTimer(patience)
 	defer stalled.Stop()
 	for {
-		s := f.Status(ctx)
-		if s.Last >= number {
+		s, published := f.measure(ctx)
+		if published >= ordinal {
 			return nil
 		}
-		if s.Last > last || f.measured.Load() > measured {
-			last, measured = s.Last, f.measured.Load()
+		if published > last || f.measured.Load() > measured {
+			last, measured = published, f.measured.Load()
 			stalled.Reset(patience)
 		}
 		select {

@@ -33,7 +33,7 @@ type fixture struct {
 	log    *eventlog.Memory
 	source logReader // replaces the log in the feeds, unless it is nil
 	cfg    Config
-	epochs int // number of epochs created
+	epochs atomic.Int64 // number of epochs created
 	read   atomic.Int64
 	limit  int // maximum entries per read; 0 means no limit
 
@@ -67,7 +67,7 @@ func newParallelFixture(t testing.TB) *fixture {
 		t.Fatal(err)
 	}
 	s.cfg = Config{LedgerID: "01LEDGER", MaxBytes: 64 << 20, Wait: 2 * time.Second, Opened: func(context.Context) error { return nil },
-		NewEpoch: func() string { s.epochs++; return fmt.Sprint("epoch ", s.epochs) },
+		NewEpoch: func() string { return fmt.Sprint("epoch ", s.epochs.Add(1)) },
 		End: func() End {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -114,7 +114,7 @@ func (fx *fixture) appendEntries(sizes ...int) {
 			fx.Fatal(err)
 		}
 		fx.mu.Lock()
-		fx.last, fx.end = next, End{Seq: next.Seq, Events: fx.end.Events + uint64(size), SHA256: next.SHA256}
+		fx.last, fx.end = next, End{Seq: next.Seq, Events: fx.end.Events + uint64(size), SHA256: next.SHA256, Offset: fx.end.Offset}
 		fx.mu.Unlock()
 	}
 }
@@ -168,7 +168,9 @@ func (fx *fixture) awaitStatus(f *Feed, holds func(wire.Feed) bool) wire.Feed {
 // messages match the log.
 func (fx *fixture) awaitCaughtUp(f *Feed) wire.Feed {
 	fx.Helper()
-	now := fx.awaitStatus(f, func(now wire.Feed) bool { return now.Behind == 0 && now.Reason == "" && now.Last == fx.end.Events })
+	now := fx.awaitStatus(f, func(now wire.Feed) bool {
+		return now.Behind == 0 && now.Reason == "" && now.Last == fx.end.Offset+fx.end.Events
+	})
 	stream, err := fx.js.Stream(fx.Context(), wire.FeedStream)
 	if err != nil {
 		fx.Fatal(err)
@@ -177,7 +179,7 @@ func (fx *fixture) awaitCaughtUp(f *Feed) wire.Feed {
 	if err != nil {
 		fx.Fatal(err)
 	}
-	number := uint64(0)
+	number := fx.end.Offset
 	for n := range entries {
 		for i := range entries[n].Events {
 			number++

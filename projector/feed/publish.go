@@ -27,7 +27,8 @@ const publishWindow = 256
 // individually.
 type publisher struct {
 	f       *Feed
-	ackEach bool // whether to request an acknowledgement for every message
+	offset  uint64 // of the stream
+	ackEach bool   // whether to request an acknowledgement for every message
 	inbox   string
 	acks    chan *nats.Msg
 	sub     *nats.Subscription
@@ -44,7 +45,7 @@ type publisher struct {
 
 func (f *Feed) newPublisher(stream jetstream.Stream) (*publisher, error) {
 	p := &publisher{f: f, ackEach: stream.CachedInfo().Config.Replicas > 1, inbox: f.nc.NewInbox(), acks: make(chan *nats.Msg, 2*publishWindow),
-		builder: newMessageBuilder()}
+		offset: OffsetOf(stream.CachedInfo()), builder: newMessageBuilder()}
 	if err := p.open(); err != nil {
 		p.close()
 		return nil, fmt.Errorf("feed: %w", err)

@@ -29,26 +29,29 @@ const tailMessagesToCompare = 2 * publishWindow
 // resume verifies the last messages in the stream against the log, and returns a cursor that points
 // to the next event to publish (invariants F2 and F3).
 func (f *Feed) resume(ctx context.Context, stream jetstream.Stream) (cursor, error) {
-	state := stream.CachedInfo().State
-	if state.LastSeq == 0 {
-		return cursor{number: 1, seq: 1}, nil
+	state, offset := stream.CachedInfo().State, OffsetOf(stream.CachedInfo())
+	switch {
+	case state.LastSeq == offset:
+		return cursor{ordinal: 1, seq: 1}, nil
+	case state.LastSeq < offset:
+		return cursor{}, errMismatch
 	}
-	if err := f.awaitLogEvents(ctx, state.LastSeq); err != nil {
+	first, last := max(state.FirstSeq, offset+1)-offset, state.LastSeq-offset
+	if err := f.awaitLogEvents(ctx, last); err != nil {
 		return cursor{}, err
 	}
-	first := max(state.FirstSeq, 1)
-	if state.LastSeq >= tailMessagesToCompare {
-		first = max(first, state.LastSeq-tailMessagesToCompare+1)
+	if last >= tailMessagesToCompare {
+		first = max(first, last-tailMessagesToCompare+1)
 	}
-	at, err := f.findCursor(ctx, first, state.LastSeq)
+	at, err := f.findCursor(ctx, first, last)
 	if err != nil || state.Msgs == 0 {
 		return at, err
 	}
-	return f.compareWithLog(ctx, stream, at, state.LastSeq)
+	return f.compareWithLog(ctx, stream, at, last)
 }
 
-// awaitLogEvents blocks until this node has read at least as many events from the log as the stream
-// has messages. Seeing fewer events does not prove a mismatch, because another node may have
+// awaitLogEvents blocks until this node has read the event with the ordinal of the stream's last
+// message. Seeing fewer events does not prove a mismatch, because another node may have
 // written both the log and the stream, and this node may simply be lagging.
 func (f *Feed) awaitLogEvents(ctx context.Context, last uint64) error {
 	timeout := time.NewTimer(2 * f.cfg.Wait)
@@ -101,20 +104,20 @@ func (f *Feed) diagnoseShortLog(ctx context.Context, last uint64) error {
 	return fmt.Errorf("still reading the log; entry %d has not been reached yet", at.Seq)
 }
 
-// findCursor returns the cursor for the event with the given sequence number in the feed. It counts
+// findCursor returns the cursor for the event with the given ordinal. It counts
 // backward from the end of the log, so the number of entries that it reads is proportional to the
 // feed's lag.
 //
-// The `last` argument is the sequence number of the feed's last message. If the feed already
+// The `last` argument is the ordinal of the feed's last message. If the feed already
 // contains all archived events, the search stops where the archived part of the log ends.
-func (f *Feed) findCursor(ctx context.Context, number, last uint64) (cursor, error) {
+func (f *Feed) findCursor(ctx context.Context, ordinal, last uint64) (cursor, error) {
 	end := f.cfg.End()
-	if number > end.Events {
-		return cursor{number: number, seq: end.Seq + 1}, nil
+	if ordinal > end.Events {
+		return cursor{ordinal: ordinal, seq: end.Seq + 1}, nil
 	}
 	for end.Seq > 0 {
 		if end.Seq == end.Archived && end.Events <= last {
-			return cursor{number: end.Events + 1, seq: end.Seq + 1}, nil
+			return cursor{ordinal: end.Events + 1, seq: end.Seq + 1}, nil
 		}
 		from := max(end.Seq, entriesPerRead) - entriesPerRead + 1
 		if end.Seq > end.Archived {
@@ -126,13 +129,13 @@ func (f *Feed) findCursor(ctx context.Context, number, last uint64) (cursor, err
 		}
 		for ; len(sizes) > 0; sizes = sizes[:len(sizes)-1] {
 			before := end.Events - sizes[len(sizes)-1]
-			if before < number {
-				return cursor{number: number, seq: end.Seq, index: int(number - before - 1)}, nil
+			if before < ordinal {
+				return cursor{ordinal: ordinal, seq: end.Seq, index: int(ordinal - before - 1)}, nil
 			}
 			end.Seq, end.Events = end.Seq-1, before
 		}
 	}
-	return cursor{}, fmt.Errorf("event %d is not in the log", number)
+	return cursor{}, fmt.Errorf("event %d is not in the log", ordinal)
 }
 
 // eventCounts returns the number of events in each entry of a range. It loops because a read may
@@ -155,16 +158,17 @@ func (f *Feed) eventCounts(ctx context.Context, from, to uint64) (sizes []uint64
 }
 
 // compareWithLog checks that the stream's messages match the log, from the cursor up to and
-// including sequence number `last`. It returns a cursor that points to the following event.
+// including the ordinal `last`. It returns a cursor that points to the following event.
 func (f *Feed) compareWithLog(ctx context.Context, stream jetstream.Stream, at cursor, last uint64) (cursor, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*f.cfg.Wait)
 	defer cancel()
-	if _, err := beside.AtLeader(ctx, f.js, wire.FeedStream, beside.Request{Seq: last}); errors.Is(err, jetstream.ErrMsgNotFound) {
-		return at, f.diagnoseMissingMessage(ctx, last)
+	offset := OffsetOf(stream.CachedInfo())
+	if _, err := beside.AtLeader(ctx, f.js, wire.FeedStream, beside.Request{Seq: offset + last}); errors.Is(err, jetstream.ErrMsgNotFound) {
+		return at, f.diagnoseMissingMessage(ctx, offset+last)
 	}
 	consumer, err := stream.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{
 		NamePrefix:    "_check-" + rand.Text(), // auditors cannot use a consumer whose name begins with "_"
-		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: at.number})
+		DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: offset + at.ordinal})
 	if err != nil {
 		return at, fmt.Errorf("cannot read the most recent messages in the feed: %w", err)
 	}
@@ -175,7 +179,7 @@ func (f *Feed) compareWithLog(ctx context.Context, stream jetstream.Stream, at c
 	defer messages.Stop()
 	var entries []events.Stored
 	want := newMessageBuilder()
-	for at.number <= last {
+	for at.ordinal <= last {
 		if len(entries) == 0 {
 			if entries, err = f.log.Read(ctx, at.seq, entriesPerRead); err != nil {
 				return at, err
@@ -192,13 +196,13 @@ func (f *Feed) compareWithLog(ctx context.Context, stream jetstream.Stream, at c
 		if err != nil {
 			return at, fmt.Errorf("cannot read the most recent messages in the feed: %w", err)
 		}
-		if meta.Sequence.Stream != at.number {
-			return at, f.diagnoseMissingMessage(ctx, at.number)
+		if meta.Sequence.Stream != offset+at.ordinal {
+			return at, f.diagnoseMissingMessage(ctx, offset+at.ordinal)
 		}
 		if !messageMatches(want.build(&entries[0], at.index), m.Subject(), m.Headers(), m.Data()) {
 			return at, errMismatch
 		}
-		at.number++
+		at.ordinal++
 		at.index++
 		if at.index == len(entries[0].Events) {
 			at.seq, at.index, entries = at.seq+1, 0, entries[1:]

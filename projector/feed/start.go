@@ -3,7 +3,6 @@ package feed
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"slices"
 
@@ -23,14 +22,11 @@ type startSearch struct {
 // newest event exceeds that limit, it returns that event.
 func (f *Feed) findStart(ctx context.Context) (cursor, error) {
 	if f.cfg.MaxBytes <= 0 {
-		return cursor{number: 1, seq: 1}, nil
+		return cursor{ordinal: 1, seq: 1}, nil
 	}
 	if f.search == nil {
-		end, err := f.awaitEndOfLog(ctx)
-		if err != nil {
-			return cursor{}, err
-		}
-		f.search = &startSearch{start: cursor{number: end.Events + 1, seq: end.Seq + 1},
+		end := f.cfg.End()
+		f.search = &startSearch{start: cursor{ordinal: end.Events + 1, seq: end.Seq + 1},
 			unread: eventlog.Tip{Seq: end.Seq, SHA256: end.SHA256}, archived: end.Archived}
 	}
 	for s := f.search; s.unread.Seq > 0; {
@@ -44,18 +40,6 @@ func (f *Feed) findStart(ctx context.Context) (cursor, error) {
 		}
 	}
 	return f.search.start, nil
-}
-
-// awaitEndOfLog waits until this node has read the log, because an earlier end gives an earlier start.
-func (f *Feed) awaitEndOfLog(ctx context.Context) (End, error) {
-	last, err := f.log.Last(ctx)
-	if err == nil {
-		err = f.cfg.Await(ctx, last)
-	}
-	if err != nil {
-		return End{}, fmt.Errorf("cannot determine the end of the log: %w", err)
-	}
-	return f.cfg.End(), nil
 }
 
 // batchStart returns the first of the entries to measure next. A batch does not reach into the archive
@@ -73,7 +57,7 @@ func (s *startSearch) batchStart(forgotten uint64) uint64 {
 // measureEntries continues a search down to an entry. After an error, the search is unchanged.
 func (f *Feed) measureEntries(ctx context.Context, s *startSearch, from uint64) error {
 	type message struct {
-		at   cursor // without its number
+		at   cursor // without its ordinal
 		size int64
 	}
 	var messages []message
@@ -108,7 +92,7 @@ func (f *Feed) measureEntries(ctx context.Context, s *startSearch, from uint64) 
 			s.unread = eventlog.Tip{}
 			break
 		}
-		m.at.number = s.start.number - 1
+		m.at.ordinal = s.start.ordinal - 1
 		s.start, s.bytes = m.at, s.bytes+m.size
 	}
 	return nil

@@ -101,7 +101,7 @@ func TestRebuiltFeedHasNewestEventThatExceedsTheLimit(t *testing.T) {
 	s := newLongFixture(t)
 	s.cfg.MaxBytes = 10
 	f, _ := New(s.nc, s.log, s.cfg)
-	if got, err := f.findStart(t.Context()); err != nil || got != (cursor{number: 2400, seq: 1200, index: 2}) {
+	if got, err := f.findStart(t.Context()); err != nil || got != (cursor{ordinal: 2400, seq: 1200, index: 2}) {
 		t.Errorf("start = %+v, %v, want the last event", got, err)
 	}
 }
@@ -110,18 +110,18 @@ func TestRebuiltFeedHasNewestEventThatExceedsTheLimit(t *testing.T) {
 func TestEmptyStreamKeepsItsFirstEvent(t *testing.T) {
 	s := newLongFixture(t)
 	killed, _ := New(s.nc, s.log, s.cfg)
-	_, start, err := killed.create(t.Context())
+	_, start, err := killed.create(t.Context(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.cfg.MaxBytes *= 2
 	rival, _ := New(s.nc, s.log, s.cfg)
-	if _, _, err := rival.create(t.Context()); !errors.Is(err, errResync) {
+	if _, _, err := rival.create(t.Context(), 0); !errors.Is(err, errResync) {
 		t.Errorf("creating the stream again = %v, want %v", err, errResync)
 	}
 	f, _ := s.startFeed()
-	if now := s.awaitCaughtUp(f); now.Epoch != killed.created || now.First != start.number || now.First < 2000 {
-		t.Errorf("status = %+v, want %s from event %d", now, killed.created, start.number)
+	if now := s.awaitCaughtUp(f); now.Epoch != killed.created || now.First != start.ordinal || now.First < 2000 {
+		t.Errorf("status = %+v, want %s from event %d", now, killed.created, start.ordinal)
 	}
 }
 
@@ -186,9 +186,12 @@ func TestReplicatedFeedBeginsWithOldestEventThatFits(t *testing.T) {
 	}
 	s.cfg.Replicas, s.cfg.Frames = 3, nil
 	f, _ := s.startFeed()
-	first := s.awaitStatus(f, func(now wire.Feed) bool { return now.Last == s.end.Events }).First
-	if begun := s.streamInfo().Config.FirstSeq; begun > first || begun+10 < first {
-		t.Errorf("the stream began at event %d, want about %d", begun, first)
+	for _, offset := range []uint64{0, gapOffset} {
+		s.appendRecovery(true, offset)
+		first := s.awaitStatus(f, func(now wire.Feed) bool { return now.Last == offset+s.end.Events }).First
+		if begun := s.streamInfo().Config.FirstSeq; begun > first || begun+10 < first {
+			t.Errorf("the stream began at event %d, want about %d", begun, first)
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -18,7 +19,24 @@ import (
 const (
 	MadeFor = "effectd_ledger_id" // the ledger ID, under the same key as in the log's stream
 	Epoch   = "effectd_epoch"     // changes when the feed is rebuilt, and at a gap in the history
+	// offsetKey is absent while the offset is 0, as in the streams of earlier releases.
+	offsetKey = "effectd_offset"
 )
+
+// OffsetOf returns the difference between the numbers of a stream's events and their ordinals.
+func OffsetOf(stream *jetstream.StreamInfo) uint64 {
+	offset, _ := strconv.ParseUint(stream.Config.Metadata[offsetKey], 10, 64) // the comparison with the log finds a wrong one
+	return offset
+}
+
+// CountPublished returns the ordinal of a stream's last event, given the log's offset. It is 0 if the
+// stream has another offset, because every event must then be published again.
+func CountPublished(stream *jetstream.StreamInfo, offset uint64) uint64 {
+	if OffsetOf(stream) != offset {
+		return 0
+	}
+	return max(stream.State.LastSeq, offset) - offset
+}
 
 // StreamConfig returns the stream configuration for an epoch. When the stream reaches a retention
 // limit, the oldest messages are dropped.
@@ -46,6 +64,9 @@ const minDuplicateWindow = 100 * time.Millisecond
 
 // errMismatch is returned when the stream does not contain this log's events.
 var errMismatch = errors.New("the stream's contents do not match the log")
+
+// errRenumbered is returned when the stream does not have the log's offset (invariant F8).
+var errRenumbered = fmt.Errorf("%w, whose events have other numbers after a gap in its history", errMismatch)
 
 // openStream opens the stream, and updates its limits to match the configuration.
 func (f *Feed) openStream(ctx context.Context) (jetstream.Stream, error) {
@@ -105,7 +126,7 @@ func isIncompatible(have, want jetstream.StreamConfig) bool {
 
 // create creates the stream with a new epoch, and returns the cursor of its first event. It returns
 // [errResync] if another node has created the stream first.
-func (f *Feed) create(ctx context.Context) (jetstream.Stream, cursor, error) {
+func (f *Feed) create(ctx context.Context, offset uint64) (jetstream.Stream, cursor, error) {
 	start, err := f.findStart(ctx)
 	if err != nil {
 		return nil, start, err
@@ -113,8 +134,12 @@ func (f *Feed) create(ctx context.Context) (jetstream.Stream, cursor, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.Wait)
 	defer cancel()
 	cfg := f.cfg.StreamConfig(f.cfg.NewEpoch())
-	if start.number > 1 {
-		cfg.FirstSeq = start.number
+	first := offset + start.ordinal
+	if first > 1 {
+		cfg.FirstSeq = first
+	}
+	if offset > 0 {
+		cfg.Metadata[offsetKey] = strconv.FormatUint(offset, 10)
 	}
 	f.created = cfg.Metadata[Epoch]
 	s, err := f.js.CreateStream(ctx, cfg)
@@ -124,7 +149,7 @@ func (f *Feed) create(ctx context.Context) (jetstream.Stream, cursor, error) {
 	if err != nil {
 		return nil, start, fmt.Errorf("cannot create the stream %s: %w", wire.FeedStream, err)
 	}
-	f.cfg.Logger.Info("created the feed stream", "epoch", f.created, "first_event", start.number)
+	f.cfg.Logger.Info("created the feed stream", "epoch", f.created, "first_event", first)
 	return s, start, nil
 }
 
@@ -133,9 +158,10 @@ func recordsGap(ev events.Event) bool {
 	return d.HistoryMissing
 }
 
-// renewEpoch gives the stream a new epoch before the events that follow a gap (invariant F6). A stream
-// that was copied with the data directory matches the log, but the original may have used its next
-// numbers. A stream that this feed has created keeps its epoch, so a rebuild changes it only once.
+// renewEpoch gives the stream a new epoch before the events that follow a gap that keeps the numbers,
+// as in log format 8 (invariant F6). A stream that was copied with the data directory matches the log,
+// but the original may have used its next numbers. A stream that this feed has created keeps its epoch,
+// so a rebuild changes it only once.
 func (f *Feed) renewEpoch(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.Wait)
 	defer cancel()
@@ -159,10 +185,10 @@ func (f *Feed) renewEpoch(ctx context.Context) error {
 
 // deleteStream deletes the feed's stream. It is called when the stream does not match the log
 // (invariant F3).
-func (f *Feed) deleteStream(ctx context.Context) error {
+func (f *Feed) deleteStream(ctx context.Context, reason error) error {
 	ctx, cancel := context.WithTimeout(ctx, f.cfg.Wait)
 	defer cancel()
-	f.cfg.Logger.Warn("rebuilding the feed", "reason", errMismatch)
+	f.cfg.Logger.Warn("rebuilding the feed", "reason", reason)
 	if err := f.js.DeleteStream(ctx, wire.FeedStream); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 		return fmt.Errorf("cannot delete the stream %s to rebuild it: %w", wire.FeedStream, err)
 	}

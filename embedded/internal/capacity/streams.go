@@ -16,6 +16,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector/feed"
 )
 
 // auxStats is the latest measurement of the auxiliary streams.
@@ -85,10 +86,11 @@ func (c *Meter) readAuxStats(ctx context.Context, js jetstream.JetStream, backlo
 	if c.NoFeed {
 		return b
 	}
-	last, end := uint64(0), c.Store.Projection.State().Head().Events
+	head := c.Store.Projection.State().Head()
+	last, end := uint64(0), head.Events
 	s, err := js.Stream(ctx, wire.FeedStream)
 	if err == nil {
-		last = s.CachedInfo().State.LastSeq
+		last = feed.CountPublished(s.CachedInfo(), head.FeedOffset)
 	}
 	if err == nil || errors.Is(err, jetstream.ErrStreamNotFound) {
 		b.behind, b.late = max(end, last)-last, backlog.observe(last, end, time.Now())
@@ -177,8 +179,10 @@ func measureAuditConsumers(ctx context.Context, js jetstream.JetStream, users []
 
 func sampleConsumer(ctx context.Context, stream jetstream.Stream, user aggregate.Caller, info *jetstream.ConsumerInfo) monitor.ConsumerSample {
 	state, config := stream.CachedInfo().State, stream.CachedInfo().Config
-	s := monitor.ConsumerSample{User: user, Stream: config.Name, Created: info.Created, First: state.FirstSeq, Last: state.LastSeq,
-		Delivered: info.Delivered.Stream, AckFloor: info.AckFloor.Stream, Deliveries: info.Delivered.Consumer, Pending: uint64(info.NumAckPending)}
+	offset := feed.OffsetOf(stream.CachedInfo()) // the numbers that a gap has skipped are neither a lag nor a loss
+	ordinal := func(number uint64) uint64 { return max(number, offset) - offset }
+	s := monitor.ConsumerSample{User: user, Stream: config.Name, Created: info.Created, First: ordinal(state.FirstSeq), Last: ordinal(state.LastSeq),
+		Delivered: ordinal(info.Delivered.Stream), AckFloor: ordinal(info.AckFloor.Stream), Deliveries: info.Delivered.Consumer, Pending: uint64(info.NumAckPending)}
 	oldest := max(s.AckFloor+1, s.First)
 	if config.Name != wire.FeedStream || !s.IsInUse() || oldest > s.Last {
 		return s
@@ -188,7 +192,7 @@ func sampleConsumer(ctx context.Context, stream jetstream.Stream, user aggregate
 		s.Retention = unread * float64(state.Bytes) / float64(config.MaxBytes)
 	}
 	if config.MaxAge > 0 {
-		if m, err := stream.GetMsg(ctx, oldest); err == nil {
+		if m, err := stream.GetMsg(ctx, offset+oldest); err == nil {
 			s.Retention = max(s.Retention, float64(time.Since(m.Time))/float64(config.MaxAge))
 		}
 	}

@@ -25,7 +25,7 @@ type ConsumerSample struct {
 	User    aggregate.Caller
 	Stream  string
 	Created time.Time // of the consumer
-	// First, Last, Delivered and AckFloor are sequence numbers in the stream.
+	// First, Last, Delivered and AckFloor are sequence numbers in the stream, less the feed's offset.
 	First, Last, Delivered, AckFloor uint64
 	Deliveries                       uint64 // including redeliveries
 	Pending                          uint64 // the number of messages that are delivered, but not acknowledged

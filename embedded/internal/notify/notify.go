@@ -20,6 +20,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/wait"
 	"github.com/effectd/effectd/events/wire"
+	"github.com/effectd/effectd/projector/feed"
 )
 
 // Config configures a [Notifier].
@@ -54,7 +55,7 @@ type subscriber struct {
 	triggers []events.Type
 	to       *receiver
 	problems *problemBoard
-	// firstEvent is the sequence number of the feed event at which a new consumer starts. If it is
+	// firstEvent is the ordinal of the event at which a new consumer starts. If it is
 	// 0, the consumer starts at the next event that is published.
 	firstEvent uint64
 }
@@ -192,22 +193,27 @@ func (n *subscriber) openConsumer(ctx context.Context, subjects []string) (jetst
 	if n.suffix != "" {
 		cfg.InactiveThreshold = abandonedAfter
 	}
-	feed, err := n.JetStream.Stream(ctx, wire.FeedStream)
+	stream, err := n.JetStream.Stream(ctx, wire.FeedStream)
 	if err != nil {
 		return nil, err
 	}
+	// A consumer of the old stream would be deleted with it, and its successor would not start at firstEvent.
+	offset := n.State().Head().FeedOffset
+	if feed.OffsetOf(stream.CachedInfo()) != offset {
+		return nil, errors.New("it has not been rebuilt since the last gap in the ledger's history")
+	}
 	defer n.Consumers.Save()
-	switch existing, err := feed.Consumer(ctx, cfg.Durable); {
+	switch existing, err := stream.Consumer(ctx, cfg.Durable); {
 	case err == nil: // a consumer's start position cannot be changed
 		cfg.DeliverPolicy, cfg.OptStartSeq = existing.CachedInfo().Config.DeliverPolicy, existing.CachedInfo().Config.OptStartSeq
 	case !errors.Is(err, jetstream.ErrConsumerNotFound):
 		return nil, err
 	case n.firstEvent > 0:
-		cfg.DeliverPolicy, cfg.OptStartSeq = jetstream.DeliverByStartSequencePolicy, n.firstEvent
+		cfg.DeliverPolicy, cfg.OptStartSeq = jetstream.DeliverByStartSequencePolicy, offset+n.firstEvent
 	}
 	for limit := maxAckPending; ; limit /= 2 {
 		cfg.MaxAckPending = limit
-		c, err := n.Consumers.Provide(ctx, feed, cfg)
+		c, err := n.Consumers.Provide(ctx, stream, cfg)
 		var refused *jetstream.APIError
 		if limit == 1 || !errors.As(err, &refused) || refused.ErrorCode != errAckPendingLimit {
 			return c, err

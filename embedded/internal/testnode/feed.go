@@ -23,10 +23,11 @@ func (r *Fixture) CheckFeed() string {
 	stream, err := js.Stream(r.Context(), wire.FeedStream)
 	Must(r, err)
 	var have []FeedMessage
-	for state := stream.CachedInfo().State; uint64(len(have)) < state.LastSeq; {
-		m, err := stream.GetMsg(r.Context(), uint64(len(have))+1)
+	offset := feed.OffsetOf(stream.CachedInfo())
+	for state := stream.CachedInfo().State; offset+uint64(len(have)) < state.LastSeq; {
+		m, err := stream.GetMsg(r.Context(), offset+uint64(len(have))+1)
 		Must(r, err)
-		have = append(have, FeedMessage{m.Header, m.Data})
+		have = append(have, FeedMessage{m.Sequence, m.Header, m.Data})
 	}
 	CompareFeed(r, ReadAll(r, r.AttachLog()), have, known)
 	return known.Epoch
@@ -51,6 +52,7 @@ func AwaitFeed(t testing.TB, c *client.Client, entries []events.Stored) wire.Fee
 
 // A FeedMessage is a message read from the feed stream.
 type FeedMessage struct {
+	number uint64
 	header nats.Header
 	body   []byte
 }
@@ -60,30 +62,30 @@ func ReadFeed(t testing.TB, js jetstream.JetStream) (have []FeedMessage) {
 	t.Helper()
 	stream, err := js.Stream(t.Context(), wire.FeedStream)
 	Must(t, err)
-	last := stream.CachedInfo().State.LastSeq
+	last, offset := stream.CachedInfo().State.LastSeq, feed.OffsetOf(stream.CachedInfo())
 	consumer, err := stream.OrderedConsumer(t.Context(), jetstream.OrderedConsumerConfig{})
 	Must(t, err)
 	messages, err := consumer.Messages()
 	Must(t, err)
 	defer messages.Stop()
-	for uint64(len(have)) < last {
+	for number := offset + 1; number <= last; number++ {
 		m, err := messages.Next(jetstream.NextMaxWait(WaitTimeout))
 		Must(t, err)
-		if meta, err := m.Metadata(); err != nil || meta.Sequence.Stream != uint64(len(have))+1 {
-			t.Fatalf("message %d is missing: %v", len(have)+1, err)
+		if meta, err := m.Metadata(); err != nil || meta.Sequence.Stream != number {
+			t.Fatalf("message %d is missing: %v", number, err)
 		}
-		have = append(have, FeedMessage{m.Headers(), m.Data()})
+		have = append(have, FeedMessage{number, m.Headers(), m.Data()})
 	}
 	return have
 }
 
-// CompareFeed checks that the feed's messages match the events in the log. The feed must contain at
-// least known.Last messages. The log is allowed to be longer than the feed, because it was read
+// CompareFeed checks that the feed's messages match the events in the log. The feed must reach
+// the number known.Last. The log is allowed to be longer than the feed, because it was read
 // later.
 func CompareFeed(t testing.TB, entries []events.Stored, have []FeedMessage, known wire.Feed) {
 	t.Helper()
-	if uint64(len(have)) < known.Last {
-		t.Fatalf("the feed has %d messages, and had %d", len(have), known.Last)
+	if len(have) == 0 || have[len(have)-1].number < known.Last {
+		t.Fatalf("the feed ends after %d messages, want it to reach the number %d", len(have), known.Last)
 	}
 	number := 0
 	for n := range entries {
