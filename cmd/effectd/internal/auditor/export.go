@@ -12,9 +12,11 @@ import (
 	"github.com/effectd/effectd/aggregate/words"
 	"github.com/effectd/effectd/cmd/effectd/internal/cli"
 	"github.com/effectd/effectd/cmd/effectd/internal/clierr"
+	"github.com/effectd/effectd/cmd/effectd/internal/display"
 	"github.com/effectd/effectd/cmd/effectd/internal/logsource"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
+	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/eventlog"
 )
 
@@ -126,29 +128,61 @@ func (c *ExportCmd) findResumePoint(e *cli.Env, entries *logsource.Entries, file
 	if err == nil && first.LedgerID != last.LedgerID {
 		err = clierr.Hint(fmt.Errorf("--out: %s is an export of another ledger", c.Out), "specify another file")
 	}
-	if err == nil {
-		err = entries.At(e.Ctx, last.Seq, func(s events.Stored) { same = s })
-	}
-	if err == nil && same.Seq == 0 && entries.File != nil {
-		err = clierr.Hint(&eventlog.Distrust{Seq: last.Seq, Reason: "this is the last entry in " + c.Out + ", but the log being exported ends before it"}, "export from a newer copy of the log, or "+
-			"specify another file")
-	}
-	if err == nil && same.SHA256 != last.SHA256 {
-		err = &eventlog.Distrust{Seq: last.Seq, Reason: "the entry differs from the last entry in " + c.Out}
-	}
 	if err != nil {
 		return 0, err
 	}
-	return file.Next(), nil
+	err = entries.At(e.Ctx, last.Seq, func(s events.Stored) { same = s })
+	damage, isDamage := errors.AsType[*eventlog.Distrust](err)
+	switch {
+	case err == nil && same.SHA256 == last.SHA256:
+		return file.Next(), nil
+	case err != nil && !isDamage, isDamage && damage.Newer:
+		return 0, err
+	}
+	if gap := findGapAfter(e, entries, last.Time); gap != nil {
+		return 0, clierr.Hint(fmt.Errorf("--out: the ledger was restored at %s (entry %d), and no longer has entry %d of %s",
+			display.Time(gap.Time), gap.Seq, last.Seq, c.Out),
+			"keep that file, which has events that the restore has lost, and pass a new file to --out")
+	}
+	switch {
+	case err != nil:
+	case same.Seq == 0 && entries.File != nil:
+		return 0, clierr.Hint(&eventlog.Distrust{Seq: last.Seq, Reason: "this is the last entry in " + c.Out + ", but the log being exported ends before it"},
+			"export from a newer copy of the log, or specify another file")
+	default:
+		err = &eventlog.Distrust{Seq: last.Seq, Reason: "the entry differs from the last entry in " + c.Out}
+	}
+	return 0, clierr.Hint(err, "no later restore was found, so the log or the file may have been altered or rolled back; "+
+		"keep the file, and run %s and %s", hint.New("verify", ""), "effectd verify --export "+hint.Quote(c.Out))
+}
+
+// findGapAfter returns the first entry after a time that records a gap in the history, or nil if none can
+// be read.
+func findGapAfter(e *cli.Env, entries *logsource.Entries, at events.Instant) (gap *events.Stored) {
+	from, err := findStartSeq(e, entries, replay.AsOf(at))
+	if err != nil {
+		return nil
+	}
+	_ = entries.EachAgain(e.Ctx, from, func(uint64, uint64) {}, func(s events.Stored) error { // the caller reports the mismatch
+		if s.Time <= at || !slices.ContainsFunc(s.Events, recordsGap) {
+			return nil
+		}
+		gap = &s
+		return logsource.ErrStop
+	})
+	return gap
 }
 
 // writeEntries writes the selected entries, starting at the given sequence number.
 func (c *ExportCmd) writeEntries(e *cli.Env, entries *logsource.Entries, from uint64, out io.Writer, done *exportResult) error {
 	bars := cli.NewProgress(e.Err)
 	defer bars.Close()
-	start, err := c.startSeq(e, entries)
-	if err != nil {
-		return err
+	start := c.from.Entry()
+	if c.From != "" {
+		var err error
+		if start, err = findStartSeq(e, entries, c.from); err != nil {
+			return err
+		}
 	}
 	if from > 0 && start > from {
 		return clierr.Usage(fmt.Sprintf("--from would leave a gap, because %s ends before entry %d", c.Out, from), "omit --from, or specify another file")
@@ -173,17 +207,17 @@ func (c *ExportCmd) matchesTenant(s *events.Stored) bool {
 	return c.Tenant == "" || slices.ContainsFunc(s.Events, func(ev events.Event) bool { return string(ev.Tenant) == c.Tenant })
 }
 
-// startSeq returns the sequence number of the first entry to read. If the source is a log, it
-// searches the log for the --from point. An export file cannot be searched by time, so it has to be
+// findStartSeq returns the sequence number of the first entry to read. If the source is a log, it
+// searches the log for the point. An export file cannot be searched by time, so it has to be
 // scanned from the beginning.
-func (c *ExportCmd) startSeq(e *cli.Env, entries *logsource.Entries) (uint64, error) {
-	if entries.Log == nil || c.From == "" {
-		return c.from.Entry(), nil
+func findStartSeq(e *cli.Env, entries *logsource.Entries, point replay.Point) (uint64, error) {
+	if entries.Log == nil {
+		return point.Entry(), nil
 	}
 	last, err := entries.Log.Last(e.Ctx)
 	if err != nil {
 		return 0, err
 	}
-	start, err := e.NewScan("export").Reading(entries.Log).Start(c.from, last)
+	start, err := e.NewScan("export").Reading(entries.Log).Start(point, last)
 	return start.Seq, err
 }
