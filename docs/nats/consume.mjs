@@ -1,7 +1,7 @@
-// Stores each event of the auditor's consumer once, as the file events/SEQUENCE.json. It stops with an
-// error if an event is missing, or is no longer in the log. To go on, move events/ away, and fill it from the log:
+// Stores each event of the auditor's consumer once, as the file events/ID.json, also across a restore.
+// It stops with an error if the feed has dropped an event that it lacks. To go on, fill events/ from the log:
 //
-//   mkdir events && effectd export | jq -c '.events[]' | awk '{ f = "events/" NR ".json"; print > f; close(f) }'
+//   effectd export | jq -r '.events[] | .id, tojson' | awk '{ f = "events/" $0 ".json"; getline; print > f; close(f) }'
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
@@ -23,28 +23,25 @@ const consumer = await manager.jetstream().consumers.get("EFFECT_FEED", "audit-m
 })();
 
 mkdirSync("events", { recursive: true });
-const read = (file) => (existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : undefined);
-const storedID = (seq) => read(`events/${seq}.json`)?.id;
-let newest = read("newest.json");
-if (newest && storedID(newest.seq) !== newest.id) newest = undefined; // events/ has been replaced
-let epoch;
-watchForLosses();
+let next = existsSync("next.txt") ? Number(readFileSync("next.txt", "utf8")) : 1;
 
 for await (const message of await consumer.consume({ expires: 10_000 })) {
-  await checkEpoch(); // after the message, which has no epoch
+  while (next < message.seq) store(await get(next)); // the consumer skips what it has delivered before
   store(message);
   message.ack();
 }
 throw new Error("the consumer has stopped");
 
-// A message is a duplicate only if the event that is stored under its number has the same ID.
-function store({ seq, headers, data }) {
-  const [id, stored] = [headers.get("ce-id"), storedID(seq)];
-  if (stored && stored !== id) throw new Error(`events/${seq}.json is no longer in the log; the ledger was restored`);
-  if (!stored) write(`events/${seq}.json`, data);
-  if (newest?.seq >= seq) return;
-  newest = { seq, id, position: headers.get("Effectd-Position") };
-  write("newest.json", JSON.stringify(newest));
+// Events are stored in order, so a known ID proves that all earlier events are stored, whatever its number.
+function store({ seq, headers, header = headers, data }) {
+  const [file, position] = [`events/${header.get("ce-id")}.json`, header.get("Effectd-Position")];
+  if (!existsSync(file)) {
+    if (seq !== next && position !== "1.0") throw new Error(`events before position ${position} may be missing; read older events from the log`);
+    write(file, data);
+    if (JSON.parse(Buffer.from(data)).data.history_missing) console.log("the ledger was restored, and may lack some stored events");
+  }
+  next = seq + 1;
+  write("next.txt", String(next));
 }
 
 function write(file, data) {
@@ -52,48 +49,16 @@ function write(file, data) {
   renameSync("event.tmp", file);
 }
 
-// The log is a chain, so if it still has the newest event, it has all earlier ones under the same numbers.
-async function checkEpoch() {
-  const feed = await retry(() => manager.streams.info("EFFECT_FEED"));
-  // A server that was rolled back with its whole disk has its old epoch, but a new ID.
-  const current = `${feed.config.metadata.effectd_epoch} ${nc.info?.server_id}`;
-  if (current !== epoch && newest && !(await isInLog(newest))) {
-    throw new Error(`events/${newest.seq}.json is no longer in the log; the ledger was restored`);
-  }
-  epoch = current;
-  return feed;
-}
-
-// A consumer silently skips the events that the feed has dropped, or that another reader has acknowledged.
-async function watchForLosses() {
-  for (let missing = 1; ; await setTimeout(1000)) {
-    const { state } = await checkEpoch();
-    const { ack_floor } = await retry(() => consumer.info());
-    while (existsSync(`events/${missing}.json`)) missing++;
-    if (missing < state.first_seq || missing <= ack_floor.stream_seq) {
-      throw new Error(`the consumer has skipped event ${missing}; read older events from the log`);
-    }
-  }
-}
-
-async function isInLog({ position, id }) {
-  const { items } = await retry(async () => {
-    const request = JSON.stringify({ from: parseInt(position), limit: 1 });
-    const reply = (await nc.request("effects.api.main.auditor.log.read", request, { timeout: 10_000 })).json();
-    if (reply.error) throw new Error(reply.error.message);
-    return reply;
-  });
-  return items[0]?.events.some((event) => event.id === id);
-}
-
-async function retry(request) {
+// With a subject, the server returns the first message at or after the sequence number.
+async function get(seq) {
   for (;;) {
     try {
-      return await request();
+      const message = await manager.streams.getMessage("EFFECT_FEED", { seq, next_by_subj: "effects.event.>" });
+      if (message) return message;
     } catch (error) {
       if (nc.isClosed()) throw error;
       console.error("waiting:", error.message);
-      await setTimeout(250);
     }
+    await setTimeout(250);
   }
 }

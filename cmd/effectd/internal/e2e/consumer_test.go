@@ -18,14 +18,13 @@ import (
 )
 
 // fetchAsAuditor takes n messages from the auditor's consumer of the feed, without acknowledging them.
-func fetchAsAuditor(t *testing.T, data string, n int) (messages []jetstream.Msg) {
+func fetchAsAuditor(t *testing.T, data string, n int) (consumer jetstream.Consumer, messages []jetstream.Msg) {
 	t.Helper()
 	node := mustGet(nodefile.Read(data))(t)
 	key := mustGet(nats.NkeyOptionFromSeed(filepath.Join(data, "keys", "auditor.nk")))(t)
 	conn := mustGet(nats.Connect(node.NATSURL, key, nats.CustomInboxPrefix("_INBOX.main.auditor"), nats.Timeout(waitTimeout)))(t)
 	t.Cleanup(conn.Close)
 	js := mustGet(jetstream.New(conn, jetstream.WithDefaultTimeout(waitTimeout)))(t)
-	var consumer jetstream.Consumer
 	eventually(t, "the auditor has a consumer", func() bool {
 		var err error
 		consumer, err = js.Consumer(t.Context(), wire.FeedStream, "audit-main-auditor")
@@ -34,7 +33,7 @@ func fetchAsAuditor(t *testing.T, data string, n int) (messages []jetstream.Msg)
 	for m := range mustGet(consumer.Fetch(n, jetstream.FetchMaxWait(waitTimeout)))(t).Messages() {
 		messages = append(messages, m)
 	}
-	return messages
+	return consumer, messages
 }
 
 // mustGet returns a function that fails the test if err is set, and returns v otherwise.
@@ -57,16 +56,25 @@ func TestDocumentedConsumerStoresRedeliveredEvents(t *testing.T) {
 	}
 	l.effectd("submit", "-t", "press", "-o", "note", "--run-id", "r", "--step", "a", "--wait", "terminal", `{"name": "a", "text": "A."}`)
 	total := strings.Count(l.effectd("export"), `"actor":`)
-	isStored := func(seq int) bool { return exists(filepath.Join(l.dir, "events", fmt.Sprint(seq, ".json"))) }
-	crashed := fetchAsAuditor(t, l.data, 4)
+	consumer, crashed := fetchAsAuditor(t, l.data, 4)
 	reader := l.start(l.program("nats.js", "consume"))
-	reader.await("it has stored the newest event", func() bool { return isStored(total) })
+	hasAll := func() bool {
+		files, _ := os.ReadDir(filepath.Join(l.dir, "events"))
+		return len(files) == total
+	}
+	reader.await("it has stored the events that another reader holds, and the newer ones", hasAll)
 	for _, m := range crashed { // as the server does when the acknowledgements time out
 		if err := m.Nak(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	reader.await("it has stored the older events too", func() bool { return len(mustGet(os.ReadDir(filepath.Join(l.dir, "events")))(t)) == total })
+	reader.await("it has acknowledged the redelivered events", func() bool {
+		info, err := consumer.Info(t.Context())
+		return err == nil && info.AckFloor.Stream == uint64(total)
+	})
+	if !hasAll() {
+		t.Errorf("events/ has changed, want the %d events once", total)
+	}
 }
 
 func TestStatusWarnsOfConsumerThatLosesEvents(t *testing.T) {
@@ -76,7 +84,8 @@ func TestStatusWarnsOfConsumerThatLosesEvents(t *testing.T) {
 	editFile(t, filepath.Join(b.dir, "effectd.yaml"), func(text string) string { return text + "\nfeed_bytes: 1MiB\n" })
 	b.do("user", "add", "idle", "--role", "auditor").want(t, 0)
 	serve(t, b.dir)
-	for _, m := range fetchAsAuditor(t, b.dir, 4)[:2] {
+	_, fetched := fetchAsAuditor(t, b.dir, 4)
+	for _, m := range fetched[:2] {
 		if err := m.DoubleAck(t.Context()); err != nil {
 			t.Fatal(err)
 		}

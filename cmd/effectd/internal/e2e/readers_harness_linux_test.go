@@ -21,13 +21,15 @@ import (
 // A readLedger is a ledger that is driven only through a binary, which EFFECTD_TEST_BINARY can name. It
 // keeps its address and its directory through restarts and restores.
 type readLedger struct {
-	t            *testing.T
-	dir, port    string
-	env          []string
-	isExternal   bool
-	flags        string // that name an external server
-	node, server *backgroundCmd
-	steps        int
+	t             *testing.T
+	dir, url      string
+	ports, routes []string // of the external servers, or only the port of the embedded one
+	env           []string
+	isExternal    bool
+	flags         string // that name an external server
+	node          *backgroundCmd
+	servers       []*backgroundCmd
+	steps         int
 }
 
 const asLedger = "nats --nkey effectd-data/keys/ledger.nk --inbox-prefix _INBOX._.ledger "
@@ -39,14 +41,22 @@ func readMirrorRecipe(t *testing.T, language string) []string {
 	return extractCodeBlocks(recipe, language)
 }
 
-func startReadLedger(t *testing.T, isExternal bool) *readLedger {
+// startReadLedger starts a ledger on a number of external servers, or on the embedded one.
+func startReadLedger(t *testing.T, servers int) *readLedger {
 	t.Helper()
-	l := &readLedger{t: t, dir: newPlainLedger(t, t.TempDir()).dir, port: fmt.Sprint(porttest.Free(t)), isExternal: isExternal}
+	isExternal := servers > 0
+	l := &readLedger{t: t, dir: newPlainLedger(t, t.TempDir()).dir, isExternal: isExternal}
+	var urls []string
+	for i := range max(servers, 1) {
+		l.ports, l.routes = append(l.ports, fmt.Sprint(porttest.Free(t))), append(l.routes, fmt.Sprint("nats://127.0.0.1:", porttest.Free(t)))
+		urls = append(urls, "nats://127.0.0.1:"+l.ports[i])
+	}
 	binary := os.Getenv("EFFECTD_TEST_BINARY")
 	if binary == "" {
 		binary = testkit.Effectd(t)
 	}
-	url := "nats://127.0.0.1:" + l.port
+	l.url = strings.Join(urls, ",")
+	url := l.url
 	l.env = []string{"PATH=" + filepath.Join(l.dir, "bin") + ":" + os.Getenv("PATH"), "HOME=" + l.dir, "LC_ALL=C", "NATS_URL=" + url, "NATS_TIMEOUT=60s",
 		"EFFECTD_ROOT_KEY_FILE=" + writeFileInDir(t, l.dir, "root.key", testRootKey)}
 	l.mustRun(l.dir, fmt.Sprintf("mkdir bin store; ln -s %q bin/effectd; ln -s %q bin/nats", binary, requireNATSCLI(t)))
@@ -54,10 +64,14 @@ func startReadLedger(t *testing.T, isExternal bool) *readLedger {
 		l.flags = " --nats " + url + " --nkey effectd-data/keys/ledger.nk"
 		l.writeServerConfig()
 		l.mustRun(l.dir, "effectd nats-config --accounts-only --account PAYMENTS > effectd-accounts.conf; : > audit.conf")
-		writeFileInDir(t, l.dir, "effectd-data/effectd.yaml", singleReplicaConfig)
-		l.startServer()
-		l.mustRun(l.dir, "effectd init --example --nats "+url)
-		l.server.signalAndWait(t, syscall.SIGTERM)
+		if servers == 1 {
+			writeFileInDir(t, l.dir, "effectd-data/effectd.yaml", singleReplicaConfig)
+		}
+		l.startServers()
+		eventually(t, "init succeeds, once the servers have formed a cluster", func() bool {
+			return l.command(l.dir, "effectd init --example --nats "+url).Run() == nil
+		})
+		l.stopServers()
 	} else {
 		l.mustRun(l.dir, "effectd init --example")
 	}
@@ -70,7 +84,7 @@ func startReadLedger(t *testing.T, isExternal bool) *readLedger {
 	if isExternal {
 		l.mustRun(l.dir, readMirrorRecipe(t, "bash")[0]+"mv mirror.conf audit.conf")
 	}
-	l.startServer()
+	l.startServers()
 	l.startNode()
 	l.mustRun(l.dir, "effectd task open press --budget notes=500 --holder main/producer --expires 24h")
 	return l
@@ -88,7 +102,7 @@ func (l *readLedger) writeServerConfig() {
 	}
 	writeFileInDir(t, l.dir, "feed-exports.conf", configs[0])
 	writeFileInDir(t, l.dir, "mirror.conf", account)
-	writeFileInDir(t, l.dir, "server.conf", "max_payload: 2MB\njetstream { store_dir: store, sync_interval: always }\n"+
+	writeFileInDir(t, l.dir, "server.conf", "max_payload: 2MB\njetstream { store_dir: $STORE, sync_interval: always }\n"+
 		"accounts {\ninclude audit.conf\ninclude effectd-accounts.conf\n}\n"+longAuthTimeoutConfig)
 }
 
@@ -103,19 +117,33 @@ func (l *readLedger) mustRun(dir, script string) string {
 	return mustOutput(l.t, l.command(dir, script))
 }
 
-func (l *readLedger) startServer() {
+func (l *readLedger) startServers() {
 	l.t.Helper()
-	if l.isExternal {
-		script := fmt.Sprintf("exec %q -c server.conf -a 127.0.0.1 -p %s 2>&1", requireNATSServer(l.t), l.port)
-		l.server = startAndWaitForOutput(l.t, l.command(l.dir, script), "Listening for client connections")
+	if !l.isExternal {
+		return
 	}
+	for i, port := range l.ports {
+		script := fmt.Sprintf("STORE=store/s%d exec %q -c server.conf -a 127.0.0.1 -p %s 2>&1", i, requireNATSServer(l.t), port)
+		if len(l.ports) > 1 {
+			script += fmt.Sprintf(" --name s%d --cluster_name readers --cluster %s --routes %s", i, l.routes[i], strings.Join(l.routes, ","))
+		}
+		l.servers = append(l.servers, startAndWaitForOutput(l.t, l.command(l.dir, script), "Listening for client connections"))
+	}
+}
+
+func (l *readLedger) stopServers() {
+	l.t.Helper()
+	for _, server := range l.servers {
+		server.signalAndWait(l.t, syscall.SIGTERM)
+	}
+	l.servers = nil
 }
 
 func (l *readLedger) startNode() {
 	l.t.Helper()
 	where := l.flags
 	if !l.isExternal {
-		where = " --listen 127.0.0.1:" + l.port
+		where = " --listen 127.0.0.1:" + l.ports[0]
 	}
 	l.node = startChildProcess(l.t, l.command(l.dir, "exec effectd serve --console 127.0.0.1:0 --json"+where))
 	l.awaitFeed()
@@ -130,24 +158,27 @@ func (l *readLedger) awaitFeed() {
 	})
 }
 
-// stop stops the node with a signal, and then an external server.
+// stop stops the node with a signal, and then any external servers.
 func (l *readLedger) stop(sig syscall.Signal) {
 	l.t.Helper()
 	l.node.signalAndWait(l.t, sig)
-	if l.isExternal {
-		l.server.signalAndWait(l.t, syscall.SIGTERM)
-	}
+	l.stopServers()
+}
+
+func (l *readLedger) awaitBackup() {
+	l.t.Helper()
+	eventually(l.t, "the backup has the task", func() bool {
+		return l.command(l.dir, "grep -qs task-opened backup/log.jsonl && effectd verify --from backup").Run() == nil
+	})
 }
 
 // restart runs a script between a stop and a start.
 func (l *readLedger) restart(sig syscall.Signal, script string) {
 	l.t.Helper()
-	eventually(l.t, "the backup has the task", func() bool {
-		return l.command(l.dir, "grep -qs task-opened backup/log.jsonl && effectd verify --from backup").Run() == nil
-	})
+	l.awaitBackup()
 	l.stop(sig)
 	l.mustRun(l.dir, script)
-	l.startServer()
+	l.startServers()
 	l.startNode()
 }
 
@@ -162,15 +193,15 @@ func (l *readLedger) loseFeed() {
 	l.awaitFeed()
 }
 
-// restoreBackup loses the ledger, but not the mirror, and restores backup.saved. An external server keeps
-// running, so its readers can tell only by the epoch.
+// restoreBackup loses the ledger, but not the mirror, and restores backup.saved. External servers keep
+// running, so their readers stay connected.
 func (l *readLedger) restoreBackup() {
 	l.t.Helper()
 	l.node.signalAndWait(l.t, syscall.SIGTERM)
 	if l.isExternal {
 		l.mustRun(l.dir, "for stream in $("+asLedger+"stream ls --names); do "+asLedger+"stream rm $stream --force; done")
 	}
-	l.mustRun(l.dir, "rm -r effectd-data backup; mv backup.saved backup")
+	l.mustRun(l.dir, "rm -r effectd-data backup; cp -a backup.saved backup")
 	server, _, _ := strings.Cut(l.flags, " --nkey")
 	steps := l.mustRun(l.dir, "effectd recover --from backup --accept-loss"+server+`
 		cp keys/{operator,producer,auditor,tool}.nk effectd-data/keys; mkdir -p effectd-data/notes`)
@@ -185,12 +216,12 @@ func (l *readLedger) restoreBackup() {
 	}
 }
 
-// restoreCopy puts back the files in the directory "copy".
+// restoreCopy puts back the files in the directory "copy", and loses the mark outside them.
 func (l *readLedger) restoreCopy() {
 	l.t.Helper()
 	l.stop(syscall.SIGTERM)
-	l.mustRun(l.dir, "rm -r effectd-data backup store; mv copy/* .")
-	l.startServer()
+	l.mustRun(l.dir, "rm -rf effectd-data backup store .local/state/effectd-marks; mv copy/* .")
+	l.startServers()
 	l.confirmLoss()
 }
 

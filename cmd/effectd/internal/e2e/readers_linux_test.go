@@ -24,10 +24,11 @@ import (
 func TestEveryReaderHasTheLogOrFails(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
-	for _, server := range []string{"embedded", "external"} {
+	for server, count := range map[string]int{"embedded": 0, "external": 1} {
 		t.Run(server, func(t *testing.T) {
 			t.Parallel()
-			l := startReadLedger(t, server == "external")
+			l := startReadLedger(t, count)
+			l.env = append(l.env, postgresEnv(startPostgres(t))...)
 			all := newLogReaders(l)
 			all.start()
 			l.pay(2, 1)
@@ -35,14 +36,12 @@ func TestEveryReaderHasTheLogOrFails(t *testing.T) {
 
 			// A consumer does not deliver an acknowledged event again, whoever has acknowledged it.
 			consume := all.named("consume.mjs")
-			eventually(t, "the first events are acknowledged", func() bool {
-				return l.mustRun(l.dir, asAuditor("auditor")+"consumer info EFFECT_FEED audit-main-auditor --json | jq '.ack_floor.stream_seq >= 3'") == "true\n"
-			})
 			consume.kill()
-			l.mustRun(consume.list[0].dir, "rm events/3.json")
+			l.pay(1, 1)
+			l.mustRun(l.dir, asAuditor("auditor")+"consumer next EFFECT_FEED audit-main-auditor --count 2")
 			consume.start()
-			consume.wantFailure("without an acknowledged event")
-			consume.repair()
+			l.pay(1, 1)
+			consume.wantLog("after another reader's acknowledgements")
 
 			// By default, a server forgets a waiting pull after two to four minutes.
 			time.Sleep(tiertest.Pick(0, 2*time.Second, 4*time.Minute+15*time.Second))
@@ -77,6 +76,7 @@ func TestEveryReaderHasTheLogOrFails(t *testing.T) {
 				t.Fatalf("the restored log has %d events, want fewer than %d", has, had)
 			}
 			all.checking().wantFailure("in a shorter history")
+			all.resuming().wantEveryEvent("in a shorter history")
 			if got := readFile(t, filepath.Join(all.named("watch").list[0].dir, "errors")); !strings.Contains(got, "if the ledger was restored") {
 				t.Errorf("watch failed with %q, want a hint about the restore", got)
 			}
@@ -95,20 +95,28 @@ func TestEveryReaderHasTheLogOrFails(t *testing.T) {
 			epoch, had = l.epoch(), len(l.loggedIDs())
 			all.signal(syscall.SIGSTOP)
 			l.restoreCopy()
-			if !l.isExternal { // a node cannot notice that external servers were rolled back along with it
-				l.wantNewEpoch(epoch, "the restore of a copy")
-			}
 			l.payBeyond(had)
 			all.signal(syscall.SIGCONT)
 			all.checking().wantFailure("in a copy's longer history")
+			if l.isExternal { // a node cannot notice that external servers were rolled back along with its whole disk
+				direct := all.named("feed.mjs", "feed/main.go")
+				direct.wantFailure("in a copy's longer history")
+				for _, r := range direct.list {
+					l.mustRun(r.dir, ": > out")
+				}
+				hasAllOrFailed := func(r reading) bool { return len(r.missing) == 0 || r.hasFailed }
+				consume.await("in a copy's longer history", "every event, or an error", hasAllOrFailed, hasAllOrFailed)
+			} else {
+				l.wantNewEpoch(epoch, "the restore of a copy")
+				all.resuming().wantEveryEvent("in a copy's longer history")
+			}
 			all.repair()
 			all.wantLog("after the steps for a copy")
 
 			all.kill()
 			l.pay(26, 45_000) // more than feed_bytes
 			all.start()
-			samples := all.named("consume.mjs", "feed.mjs", "feed/main.go")
-			samples.wantFailure("after the feed has dropped events")
+			all.named("consume.mjs", "feed.mjs", "feed/main.go").wantFailure("after the feed has dropped events")
 			all.named("watch", "PostgreSQL").wantLog("after the feed has dropped events")
 			all.tools().wantTrueProof("after the feed has dropped events")
 			consume.repair()
@@ -126,9 +134,11 @@ type logReader struct {
 	remedy string // follows the manual after a failure or a restore
 	// isBatch is set if the script exits when it has caught up.
 	isBatch bool
-	// isTool is set for other people's programs, which check neither the epoch nor gaps. The manual
-	// has their users do that.
+	// isTool is set for other people's programs, which do not notice that the feed has dropped events.
+	// The manual has their users check that.
 	isTool bool
+	// isResuming is set if the script continues through a restore, and so keeps the lost events.
+	isResuming bool
 	// hasLongPull is set if the script waits in one pull without heartbeats, which a restart ends.
 	hasLongPull bool
 
@@ -147,45 +157,48 @@ func asAuditor(name string) string {
 	return fmt.Sprintf("nats --nkey effectd-data/keys/%s.nk --inbox-prefix _INBOX.main.%[1]s ", name)
 }
 
-// newLogReaders takes the samples from docs/nats, or from the directory in EFFECTD_TEST_SAMPLES.
-func newLogReaders(l *readLedger) logReaders {
+// newLogReaders takes the samples from docs/nats, or from the directory in EFFECTD_TEST_SAMPLES. It
+// leaves out the readers that are named.
+func newLogReaders(l *readLedger, except ...string) logReaders {
 	t := l.t
 	samples := cmp.Or(os.Getenv("EFFECTD_TEST_SAMPLES"), repoDir+"/docs/nats")
 	testkit.Build(t, filepath.Join(samples, "feed"), filepath.Join(l.dir, "feed"))
 	for _, name := range []string{"consume.mjs", "feed.mjs"} {
 		writeFileInDir(t, l.dir, name, readFile(t, filepath.Join(samples, name)))
 	}
-	writeFileInDir(t, l.dir, "ordered.mjs", strings.NewReplacer("m.seq, m.subject", "m.string()",
+	owner, key, inbox := l.consumerOwner()
+	writeFileInDir(t, l.dir, "ordered.mjs", strings.NewReplacer("m.seq, m.subject", "m.string()", "auditor.nk", key, "_INBOX.main.auditor", inbox,
+		"NATS_URL", `NATS_URL.split(",")`,
 		"{ timeout: 60_000 }", "{ timeout: 10_000 }").Replace(orderedConsumerScript)) // as in the samples, because a restart can lose a request
-	l.env = append(l.env, postgresEnv(startPostgres(t))...)
-	_, refill, _ := strings.Cut(regexp.MustCompile(`(?m)^//   mkdir.*`).FindString(readFile(t, repoDir+"/docs/nats/consume.mjs")), "//")
-	const resume = ` $(awk '{ n = $1 } END { print n + 1 }' out) >> out`
-	pull := func(consumer string) string {
-		return "exec " + asAuditor("tool") + "--timeout 10m consumer next EFFECT_FEED " + consumer + " --count 100000 --raw >> out"
+	_, refill, _ := strings.Cut(regexp.MustCompile(`(?m)^//   effectd.*`).FindString(readFile(t, repoDir+"/docs/nats/consume.mjs")), "//")
+	const resume = ` $(awk '{ n = $1 } END { printf "%.0f", n + 1 }' out) >> out`
+	pull := func(nats, consumer string) string {
+		return "exec " + nats + "--timeout 10m consumer next EFFECT_FEED " + consumer + " --count 100000 --raw >> out"
 	}
 	readAll := func(nats, stream, flags string) string {
 		return fmt.Sprintf(`n=$(%[1]s stream info %[2]s --json | jq .state.messages)
 			[ "$n" = 0 ] || %[1]s sub --stream %[2]s --all --raw --count "$n" %[3]s > out`, nats, stream, flags)
 	}
 	all := logReaders{l, []*logReader{
-		{name: "consume.mjs", script: "exec node ../consume.mjs", list: "find . -path './events/*' -exec awk 1 {} +", remedy: "rm -r events;" + refill},
-		{name: "feed.mjs", script: "exec node ../feed.mjs" + resume, remedy: ": > out"},
-		{name: "feed/main.go", script: "exec ../feed" + resume, remedy: ": > out"},
+		{name: "consume.mjs", script: "exec node ../consume.mjs", list: "find . -path './events/*' -exec awk 1 {} +", remedy: refill, isResuming: true},
+		{name: "feed.mjs", script: "exec node ../feed.mjs" + resume, isResuming: true},
+		{name: "feed/main.go", script: "exec ../feed" + resume, isResuming: true},
 		{name: "watch", script: readAuditRecipe(t, "bash", 1), list: "touch events.jsonl; cat events.jsonl", remedy: "rm audit.cursor events.jsonl"},
 		{name: "PostgreSQL", script: readAuditRecipe(t, "bash", 0), list: "psql -XAtc 'select event from events'", remedy: "psql -Xc 'truncate events'", isBatch: true},
-		{name: "provided consumer", script: pull("audit-main-tool"), isTool: true, hasLongPull: true},
+		{name: "provided consumer", script: pull(asAuditor("tool"), "audit-main-tool"), isTool: true, hasLongPull: true},
 		{name: "direct gets", script: readAll(asAuditor("auditor"), "EFFECT_FEED", "--direct"), isTool: true, isBatch: true},
 	}}
 	if l.isExternal {
 		const administrator = "export NATS_NKEY=../ADMINISTRATOR_KEY; "
 		create := administrator + "nats stream rm FEED --force || true; " + readMirrorRecipe(t, "bash")[1]
 		all.list = append(all.list, &logReader{name: "mirror", script: readAll("nats --nkey ../READER_KEY", "FEED", ""), remedy: create, isTool: true, isBatch: true})
-	} else {
-		create := asAuditor("tool") + "consumer add EFFECT_FEED results --pull --defaults"
-		all.list = append(all.list,
-			&logReader{name: "shared consumer", script: pull("results"), remedy: create, isTool: true, hasLongPull: true},
-			&logReader{name: "ordered consumer", script: "exec node ../ordered.mjs >> out", isTool: true})
 	}
+	if len(l.ports) > 1 || !l.isExternal {
+		all.list = append(all.list,
+			&logReader{name: "shared consumer", script: pull(owner, "results"), remedy: owner + "consumer add EFFECT_FEED results --pull --defaults", isTool: true, hasLongPull: true},
+			&logReader{name: "ordered consumer", script: "exec node ../ordered.mjs >> out", isTool: true, isResuming: true})
+	}
+	all = all.filter(func(r *logReader) bool { return !slices.Contains(except, r.name) })
 	for i, r := range all.list {
 		r.dir = filepath.Join(l.dir, fmt.Sprint("reader", i))
 		l.mustRun(l.dir, fmt.Sprintf("mkdir %q; cd %[1]q; ln -s ../effectd-data; touch out errors", r.dir))
@@ -195,6 +208,15 @@ func newLogReaders(l *readLedger) logReaders {
 	}
 	t.Cleanup(all.kill)
 	return all
+}
+
+// consumerOwner returns the command, the key and the inbox of a user who can create consumers of the feed.
+// On external servers, an auditor cannot.
+func (l *readLedger) consumerOwner() (nats, key, inbox string) {
+	if l.isExternal {
+		return asLedger, "ledger.nk", "_INBOX._.ledger"
+	}
+	return asAuditor("tool"), "tool.nk", "_INBOX.main.tool"
 }
 
 func (rs logReaders) filter(keep func(*logReader) bool) logReaders {
@@ -209,9 +231,13 @@ func (rs logReaders) tools() logReaders {
 	return rs.filter(func(r *logReader) bool { return r.isTool })
 }
 
-// checking returns the readers that notice another history themselves.
+// checking returns the readers that stop in another history.
 func (rs logReaders) checking() logReaders {
-	return rs.filter(func(r *logReader) bool { return !r.isTool })
+	return rs.filter(func(r *logReader) bool { return !r.isTool && !r.isResuming })
+}
+
+func (rs logReaders) resuming() logReaders {
+	return rs.filter(func(r *logReader) bool { return r.isResuming })
 }
 
 // start starts the readers, except for the batches, which run whenever they are judged.
@@ -272,7 +298,7 @@ func (rs logReaders) restartPulls() {
 func (rs logReaders) repair() {
 	rs.kill()
 	for _, r := range rs.list {
-		if r.isTool {
+		if r.isTool || r.isResuming {
 			_, lost := rs.prove(r)
 			r.setAside = append(r.setAside, lost...)
 		}
@@ -340,13 +366,20 @@ func (rs logReaders) await(when, want string, isDone, isRight func(reading) bool
 }
 
 // reportedLossPattern tells a reader's report from a crash.
-var reportedLossPattern = regexp.MustCompile(`(?m)^(Error: |[0-9/]+ [0-9:]+ )(.*no longer in the log|the ledger may have lost|.*read older events)|` +
+var reportedLossPattern = regexp.MustCompile(`(?m)^(Error: |[0-9/]+ [0-9:]+ )(.*no longer in the log|.*read older events)|` +
 	`log is not trustworthy|duplicate key value|the log is shorter|consumer not found|could not select Consumer`)
 
 func (rs logReaders) wantLog(when string) {
 	rs.l.t.Helper()
 	hasLog := func(r reading) bool { return len(r.missing)+len(r.lost) == 0 && !r.hasFailed }
 	rs.await(when, "the log's events", hasLog, hasLog)
+}
+
+// wantEveryEvent accepts the events that a restore has lost.
+func (rs logReaders) wantEveryEvent(when string) {
+	rs.l.t.Helper()
+	hasAll := func(r reading) bool { return len(r.missing) == 0 && !r.hasFailed }
+	rs.await(when, "every event of the log", hasAll, hasAll)
 }
 
 func (rs logReaders) wantFailure(when string) {
