@@ -72,19 +72,25 @@ func (e *Effect) keptCost(r Result) events.Amounts {
 	kept := e.currentCost()
 	for u, charge := range kept {
 		kept[u] = r.Cost[u]
-		if e.isUndone() && kept[u] == 0 {
+		if e.isUndone() && kept[u] <= e.unclearFee(u) {
 			kept[u] = charge
 		}
 		if e.Returned != nil {
 			kept[u] = max(kept[u], e.Returned.Cost[u])
 		}
-		for _, c := range e.Contradicted {
-			if c.Outcome == events.OutcomeReturned { // an operator may have applied it
-				kept[u] = max(kept[u], min(c.StatedCost[u], charge))
-			}
-		}
 	}
 	return kept
+}
+
+// unclearFee returns the highest fee that an unclear return has stated, which an operator has therefore seen.
+// The whole amount is not a fee.
+func (e *Effect) unclearFee(u events.Unit) (fee int64) {
+	for _, c := range e.Contradicted {
+		if c.Outcome == events.OutcomeReturned && c.StatedCost[u] < e.Prepared.Binding.MaxCost[u] {
+			fee = max(fee, c.StatedCost[u])
+		}
+	}
+	return fee
 }
 
 // returnObstacle explains why the return r is unclear, or returns "".

@@ -607,12 +607,14 @@ func TestCollectedSuccessIsStillFoundByItsReference(t *testing.T) {
 }
 
 func TestDelayedReturnDoesNotLowerAFeeThatAnOperatorHasApplied(t *testing.T) {
-	w := newPayoutFixture(t)
-	w.succeed()
-	w.Restore(len(w.Entries))
-	w.giveBack("a", 7)
-	mustSucceed(t, w.undo(7))
-	w.giveBack("a", 3)
-	w.wantCharged(w.id, 7)
-	checkAuditAndDigest(t, w.World)
+	for _, seen := range []int64{3, 7} {
+		w := newPayoutFixture(t)
+		w.succeed()
+		w.Restore(len(w.Entries))
+		w.giveBack("a", seen)
+		mustSucceed(t, w.undo(7))
+		w.giveBack("a", 3)
+		w.wantCharged(w.id, 7)
+		checkAuditAndDigest(t, w.World)
+	}
 }

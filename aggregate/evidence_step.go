@@ -14,11 +14,12 @@ import (
 // evidence that cannot be applied to its effect.
 
 // ClaimedWithKey returns the claimed attempts that have the idempotency key of the attempt c, latest first.
+// It includes those whose claim may be missing from the log.
 func (s *State) ClaimedWithKey(c *Causal) (claimed []events.EffectID) {
 	for _, attempt := range slices.Backward(s.step(c).withKeyOf(c)) {
 		e := s.Effect(attempt.EffectID)
-		hasClaim := e != nil && e.Claim != nil
-		if attempt.Claimed || hasClaim || attempt.FromGap != nil {
+		mayBeClaimed := e != nil && e.MayHaveBeenSent()
+		if attempt.Claimed || mayBeClaimed || attempt.FromGap != nil {
 			claimed = append(claimed, attempt.EffectID)
 		}
 	}

@@ -95,7 +95,7 @@ func (c Prepare) findNextListedKey(s *State, attempts step, at events.Instant) *
 		return listed
 	case listed.KeyChanges < own, s.hasSpentKey(e, attempts), slices.ContainsFunc(attempts.withKeyOf(attempts.latest()), s.isSettledSinceGap):
 		return nil
-	case e.MayHaveBeenSent() && !e.isSettledAsRetryable() && c.Replaces == "": // the list may have the refused request
+	case e.loggedReason() == events.ReasonClassified && !e.isSettledAsRetryable() && c.Replaces == "": // the list may have the refused request
 		return nil
 	}
 	return listed

@@ -222,10 +222,13 @@ func TestNextAttemptOfAnOlderStepCanBeFromTheGap(t *testing.T) {
 		request   func(events.EffectID) aggregate.Prepare
 		isFromGap bool
 	}{
-		"a corrected decline":               {decline, 1, correct, true},
-		"a correction of a lost attempt":    {decline, 2, correctLost, true},
-		"a step that the log lacks":         {func(*gapFixture) events.EffectID { return "" }, 1, correctLost, true},
-		"a retry":                           {throttle, 0, plain, true},
+		"a corrected decline":            {decline, 1, correct, true},
+		"a correction of a lost attempt": {decline, 2, correctLost, true},
+		"a step that the log lacks":      {func(*gapFixture) events.EffectID { return "" }, 1, correctLost, true},
+		"a retry":                        {throttle, 0, plain, true},
+		"a reissue after an operator's settlement": {func(w *gapFixture) events.EffectID {
+			return w.mustDo(w.Settle(rehearsal.Operator, w.lose(w.mustDo(invoiceRequest(90, ""))), events.OutcomeNoEffect))
+		}, 0, plain, true},
 		"a corrected refusal":               {reject, 0, correct, true},
 		"a decline whose own key is listed": {decline, 0, correct, false},
 		"a refusal whose own key is listed": {reject, 0, plain, false},
@@ -388,4 +391,14 @@ func TestOnlyItsProducerRetriesAClearedStep(t *testing.T) {
 	wantRefusal(t, w.Do(aggregate.RetryByOperator{Caller: rehearsal.Operator, EffectID: w.id}), wire.IllegalTransition)
 	w.mustDo(w.Claim(w.mustDo(withRetry(invoiceRequest(90, "")))))
 	checkAuditAndDigest(t, w.World)
+}
+
+func TestKeyBelongsToTheRetryThatAGapMayHaveSent(t *testing.T) {
+	w := newGapFixture(t)
+	first := w.mustDo(w.RateLimited(w.mustDo(w.Claim(w.mustDo(invoiceRequest(90, ""))))))
+	w.id = w.mustDo(withRetry(invoiceRequest(90, "")))
+	w.restore(0)
+	if got := w.State.KeyOwner(w.State.CausalOf(first)); got != w.id {
+		t.Errorf("the key's owner = %s, want the retry, %s", got, w.id)
+	}
 }

@@ -3,6 +3,7 @@ package audit
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/effectd/effectd/aggregate"
@@ -38,7 +39,9 @@ func (a *Audit) checkContradicted(ev *events.Event, e *effectRecord, d events.Co
 	if d.Outcome != events.OutcomeReturned {
 		e.DisputedCost = sumAmounts(e.DisputedCost, excess(d.StatedCost, e.DisputedCost))
 	} else {
-		e.UnclearFee = sumAmounts(e.UnclearFee, excess(d.StatedCost, e.UnclearFee))
+		fee := maps.Clone(d.StatedCost)
+		maps.DeleteFunc(fee, func(u events.Unit, n int64) bool { return n >= e.Prepared.Binding.MaxCost[u] })
+		e.UnclearFee = sumAmounts(e.UnclearFee, excess(fee, e.UnclearFee))
 	}
 	if a.hasReturnRule(e) {
 		e.DisputedRefs = append(e.DisputedRefs, d.ProviderRef)

@@ -156,7 +156,7 @@ type effectRecord struct {
 	UnclearRef string          `json:"unclear_ref,omitzero"`
 	// DisputedCost has the highest costs that contradictions other than returns have stated.
 	DisputedCost events.Amounts `json:"disputed_cost,omitempty"`
-	UnclearFee   events.Amounts `json:"unclear_fee,omitempty"` // the same for returns
+	UnclearFee   events.Amounts `json:"unclear_fee,omitempty"` // the same for returns, below the maximum cost
 	// Lowered is the net amount by which corrections and returns have lowered the charge.
 	Lowered  events.Amounts            `json:"lowered,omitempty"`
 	Deferred []events.EvidenceDeferred `json:"deferred,omitempty"`

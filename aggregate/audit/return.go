@@ -93,12 +93,12 @@ func (a *Audit) checkReturned(e *effectRecord, d events.Returned) {
 	a.check(ruleTransitions, !e.hasRecorded(r), IllegalTransition, "the return has already been recorded, and has no higher fee")
 	want := zeroAmounts(e.Charged)
 	for u := range want {
-		want[u] = max(r.fee[u], e.Fee[u], min(e.UnclearFee[u], e.Charged[u]))
-		if e.KeyOverride == overrideUndone && r.fee[u] == 0 {
-			want[u] = max(want[u], e.Charged[u])
+		want[u] = max(r.fee[u], e.Fee[u])
+		if e.KeyOverride == overrideUndone && r.fee[u] <= e.UnclearFee[u] {
+			want[u] = max(e.Fee[u], e.Charged[u])
 		}
 	}
-	a.check(ruleBudget, maps.Equal(d.Cost, want), CostMismatch, "the cost of a return must be the highest fee that the service has stated, or an operator's if it states none")
+	a.check(ruleBudget, maps.Equal(d.Cost, want), CostMismatch, "the cost of a return must be the highest fee that the service has stated, or an operator's if it states no new one")
 	a.noteRelease(e)
 	a.adjustCost(e, d.Charged, d.Released, overlay(e.Charged, d.Cost))
 	e.ReturnedRef, e.Fee, e.ReturnedIn = d.ProviderRef, d.Cost, cmp.Or(e.ReturnedIn, a.at)

@@ -432,6 +432,8 @@ func TestFormat8HasNoReturns(t *testing.T) {
 	runForgeries(t, 8, uniqueInvoice, []forgery{
 		forced("returned", events.Returned{}),
 		forced("evidence-deferred", events.EvidenceDeferred{}),
+		forced("key-reported", events.KeyReported{}),
+		forced("keys-dismissed", events.KeysDismissed{}),
 		forced("a contradiction", events.Contradicted{Outcome: events.OutcomeReturned}),
 		forced("a missing rule", events.EvidenceUnapplied{Cause: events.UnappliedNoReturnRule}),
 		paid("about", audit.UnknownVersion, "log format 9", func(r *returns) (*tamperedLog, events.Position) {

@@ -51,7 +51,7 @@ func planSentKeys(o PlaceOptions, end *aggregate.State, pending []home.SentKeys,
 func describeLists(changes []home.SentKeys, summaries []sentkeys.Summary) (all []events.SentList) {
 	for _, s := range summaries {
 		listed := changes[slices.IndexFunc(changes, func(k home.SentKeys) bool { return k.Operation == s.Operation })]
-		all = append(all, events.SentList{Operation: s.Operation, HasBusinessKeys: len(listed.BusinessKeys) > 0 && !s.LacksBusinessKeys})
+		all = append(all, events.SentList{Operation: s.Operation, HasBusinessKeys: len(listed.BusinessKeys) > 0})
 	}
 	return all
 }

@@ -144,9 +144,20 @@ func stageRequestItems(t *testing.T) []wire.AttentionItem {
 		QueueOutage(w.At, "the stream "+wire.RequestStream+" is missing", "", choice{}))
 }
 
+func stageKeyItems(t *testing.T) []wire.AttentionItem {
+	w := newLedger(t)
+	const key = "ek_" + string(events.ZeroDigest)
+	w.do(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(rehearsal.Bill(1).Text, "name: bill", "name: payout", 1) + `secrets: [HOOK]
+webhook: {verify: {scheme: stripe, secret: HOOK}, key: request.json.key, rules: [{when: request.json.failed, outcome: failed, final: true}]}
+`)})
+	w.do(aggregate.RecordAlreadySent{Operation: "payout", IdempotencyKeys: []string{key}})
+	w.do(aggregate.ReportKey{Operation: "payout", KeyReported: events.KeyReported{Fingerprint: events.ZeroDigest, IdempotencyKey: key, Outcome: events.OutcomeFailed}})
+	return w.report(Sources{}, &rehearsal.Operator).Reply().Items
+}
+
 func TestItemOfEveryCause(t *testing.T) {
 	var got string
-	for _, item := range slices.Concat(stageEffectItems(t), stageRequestItems(t)) {
+	for _, item := range slices.Concat(stageEffectItems(t), stageRequestItems(t), stageKeyItems(t)) {
 		if !slices.ContainsFunc(item.Choices, func(c choice) bool { return c.Command == item.Remedy }) {
 			t.Errorf("choices = %+v, want one with the remedy %q", item.Choices, item.Remedy)
 		}

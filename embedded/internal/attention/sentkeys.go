@@ -102,22 +102,27 @@ func describeKeys(s *aggregate.State, in scope, cause wire.AttentionCause, keys 
 	if item.Since == 1 { // the time of a listing before log format 9 is not recorded
 		item.Since = cmp.Or(s.Head().Gap, &aggregate.Gap{From: s.Head().Time}).From
 	}
-	item.Summary = words.Count(len(keys), "idempotency key", "idempotency keys") + " " + words.Cause(cause)
-	item.Details = []string{"such as " + strings.Join(named, ", ")}
-	dismiss := hint.New("dismiss", "--cause %s --operation %s --reason TEXT", cause, in.operation)
-	if cause == wire.AttentionKeyReported {
-		item.Choices = []choice{
-			{Text: "once the producers have repeated their requests, have the service redeliver its webhooks, and check its records"},
-			suggest("then settle or correct the effect that has the key", hint.New("get", "KEY")),
-			suggestVerb(wire.DenialDismiss, "if the records show that the ledger is right, silence the item", dismiss)}
-		return item
+	item.Summary = words.Count(len(keys), "idempotency key is", "idempotency keys are") + " " + words.Cause(cause)
+	item.Details = []string{"for example " + strings.Join(named, ", ")}
+	if cause == wire.AttentionAlreadySent {
+		item.Details = append(item.Details, "no budget counts such an action")
 	}
-	item.Details = append(item.Details, "no budget counts their actions")
-	item.Choices = []choice{{Text: "have the producers repeat every request since the gap began, with the same run and step; none of these is sent again"},
-		suggestVerb(wire.DenialDismiss, "if the rest were declined, or cannot be repeated, silence them", dismiss)}
-	if newest := s.Operation(in.operation, 0); newest != nil && newest.Contract.Kind == operation.KindCaller {
-		item.Choices = []choice{suggestVerb(wire.DenialDismiss, "a call with such a key counts as done and is not charged, so lower its budget, "+
-			"and silence them", dismiss)}
-	}
+	item.Choices = adviseOnKeys(s, in.operation, cause)
 	return item
+}
+
+func adviseOnKeys(s *aggregate.State, o events.OperationName, cause wire.AttentionCause) []choice {
+	dismiss := func(when string) choice {
+		return suggestVerb(wire.DenialDismiss, when+", silence the item", hint.New("dismiss", "--cause %s --operation %s --reason TEXT", cause, o))
+	}
+	switch newest := s.Operation(o, 0); {
+	case cause == wire.AttentionKeyReported:
+		return []choice{{Text: "once the producers have repeated their requests, have the service redeliver its webhooks, and check its records"},
+			suggest("then settle or correct the effect that has the key", hint.New("get", "KEY")), dismiss("if the records show that the ledger is right")}
+	case newest != nil && newest.Contract.Kind == operation.KindCaller:
+		return []choice{dismiss("a call with such a key counts as done; once you have lowered its budget")}
+	}
+	return []choice{{Text: "have the producers repeat every request since the gap began, with the same run and step; a listed one is not sent again"},
+		{Text: "if a repeat returns an earlier attempt, record how that ended, and repeat the request with --replace"},
+		dismiss("if the rest were declined, or cannot be repeated")}
 }

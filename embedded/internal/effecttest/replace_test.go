@@ -3,15 +3,11 @@ package effecttest
 import (
 	"context"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
-	"github.com/effectd/effectd/embedded"
 	"github.com/effectd/effectd/embedded/internal/testnode"
-	"github.com/effectd/effectd/embedded/offline"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/client"
 	"github.com/effectd/effectd/events/testkit/tiertest"
@@ -171,26 +167,11 @@ func TestReplacementLostInRestoreIsNotSentAgain(t *testing.T) {
 			t.Errorf("effect by key = %s, %v, want %s", e.EffectID, err, want.EffectID)
 		}
 	}
-	original.Stop()
-
-	r := &testnode.Fixture{TB: t, Dir: t.TempDir()}
-	r.Opts = embedded.Options{Data: r.Dir, Listen: "127.0.0.1:0", Logger: testnode.NewLogger()}
-	testnode.Must(t, os.CopyFS(filepath.Join(r.Dir, "keys"), os.DirFS(filepath.Join(original.Dir, "keys"))))
-	for _, name := range []string{"effectd.yaml", "users.yaml", "policy.cedar", "operations/charge.yaml"} {
-		text, err := os.ReadFile(filepath.Join(original.Dir, name))
-		testnode.Must(t, err)
-		r.WriteFile(name, string(text))
+	r := restoreWithKeys(original, backup, paid.IdempotencyKey) // the service lists only the second key
+	e, err := r.UserClient("producer").Submit(t.Context(), testnode.NewReplacement(declined, 6))
+	if err != nil || e.FromGap == nil || e.IdempotencyKey != paid.IdempotencyKey {
+		t.Errorf("repeat = %s, %v; want an effect from the gap with the key %s", testnode.FormatEffect(e), err, paid.IdempotencyKey)
 	}
-	_, err := offline.Recover(t.Context(), offline.RecoverOptions{Options: r.Opts, From: "export", AcceptLoss: true, Entries: testnode.NewEntryIterator(backup)})
-	testnode.Must(t, err)
-	r.WriteFile("sent", string(paid.IdempotencyKey)) // the service lists only the second key
-	o := offline.PlaceOptions{Data: r.Dir, Allow: []events.OperationName{"charge"}, AlreadySent: filepath.Join(r.Dir, "sent")}
-	_, err = offline.ConfirmPlace(o, testnode.FoldAndCheck(t, r.ReadStoredLog()))
-	testnode.Must(t, err)
-	r.Start()
-	defer r.Stop()
-	_, err = r.UserClient("producer").Submit(t.Context(), testnode.NewReplacement(declined, 6))
-	testnode.WantRefusal(t, err, wire.BindingMismatch)
 	s.CheckSends(t, 2)
 }
 

@@ -1892,6 +1892,47 @@
         - embedded/internal/sentkeys.TestFileMustReachBackOnceTheLogHasASend
         - cmd/effectd/internal/servicetest.TestLostMachinePaysEveryInvoiceOnce (system)
 
+    - guarantee: A repeat with a listed key becomes an unknown effect that holds its cost, and is never sent
+      code: [aggregate/restore_fromgap.go, aggregate/audit/fromgap.go]
+      tests:
+        - aggregate.TestRepeatWithAListedKeyHoldsItsCostAndIsNeverSent
+        - aggregate.TestNextAttemptOfAnOlderStepCanBeFromTheGap
+        - aggregate.TestOnlyANoticeReliesOnAnUnprovenCost
+        - aggregate/audit.TestAuditChecksEffectsFromAGap
+
+    - guarantee: Without an operator, only a success under its step's only listed key settles an effect from a gap
+      code: [aggregate/restore_fromgap.go, aggregate/evidence_return.go, aggregate/unknown_absence.go]
+      tests:
+        - aggregate.TestOnlyAClearSuccessSettlesAnEffectFromAGap
+        - aggregate.TestWebhookForAListedKeyLeavesItsEffectToAnOperator
+
+    - guarantee: A listed key needs attention until an effect accounts for it, and so does a webhook for it
+      code: [embedded/internal/attention/sentkeys.go, embedded/internal/webhook/unapplied.go, projector/sentkeys.go]
+      tests:
+        - embedded/internal/effecttest.TestListedKeysNeedAttentionUntilTheLedgerAccountsForThem
+        - embedded/internal/effecttest.TestReturnByReferenceWaitsForAListedKey
+
+    - guarantee: A producer continues a step from before a gap only if every later gap has a list that lacks it
+      code: [aggregate/restore_older.go, aggregate/audit/gap.go]
+      tests:
+        - aggregate.TestListsGiveAnOlderStepItsAdviceBack
+        - aggregate.TestListsClearOnlyWhatHadNotHappenedByTheBackup
+        - aggregate.TestOnlyItsProducerRetriesAClearedStep
+
+    - guarantee: An older copy in the data directory's place is not trusted, and a drill or a move is no such copy
+      code: [embedded/internal/marks/outside.go, embedded/trust/outside.go, embedded/internal/safeguard/outside.go]
+      tests:
+        - cmd/effectd/internal/e2e.TestDirectoryThatIsPutBackIsARollback
+        - cmd/effectd/internal/e2e.TestOutsideMarkSurvivesKill (system)
+        - cmd/effectd/internal/e2e.TestDrillsAndMovesTripNoOutsideMark (system)
+        - embedded/internal/marks.TestOutsideMarkAppliesToNodesThatRanAtItsPath
+
+    - guarantee: A spare and a resumed verify find later damage to a backup within 168 runs, and fail until it is repaired
+      code: [embedded/internal/backupstore/rehash.go]
+      tests:
+        - embedded/internal/backupstore.TestRehashFindsDamageWithinAWeekUntilItIsRepaired
+        - cmd/effectd/internal/e2e.TestSpareCommand
+
     - guarantee: A step that was already sent stops the other steps with its business key, once the ledger has seen it
       code: [aggregate/restore_alreadysent.go]
       tests: [aggregate.TestAlreadySentStepStopsOtherStepsOfItsAction]

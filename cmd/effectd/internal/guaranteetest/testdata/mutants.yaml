@@ -723,7 +723,7 @@ an item of a list hides another:
 a gap hides no attempt:
   guarantee: An absence frees a step only
   file: aggregate/unknown_absence.go
-  old: 'return s.precedesGap(e) && s.head.Gap.Confirmed &&'
+  old: 'return isHidden &&'
   new: 'return false &&'
   test: reconciler.TestRecordFromBeforeAGapHidesNoLostAttempt
 
@@ -2684,3 +2684,68 @@ late reference is logged as it is:
   old: "return forms[1]"
   new: "return forms[0]"
   test: embedded/internal/effecttest.TestReferenceAfterShreddingIsComparedButNotLogged
+
+# Restores
+
+effect from a gap takes the first listed key:
+  guarantee: Without an operator, only a success under
+  file: aggregate/restore_fromgap.go
+  old: 'for changes := events.MaxStepKeys - 1; changes >= 0; changes-- {'
+  new: 'for changes := range events.MaxStepKeys {'
+  test: aggregate.TestOnlyAClearSuccessSettlesAnEffectFromAGap
+
+success settles one of two listed keys:
+  guarantee: Without an operator, only a success under
+  file: aggregate/restore_fromgap.go
+  old: 'other != nil {'
+  new: 'other != nil && false {'
+  test: aggregate.TestOnlyAClearSuccessSettlesAnEffectFromAGap
+
+failure settles an effect from a gap:
+  guarantee: Without an operator, only a success under
+  file: aggregate/evidence_return.go
+  old: 'e.IsFromGap() && r.Outcome != events.OutcomeSucceeded'
+  new: 'false'
+  test: aggregate.TestOnlyAClearSuccessSettlesAnEffectFromAGap
+
+webhook for a listed key is forgotten:
+  guarantee: Without an operator, only a success under
+  file: aggregate/restore_fromgap.go
+  old: 'own != nil && own.Report != nil'
+  new: 'own != nil && false'
+  test: aggregate.TestWebhookForAListedKeyLeavesItsEffectToAnOperator
+
+effect from a gap follows a success:
+  guarantee: A repeat with a listed key becomes
+  file: aggregate/restore_fromgap.go
+  old: 'case !s.hasComeToNothing(e, attempts), '
+  new: 'case '
+  test: aggregate.TestNextAttemptOfAnOlderStepCanBeFromTheGap
+
+newest list covers earlier gaps:
+  guarantee: A producer continues a step from before a gap
+  file: aggregate/restore_older.go
+  old: 'g != nil && g.follows(e); g = g.Before'
+  new: 'g != nil && g.follows(e); g = nil'
+  test: aggregate.TestListsGiveAnOlderStepItsAdviceBack
+
+list clears a step that ended after the backup:
+  guarantee: A producer continues a step from before a gap
+  file: aggregate/restore_older.go
+  old: '!g.beganAfterEndOf(e) || '
+  new: ''
+  test: aggregate.TestListsClearOnlyWhatHadNotHappenedByTheBackup
+
+outside mark is not read:
+  guarantee: An older copy in the data directory's place
+  file: embedded/trust/gather.go
+  old: 'readOutsideMarks(d, g.Memory), g.Known'
+  new: 'g.Known'
+  test: cmd/effectd/internal/e2e.TestDirectoryThatIsPutBackIsARollback
+
+rehash ignores a broken chain:
+  guarantee: A spare and a resumed verify find
+  file: embedded/internal/backupstore/rehash.go
+  old: 'case prev != "" && h.Prev != prev:'
+  new: 'case prev == "x":'
+  test: embedded/internal/backupstore.TestRehashFindsDamageWithinAWeekUntilItIsRepaired
