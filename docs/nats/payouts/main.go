@@ -3,7 +3,8 @@
 // repeated at the next start.
 //
 // The program can be killed at any moment. It saves a request before it publishes it, and the cursor
-// together with the rows, so a restart only repeats the same requests and changes.
+// together with the rows, so a restart only repeats the same requests and changes. After the ledger has
+// been restored, it reads every row's result again, and repeats the requests that the ledger has lost.
 package main
 
 import (
@@ -50,11 +51,15 @@ type row struct {
 
 	EffectID, Resource, Advice string           // of the latest attempt
 	Cents                      map[string]int64 // charged for each attempt, so a return's fee stays
+	Announced                  string           // the last attempt that has got a notice
 }
 
 var table = struct {
 	Cursor string
 	Rows   map[string]*row // by step
+
+	Restored    string // when the ledger's last known restore was confirmed
+	IsRereading bool   // from that restore until the changes have been read again
 }{Rows: map[string]*row{}}
 
 type page struct {
@@ -62,6 +67,7 @@ type page struct {
 		EffectID               string `json:"effect_id"`
 		Run                    string `json:"run_id"`
 		LatestAttempt          string `json:"latest_attempt"`
+		ProviderRef            string `json:"provider_ref"`
 		Step, Resource, Advice string
 		Charged                map[string]int64
 		Request                struct{ Message string }
@@ -114,7 +120,7 @@ func addOrders() {
 		switch r := table.Rows[step]; {
 		case r == nil:
 			addRow("payout", step, payload)
-		case r.isCorrectable() && !slices.Equal(encode(payload), encode(r.Request.Payload)):
+		case !table.IsRereading && r.isCorrectable() && !slices.Equal(encode(payload), encode(r.Request.Payload)):
 			r.Request.Payload, r.Request.Replaces = payload, r.EffectID
 			r.IsQueued, r.Denied = false, ""
 		}
@@ -137,6 +143,9 @@ func (r *row) isCorrectable() bool {
 
 // publish queues some saved requests, so that a burst does not delay the results. A second copy is harmless.
 func publish(js jetstream.JetStream) error {
+	if table.IsRereading {
+		return nil
+	}
 	steps := slices.DeleteFunc(slices.Sorted(maps.Keys(table.Rows)), func(step string) bool { return table.Rows[step].IsQueued })
 	for _, step := range steps[:min(200, len(steps))] {
 		r := table.Rows[step]
@@ -164,11 +173,78 @@ func readChanges(nc *nats.Conn) error {
 	if p.Cursor == "" {
 		return fmt.Errorf("read changes: %s: %s", p.Error.Code, p.Error.Message)
 	}
-	if p.Incomplete || p.DeniedIncomplete {
+	if p.Incomplete {
+		restored, err := findRestore(nc)
+		if err != nil {
+			return err
+		}
+		if restored != table.Restored {
+			forgetResults(restored)
+			return nil
+		}
+	}
+	if isIncomplete := p.Incomplete || p.DeniedIncomplete; isIncomplete && !table.IsRereading {
 		log.Println("the table may lack changes; see docs/reference/protocol.md#incomplete-pages")
 	}
 	apply(p)
+	if table.IsRereading && len(p.Items) == 0 {
+		repeatLostRequests()
+	}
 	return nil
+}
+
+// findRestore returns when the ledger's last restore was confirmed, or "" if it has had none.
+func findRestore(nc *nats.Conn) (string, error) {
+	m, err := nc.Request("effects.api.main.producer.ledger.status", []byte("{}"), timeout)
+	if err != nil {
+		return "", err
+	}
+	var status struct {
+		Trusted bool
+		Gaps    []struct {
+			ConfirmedAt string `json:"confirmed_at"`
+		}
+	}
+	check(json.Unmarshal(m.Data, &status))
+	switch {
+	case !status.Trusted:
+		return "", errors.New("the ledger is unavailable, or an operator has yet to recover it")
+	case len(status.Gaps) == 0:
+		return "", nil
+	}
+	return status.Gaps[0].ConfirmedAt, nil
+}
+
+// forgetResults starts the changes again, because any result may be in the lost part of the history.
+func forgetResults(restored string) {
+	log.Println("the ledger was restored; reading every result again")
+	for _, r := range table.Rows {
+		*r = row{Request: r.Request, IsQueued: true, Announced: r.Announced, Cents: map[string]int64{}}
+	}
+	table.Cursor, table.Restored, table.IsRereading = "", restored, true
+}
+
+// repeatLostRequests repeats each request that the ledger lacks, even one that was paid. The operator has
+// listed what the bank got, so the ledger does not send such a request again, and asks for its outcome.
+func repeatLostRequests() {
+	isKnown := map[any]bool{"": true} // by effect ID
+	for _, r := range table.Rows {
+		for id := range r.Cents {
+			isKnown[id] = true
+		}
+	}
+	for step, r := range table.Rows {
+		if r.Request.Operation != "payout" && !isKnown[r.Request.Payload["payout"]] {
+			delete(table.Rows, step) // it returns when its payout is done again, with that effect's new ID
+		}
+		if !isKnown[r.Request.Replaces] {
+			r.Request.Replaces = r.EffectID
+		}
+		if r.EffectID == r.Request.Replaces { // both are empty for a step without an effect
+			r.IsQueued, r.Denied = false, ""
+		}
+	}
+	table.IsRereading = false
 }
 
 func apply(p page) {
@@ -188,9 +264,14 @@ func apply(p page) {
 		if r.Advice != "wait" {
 			fmt.Println(e.Step, r.Advice, r.Resource, r.Cents[r.EffectID])
 		}
-		step, isPaid := e.Step+"/notice/"+r.EffectID, r.Request.Operation == "payout" && r.Advice == "done"
-		if isPaid && *notice != "" && table.Rows[step] == nil {
-			addRow(*notice, step, map[string]any{"payout": r.EffectID})
+		isPaid := r.Request.Operation == "payout" && r.Advice == "done"
+		if isPaid && *notice != "" && r.Announced != r.EffectID {
+			// The bank's reference names the step, because a repeated payout gets a new effect ID.
+			step := e.Step + "/notice/" + cmp.Or(e.ProviderRef, r.EffectID)
+			if n := table.Rows[step]; n == nil || n.Request.Payload["payout"] != r.EffectID {
+				addRow(*notice, step, map[string]any{"payout": r.EffectID})
+			}
+			r.Announced = r.EffectID
 		}
 	}
 	for _, d := range p.Denied {

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -325,5 +326,53 @@ func TestPayoutTableEqualsBankRecord(t *testing.T) {
 	if got := m.sumFeed(); !maps.Equal(got, want) {
 		t.Errorf("costs by the feed = %v, want %v", got, want)
 	}
+	m.mustRun("verify")
+}
+
+// listSentKeys writes the idempotency keys of the bank's payouts or mails, whose IDs have a prefix.
+func (m *marketplace) listSentKeys(prefix string) (file string) {
+	m.bank.mu.Lock()
+	defer m.bank.mu.Unlock()
+	var keys strings.Builder
+	for key, id := range m.bank.ids {
+		if strings.HasPrefix(id, prefix) {
+			fmt.Fprintln(&keys, key)
+		}
+	}
+	return writeFile(m.t, m.home, prefix+"keys", keys.String())
+}
+
+// The producer runs through two restores of one copy. It repeats the requests that the ledger has lost, so
+// each payout of the gap is charged again, and is neither paid nor announced again.
+func TestPayoutTableIsRightAfterRestores(t *testing.T) {
+	tiertest.System(t)
+	t.Parallel()
+	m := startMarketplace(t)
+	m.startService()
+	m.order(5)
+	m.wantBankRecord()
+	m.killNode()
+	saved := filepath.Join(m.home, "saved")
+	check(t, exec.Command("cp", "-a", m.dir, saved).Run())
+	m.startNode()
+	m.order(33) // the gap has payouts, declines and invalid orders, and corrections of both
+	m.correct(func(o payoutOrder) bool { return o%2 == 0 })
+	m.wantBankRecord()
+
+	for _, orders := range []payoutOrder{36, 39} {
+		m.killNode()
+		m.dir = filepath.Join(m.home, fmt.Sprint("restored", orders))
+		check(t, exec.Command("cp", "-a", saved, m.dir).Run())
+		m.mustRun("ledger", "confirm-place", "--allow", "payout", "--already-sent", m.listSentKeys("po_"))
+		m.mustRun("ledger", "confirm-place", "--allow", "mail", "--already-sent", m.listSentKeys("mail_"))
+		lost := m.readTable()[payoutOrder(30).step()].EffectID
+		m.startNode()
+		eventually(t, "the producer to notice the restore", func() bool { return m.readTable()[payoutOrder(30).step()].EffectID != lost })
+		m.order(orders)
+		m.wantBankRecord()
+	}
+	m.correct(func(payoutOrder) bool { return true })
+	m.wantBankRecord()
+	m.wantNothingInAttention()
 	m.mustRun("verify")
 }
