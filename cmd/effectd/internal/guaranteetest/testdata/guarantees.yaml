@@ -1933,6 +1933,22 @@
         - embedded/internal/backupstore.TestRehashFindsDamageWithinAWeekUntilItIsRepaired
         - cmd/effectd/internal/e2e.TestSpareCommand
 
+    - guarantee: After a gap, the feed reuses no number, so a reader that resumes by number gets the gap's event
+      code: [aggregate/restore_feed.go, projector/feed/]
+      tests:
+        - aggregate.TestGapGivesTheFeedUnusedNumbers
+        - projector/feed.TestGapRebuildsFeedWithNewNumbers
+        - projector/feed.TestCopiedStreamGetsNoEventBeforeItsRebuild
+        - cmd/effectd/internal/e2e.TestUpgradeKeepsFeed
+        - cmd/effectd/internal/e2e.TestFeedReadersGetEveryEventAfterTwoRestores (system)
+
+    - guarantee: The printed steps of a restore end with the service's record, and a drill leaves the original's directories alone
+      code: [embedded/offline/restore_report.go]
+      tests:
+        - cmd/effectd/internal/servicetest.TestTotalLossEndsInTheBanksRecord (system)
+        - cmd/effectd/internal/e2e.TestRestoreReturnsToSurvivingDirectories
+        - cmd/effectd/internal/e2e.TestRepeatedRestoreShowsItsSteps
+
     - guarantee: A step that was already sent stops the other steps with its business key, once the ledger has seen it
       code: [aggregate/restore_alreadysent.go]
       tests: [aggregate.TestAlreadySentStepStopsOtherStepsOfItsAction]

@@ -2749,3 +2749,17 @@ rehash ignores a broken chain:
   old: 'case prev != "" && h.Prev != prev:'
   new: 'case prev == "x":'
   test: embedded/internal/backupstore.TestRehashFindsDamageWithinAWeekUntilItIsRepaired
+
+feed reuses numbers under a slow clock:
+  guarantee: After a gap, the feed reuses no number
+  file: aggregate/restore_feed.go
+  old: 'lastUsed+h.Events)'
+  new: 'min(lastUsed, 0)+h.Events)'
+  test: aggregate.TestGapGivesTheFeedUnusedNumbers
+
+feed keeps its numbers after a gap:
+  guarantee: After a gap, the feed reuses no number
+  file: projector/feed/feed.go
+  old: 'if end.Offset != p.offset {'
+  new: 'if false {'
+  test: projector/feed.TestGapRebuildsFeedWithNewNumbers
