@@ -1946,8 +1946,8 @@
       code: [embedded/offline/restore_report.go]
       tests:
         - cmd/effectd/internal/servicetest.TestTotalLossEndsInTheBanksRecord (system)
-        - cmd/effectd/internal/e2e.TestRestoreReturnsToSurvivingDirectories
-        - cmd/effectd/internal/e2e.TestRepeatedRestoreShowsItsSteps
+        - cmd/effectd/internal/e2e.TestRestoreReturnsToSurvivingDirectories (system)
+        - cmd/effectd/internal/e2e.TestRepeatedRestoreShowsItsSteps (system)
 
     - guarantee: A step that was already sent stops the other steps with its business key, once the ledger has seen it
       code: [aggregate/restore_alreadysent.go]

@@ -1226,8 +1226,8 @@ second payment after a return is not charged:
 service settles after an unclear return:
   guarantee: After an unclear return
   file: aggregate/result.go
-  old: "if len(e.Deferred) > 0 && r.Evidence.Source != sourceOperator {"
-  new: "if false {"
+  old: 'if why := tx.s.deferralCause(e, r); why != "" {'
+  new: 'if why := ""; why != "" {'
   test: aggregate.TestOnlyAnOperatorSettlesAfterAnUnclearReturn
 
 deferred evidence is dropped:
