@@ -45,6 +45,8 @@ type chargeReturn struct {
 	firstFee  int64 // it may raise the fee later
 	statedFee any   // what its messages say
 
+	returnedAt time.Time
+
 	wasUnclear bool  // a message has misstated the fee
 	wasClear   bool  // a message has stated it
 	toldFee    int64 // the highest fee that the ledger has received
@@ -223,6 +225,7 @@ func (w *world) sendBack(c *charge) {
 	if c.status != statusPaid || !isNoticed {
 		return
 	}
+	c.returnedAt = w.now()
 	if rule == returnIsFailure {
 		c.stateFee(0)
 		w.setStatus(c, statusReturned)

@@ -63,6 +63,13 @@
 //	X30 No refund is claimed once the ledger has received the return of its payment. After a refund's
 //	    claim, only an operator can continue the payment's step.
 //	X31 The advice to wait for an unknown payment ends without a person.
+//	X32 However often the ledger is restored, an invoice is paid once, and no listed key is sent.
+//	X33 After the manual's steps for a restore, the ledger's totals and the producer's table equal the
+//	    service's record, every wanted invoice is paid, and nothing needs attention.
+//	X34 A query confirms a plain payment from a gap. No evidence settles one unless it reports a
+//	    success, and the step has one listed key.
+//	X35 The ledger logs the return or the failure of a listed key, even before its step is repeated.
+//	X36 After an allowance with a complete list, an old step that is not in it has its earlier advice.
 //
 // A seed determines its whole run. One goroutine, the driver, owns the model and the random source.
 // The node's goroutines stop at a gate before every command and request, and the driver lets them
@@ -100,6 +107,11 @@
 // In a further run of every fourth seed, the owner has a rule for returns. Payments come back before
 // their response or months later, with a fee that may be missing, raised later or misstated. A version
 // from the previous log format takes a return for a failure, or has no rule for it.
+//
+// In a last run of every fourth seed, the ledger loses its disk twice, sometimes during the first recovery.
+// The gaps have declines, corrections, replacements, approvals, returns and changes of tasks. The owner
+// lists the service's keys, the producer repeats the requests in its table, and an operator looks only
+// at what needs attention or what the producer asks about.
 //
 // Every third seed begins in the previous log format, and switches at a random point.
 //

@@ -72,7 +72,7 @@ func (n *node) waitForTurn(ctx context.Context, name string) bool {
 		}
 		if delay > 3*time.Second && n.w.chance(0.2) { // a watchdog kills the node before it recovers
 			n.w.after(delay, func() {
-				if n.w.node == n {
+				if n.stoppedAt.IsZero() {
 					n.w.restart()
 				}
 			})

@@ -189,6 +189,10 @@ func (w *world) sendWebhook(f fact) {
 
 // deliver posts a webhook to the node, and posts it again until the node accepts it.
 func (w *world) deliver(f fact, attempt int) {
+	if w.history != nil && w.history.isLost {
+		w.after(redeliverAfter, func() { w.deliver(f, attempt) })
+		return
+	}
 	mac := hmac.New(sha256.New, []byte(webhookKey))
 	mac.Write(f.body)
 	n, name := w.node, fmt.Sprint("webhook", w.nextMoment())
@@ -201,9 +205,12 @@ func (w *world) deliver(f fact, attempt int) {
 		n.gate.post(name, func() {
 			w.tell("the webhook that %s is %s gets %d %s", f.charge.ref, f.status, reply.Code, bytes.TrimSpace(reply.Body.Bytes()))
 			isAccepted = reply.Code == http.StatusOK
-			if isAccepted {
+			switch {
+			case isAccepted && w.history != nil:
+				w.noteDelivery(f, strings.Contains(reply.Body.String(), string(webhook.Unmatched)))
+			case isAccepted:
 				w.noteEvidence(f)
-			} else if f.mayWaitForOutcome(w) {
+			case f.mayWaitForOutcome(w):
 				f.hasWaited = true
 			}
 		})

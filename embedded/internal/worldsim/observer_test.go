@@ -13,6 +13,10 @@ import (
 // the amounts in the books.
 func (w *world) observe(ev *events.Event) {
 	w.count(logged(ev.Type))
+	if w.history != nil {
+		w.observeAttempts(ev)
+		return
+	}
 	switch d := ev.Data.(type) {
 	case events.Prepared:
 		w.addEffect(ev, &d)

@@ -23,14 +23,30 @@ type reader struct {
 
 func startReader() *reader {
 	r := &reader{calls: make(chan func() error), results: make(chan error)}
-	// Few records stay in memory, so that the lists also read from the store.
-	r.projection = must(projector.Open("projection", projector.Options{FS: vfs.NewMem(), Resident: 4, Now: func() events.Instant { return r.now }}))
+	r.open()
 	go func() {
 		for call := range r.calls {
 			r.results <- call()
 		}
 	}()
 	return r
+}
+
+func (r *reader) open() {
+	// Few records stay in memory, so that the lists also read from the store.
+	r.projection = must(projector.Open("projection", projector.Options{FS: vfs.NewMem(), Resident: 4, Now: func() events.Instant { return r.now }}))
+}
+
+// resetReader discards the projection.
+func (w *world) resetReader() {
+	r := w.reader
+	r.calls <- func() error {
+		defer r.open()
+		return r.projection.Close()
+	}
+	if err := <-r.results; err != nil {
+		w.t.Fatalf("closing the projection: %v", err)
+	}
 }
 
 func (r *reader) stop() {
@@ -93,6 +109,10 @@ func (w *world) readAttention() (all []report) {
 		return err
 	})
 	for _, item := range found.Reply().Items {
+		if item.Cause.ConcernsKeys() {
+			all = append(all, report{AttentionItem: item})
+			continue
+		}
 		r := report{item, w.list(wire.EffectFilter{Attention: true, Cause: item.Cause, Absent: item.Absent})}
 		r.effects = filter(r.effects, func(v *wire.Effect) bool { return v.Operation == item.Operation })
 		if item.Cause != wire.AttentionDenied && int64(len(r.effects)) != item.Count {

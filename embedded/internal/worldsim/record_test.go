@@ -182,6 +182,11 @@ type effect struct {
 	lowestStated *int64 // the lowest cost that an operator has stated, if any
 	isWrittenOff bool   // an operator has declared that the invoice is unpaid
 
+	// These are set only in the runs with restores.
+	restoresBefore int  // the number of restores before it was requested
+	isFromGap      bool // it is or was unknown because history is missing
+	isAdopted      bool // it is the repeat of a request whose key is listed
+
 	stops          int  // the number of corrections that have been recorded as stopping it
 	isResourceTest bool // its claim was the test of a vendor whose sends had failed
 }
@@ -278,6 +283,10 @@ func (w *world) depart(e *effect, key events.IdempotencyKey, isResubmission bool
 		}
 	}
 	w.tell("%v leaves", d)
+	if w.history != nil {
+		w.checkUnlisted(d)
+		return d
+	}
 	if key != e.key {
 		w.violate("X1", "%v has the key %s, want the attempt's key %s", d, key, e.key)
 	}

@@ -14,20 +14,20 @@ import (
 // coveringSize is the number of seeds that it takes for the rarest commands and situations to occur.
 const coveringSize = 100
 
-// plotsOf returns the runs of a seed. One seed in eight also has a run with calls, one in four
-// a run with lost requests, one in four a run with a hurried owner, and one in four a run with returns.
+// plotsOf returns the runs of a seed. One seed in eight also has a run with calls. One in four each has
+// a run with restores, with lost requests, with a hurried owner, or with returns.
 func plotsOf(seed uint64) []func(*world) {
 	switch {
 	case seed%8 == 1:
-		return []func(*world){(*world).runSends, (*world).runCalls}
+		return []func(*world){(*world).runSends, (*world).runCalls, (*world).runRestores}
+	case seed%4 == 1:
+		return []func(*world){(*world).runSends, (*world).runRestores}
 	case seed%4 == 2:
 		return []func(*world){(*world).runSends, (*world).runLosses}
 	case seed%4 == 3:
 		return []func(*world){(*world).runSends, (*world).runHurried}
-	case seed%4 == 0:
-		return []func(*world){(*world).runSends, (*world).runReturns}
 	}
-	return []func(*world){(*world).runSends}
+	return []func(*world){(*world).runSends, (*world).runReturns}
 }
 
 // TestTheBooksMatchTheWorld runs consecutive seeds, and stops at the first that violates an invariant.

@@ -18,6 +18,7 @@ type serviceTraits struct {
 	forgetsCharges bool    // a query finds a charge only while its key is retained
 	cache          cacheKind
 	hasRouter      bool // it sometimes answers in the service's place
+	omitsSuccesses bool // it sends no webhook for a payment that it makes at once
 	ignoresFilter  bool // a list has the charges of all keys
 }
 
@@ -233,7 +234,9 @@ func (w *world) charge(d *departure, initial status) *charge {
 	if initial == statusPending {
 		w.after(w.upTo(pick(w, 3*time.Second, w.traits.jobTime, w.traits.jobTime)), func() { w.finishJob(c) })
 	}
-	if c.isLive() {
+	if c.isLive() && w.history != nil {
+		w.checkPaidOnce(c)
+	} else if c.isLive() {
 		w.countIf(d.isResubmission, resubmissionCharged)
 		w.countIf(s.taken() > c.amount, stepChargedTwice)
 		w.countIf(d.effect.retriedBy == events.SystemActor, paidByLedgerRetry)
@@ -258,6 +261,7 @@ func (w *world) setStatus(c *charge, to status) {
 	if c.status == statusPending && to == statusFailed {
 		w.count(jobFailedLate)
 	}
+	isOmitted := w.traits.service.omitsSuccesses && c.status == "" && to == statusPaid
 	c.status = to
 	if to == statusPaid {
 		c.paidAt = w.now()
@@ -281,7 +285,7 @@ func (w *world) setStatus(c *charge, to status) {
 	if to == statusReturned {
 		w.tell("it keeps %d, and states the fee %v", c.fee, c.statedFee)
 	}
-	if to != statusDeclined {
+	if to != statusDeclined && !isOmitted {
 		w.sendWebhook(c.describe())
 	}
 }

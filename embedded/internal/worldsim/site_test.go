@@ -3,6 +3,7 @@ package worldsim
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -59,6 +60,14 @@ func (l *observedLog) Append(ctx context.Context, e events.Stored) error {
 		l.entries = append(l.entries, e)
 	}
 	return err
+}
+
+// cut removes the entries after the first n.
+func (l *observedLog) cut(n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.Truncate(uint64(n))
+	l.entries = slices.Clone(l.entries[:n])
 }
 
 func (l *observedLog) since(n int) []events.Stored {

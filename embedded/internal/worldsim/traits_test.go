@@ -8,6 +8,7 @@ type traits struct {
 	theme    theme
 	contract contractTraits
 	service  serviceTraits
+	restore  restoreTraits
 	faults   [faultCount]float64
 	actions  int           // the number of actions before the faults stop
 	pace     time.Duration // the longest time between two actions

@@ -86,6 +86,9 @@ func (w *world) attend() {
 		if item.Cause == wire.AttentionDenied {
 			w.dismissDenials(item)
 		}
+		if item.Cause.ConcernsKeys() { // no producer will repeat their requests
+			w.dismissKeys(item)
+		}
 		for _, v := range item.effects {
 			w.followRemedy(item, v)
 		}
@@ -172,6 +175,11 @@ func (w *world) isStillGood(e *effect) bool {
 	hasRival := slices.ContainsFunc(w.steps, func(other *step) bool { return other != s && other.invoice == s.invoice })
 	isAuthorized := w.canUse(s.producer, s.task) && !e.hasLostTask() && !w.rules.versions[e.version-1].isRetired
 	return e.isInterrupted && isAuthorized && w.isPayable(s) && !hasRival && !s.isShredded && len(s.charges) == 0 && len(s.attempts) < events.MaxStepAttempts
+}
+
+func (w *world) dismissKeys(item report) {
+	w.tell("an operator dismisses %v, %s", item, item.Details[0])
+	w.succeeds(w.operator(), wire.DenialDismiss, wire.DenialDismissRequest{Cause: item.Cause, Operation: item.Operation, Through: item.Through, Reason: "checked"})
 }
 
 func (w *world) dismissDenials(item report) {

@@ -44,6 +44,7 @@ type world struct {
 	queues    map[events.Principal]*queue
 	denials   []*denial
 	reader    *reader
+	history   *history // nil unless the run has restores
 	pacing    pacing
 	observed  int // number of log entries that have been observed
 	offered   int // the value of observed at the last call of checkOffers
@@ -193,8 +194,12 @@ func (w *world) pass(d time.Duration) {
 			due.run()
 			continue
 		}
-		w.checkBooks()
-		w.checkOffers()
+		if w.history == nil {
+			w.checkBooks()
+			w.checkOffers()
+		} else {
+			w.checkInvitations()
+		}
 		if !now.Before(end) {
 			return
 		}
