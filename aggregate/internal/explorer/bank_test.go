@@ -32,7 +32,8 @@ type model struct {
 	secrets     int // the number of secrets that have won an attempt
 	hasLostCall bool
 
-	office // used only for the search of one step
+	office    // used only for the search of one step
+	statement // used only for the search of gaps
 }
 
 type attempt struct {

@@ -75,3 +75,18 @@ func TestEveryLongHistoryOfAStep(t *testing.T) {
 		bounds{attempts: 3, changes: 1}.in(tryingWithoutKey), bounds{attempts: 2, rare: 1}.in(refusing, inFormat6),
 		bounds{attempts: 2, changes: 1}.in(refusing, inFormat6))
 }
+
+func TestEveryPlainHistoryOfAGap(t *testing.T) {
+	gaps.explore(t, bounds{attempts: 2, changes: 1}.in(refusing))
+}
+
+func TestEveryShortHistoryOfAGap(t *testing.T) {
+	tiertest.System(t)
+	gaps.cover(t, bounds{attempts: 2, rare: 1, changes: 1}.in(refusing), bounds{attempts: 2, changes: 2}.in(noUnique),
+		bounds{attempts: 1, rare: 1, changes: 2}.in(noUnique))
+}
+
+func TestEveryLongHistoryOfAGap(t *testing.T) {
+	tiertest.Soak(t)
+	gaps.cover(t, bounds{attempts: 2, rare: 2, changes: 1}.in(refusing, noUnique), bounds{attempts: 2, rare: 1, changes: 2}.in(noUnique))
+}

@@ -1,7 +1,7 @@
 // Package explorer has only tests. They search every history of one invoice, up to a bound, with the
 // ledger's real rules, and a model of the bank judges each history.
 //
-// There are five searches. Each has a file for what can happen, and one for what must not:
+// There are six searches. Each has a file for what can happen, and one for what must not:
 //
 //   - sends, in several steps: moves_test.go and bank_test.go
 //   - calls, which their producers perform: callmoves_test.go and function_test.go
@@ -9,6 +9,7 @@
 //     remedies_test.go for the remedies that are tried in every state
 //   - a payment by hand, and the key that its revocation reserves: byhand_test.go has both
 //   - the returns that the bank reports, and those that an operator records: returns_test.go has both
+//   - one step whose ledger is restored: gapmoves_test.go and statement_test.go
 //
 // Read bounds_test.go for the bounds, and fingerprint_test.go for which states count as equal.
 //
@@ -49,6 +50,15 @@
 //   - An unclear return undoes a payment that stands, or a return makes the ledger pay again.
 //   - An operator cannot record a return with its fee.
 //
+// TestEveryShortHistoryOfAGap lets the bank pay, decline and return one step while the ledger's history
+// is missing, in up to two gaps. It fails in these cases:
+//
+//   - A listed key is sent, or the producer or another step can pay the invoice again.
+//   - Evidence settles an effect from the gap, unless it is a success for the step's only listed key,
+//     whose decline or return was not reported. Or such a success does not settle it.
+//   - A payment from the gap cannot end as done and charged.
+//   - An old step that the list lacks stays in doubt, or a dismissal covers a key that is listed later.
+//
 // TestEveryShortHistoryOfCalls fails if a function can start while an earlier one runs, may have
 // paid, or has left work or a request behind.
 //
@@ -65,8 +75,9 @@
 // When the rules change:
 //
 //   - If you add a way to create, send or settle an attempt, add a row to the table in
-//     `moves_test.go`, `callmoves_test.go`, `stepmoves_test.go` or `returns_test.go`. If you add a
-//     remedy or a prerequisite to the verdict, carry it out in `remedies_test.go`.
+//     `moves_test.go`, `callmoves_test.go`, `stepmoves_test.go`, `returns_test.go` or
+//     `gapmoves_test.go`. If you add a remedy or a prerequisite to the verdict, carry it out in
+//     `remedies_test.go`.
 //   - `bank_test.go` lists every reason for which a second payment is acceptable. Add one only if
 //     no evidence could have prevented the payment, and state that limit in the specification.
 //   - Likewise, `noteRead` lists when a refused correction may leave the old request in force, and
@@ -98,6 +109,11 @@
 //
 // The search of returns has two attempts. The default tier has one rare event, and about 250 states. The
 // system tier has two, and about 7,000. The soak tier has three, or three attempts and one rare event.
+//
+// In the search of gaps, a "change" is a restore. A "rare event" is a throttled request, a return, a
+// dismissal, or a decline or a corrected amount in the gap. The default tier has two attempts and one
+// gap, and about 400 states. The system tier adds one rare event or a second gap, or both with one
+// attempt. The soak tier has two rare events, or one and a second gap.
 //
 // In the search of one step, a "rare event" is a second or unaffordable correction, a lost request
 // or response, a return, a stale list, a late revocation, or a request that is only prepared or has

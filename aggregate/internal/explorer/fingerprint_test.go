@@ -47,7 +47,7 @@ func (w *world) fingerprint() fingerprint {
 			b = w.appendKey(append(b, key...), record)
 		})
 	}
-	b = w.appendOffice(b)
+	b = w.appendGaps(w.appendOffice(b))
 	m := w.model
 	for i := range m.attempts {
 		if !is(wire.StateDispatched)(w, i) {
@@ -141,6 +141,27 @@ func (w *world) appendOffice(b []byte) []byte {
 		b = fmt.Appendln(b, e.PreparedIn.Less(w.State.Head().Format7From) && !e.OpenInFormat7)
 		if e.Stop != nil {
 			b = fmt.Appendln(b, e.Stop.PayloadSHA256, e.Stop.TakenBack, w.isLaterThanOrders(e.Stop.RequestedAt))
+		}
+	}
+	return b
+}
+
+// appendGaps adds what the rules read only in the search of gaps.
+func (w *world) appendGaps(b []byte) []byte {
+	if w.stepKeys[0] == "" {
+		return b
+	}
+	for key := range w.State.ListedKeys("pay") {
+		b = fmt.Appendln(b, key.Fingerprint, key.Outcome)
+	}
+	for i := range w.used.attempts {
+		e := w.effect(i)
+		b = fmt.Appendln(b, w.keyOf(i), e.IsFromGap(), e.AlreadySent, e.MayHaveBeenSent(), e.Stop != nil)
+		if e.Stop != nil {
+			b = fmt.Appendln(b, e.Stop.PayloadSHA256, e.Stop.TakenBack)
+		}
+		for g := w.State.Head().Gap; g != nil; g = g.Before {
+			b = fmt.Appendln(b, e.PreparedIn.Less(g.Position), e.Position.Less(g.Position))
 		}
 	}
 	return b

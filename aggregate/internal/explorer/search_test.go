@@ -119,6 +119,7 @@ type world struct {
 	preparedIn [maxAttempts]events.Position
 	askedAt    [maxOrders]events.Instant
 	listedAt   events.Position
+	stepKeys   [maxKeys]events.IdempotencyKey // set only in the search of gaps
 	history    *history
 }
 
