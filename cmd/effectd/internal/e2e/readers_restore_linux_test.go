@@ -112,6 +112,7 @@ func TestFeedReadersGetEveryEventAfterTwoRestores(t *testing.T) {
 			shared, provided := all.named("shared consumer"), all.named("provided consumer", "direct gets")
 			all.start()
 			l.pay(1, 1)
+			all.wantLog("at first") // a library does not retry its first connection
 			l.awaitBackup()
 			l.node.signalAndWait(t, syscall.SIGTERM)
 			l.mustRun(l.dir, "cp -a backup backup.saved")
