@@ -203,8 +203,10 @@ func (w *world) askForRepeats() {
 		return
 	}
 	for _, s := range w.steps {
-		if w.rowOf(s) == nil && slices.ContainsFunc(s.charges, w.isUnclaimed) {
-			w.tell("the producer repeats %v, which it has left for a new step", s)
+		r := w.rowOf(s)
+		isLeft := r == nil || r.status == rowDenied
+		if isLeft && slices.ContainsFunc(s.charges, w.isUnclaimed) {
+			w.tell("the producer repeats %v, which it has given up", s)
 			w.succeeds(s.producer, wire.EffectSubmit, wire.SubmitRequest{PrepareRequest: s.request, Wait: wire.WaitNone})
 		}
 	}
@@ -248,7 +250,9 @@ func (w *world) bookFees() {
 		}
 		if e := w.attemptFor(c); e != nil && e.key != c.effect.key {
 			w.count(feeBookedByHand)
-			w.resolve(e)
+			if f := w.findCharges(e); needsCorrection(w.view(e), f) {
+				w.correctToFinding(e, f)
+			}
 		}
 	}
 }
