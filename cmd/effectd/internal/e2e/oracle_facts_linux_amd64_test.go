@@ -3,6 +3,7 @@ package e2e
 import (
 	"encoding/json/v2"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -105,14 +106,25 @@ func (o *restoreOracle) readLog(end uint64) {
 	o.facts["log"] = events.DigestBytes([]byte(strings.Join(log[:end], "")))
 	o.facts["state"] = decodeMap(o.T, o.must("replay", "--json", "--export", "drill.jsonl", "--until", fmt.Sprint(end)))["digest"]
 	var recorded strings.Builder
+	// An effect that a repeat creates has a new ID, and the producers' repeats are decided in any order.
+	repeats := map[string]string{}
+	isNew := map[events.EffectID]bool{}
 	for _, line := range log[end:] {
 		entry, err := events.Open([]byte(strings.TrimSpace(line)))
 		o.check(err)
 		for i, e := range entry.Events {
-			if t := e.Data.Type(); t == events.TypeAlreadySent || t == events.TypeUnknown {
+			switch t := e.Data.Type(); {
+			case t == events.TypePrepared:
+				isNew[e.EffectID] = true
+			case t == events.TypeUnknown && isNew[e.EffectID]:
+				repeats[fmt.Sprint(e.RunID, "/", e.CausalID)] += strings.ReplaceAll(string(entry.Encoded(i)), string(e.EffectID), "new") + "\n"
+			case t == events.TypeAlreadySent, t == events.TypeUnknown:
 				fmt.Fprintf(&recorded, "%s\n", entry.Encoded(i))
 			}
 		}
+	}
+	for _, step := range slices.Sorted(maps.Keys(repeats)) {
+		recorded.WriteString(repeats[step])
 	}
 	o.record("recorded keys and unknown effects", recorded.String())
 }
