@@ -90,7 +90,8 @@ func listGaps(e *cli.Env, l *client.Client) []wire.Gap {
 }
 
 func isStuckBeforeGap(x *wire.Effect, gaps []wire.Gap) bool {
-	return isDeadEnd(x) && slices.ContainsFunc(gaps, func(g wire.Gap) bool { return x.CreatedAt <= g.ConfirmedAt })
+	isOlder := x.FromGap != nil || slices.ContainsFunc(gaps, func(g wire.Gap) bool { return x.CreatedAt <= g.ConfirmedAt })
+	return isOlder && isDeadEnd(x)
 }
 
 // mayBeListedReturn reports whether an undone step may be in doubt because its business key is listed as already sent.
