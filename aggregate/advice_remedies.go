@@ -387,7 +387,8 @@ func (r *review) addClosings(v *wire.StepVerdict) {
 		v.Obstacles = append(v.Obstacles, wire.Obstacle{Verb: wire.EffectDismiss, Why: why})
 	} else {
 		dismiss := r.about(wire.EffectDismiss)
-		if v.Fate == wire.FateDone && v.Superseded != nil && r.s.precedesGap(r.concern.Step.identity()) {
+		isOlder := r.attempts.latest().FromGap != nil || r.s.precedesGap(r.concern.Step.identity())
+		if v.Fate == wire.FateDone && v.Superseded != nil && isOlder {
 			dismiss.Risks = []wire.Risk{wire.RiskGap} // a lost correction may have been performed, even after a return
 		}
 		v.Remedies = append(v.Remedies, dismiss)

@@ -228,6 +228,9 @@ func (s *State) applyPrepared(ev *events.Event, pos events.Position, d events.Pr
 		s.runs.Set(runKey(run.Tenant, run.ID), &run)
 	}
 	s.replaceEffect(nil, e, size)
+	if e.IsFromGap() {
+		s.markKeysRepeated(e)
+	}
 	if r := d.Binding.Retry; r != nil && r.Replaces {
 		s.markEffect(r.Previous, func(previous *Effect) { previous.ReplacedBy = e.ID })
 		if e.IsCall() {
@@ -335,7 +338,7 @@ func (s *State) applyEffectEvent(ev *events.Event, pos events.Position, entryTim
 		s.spend(e.Tenant, e.TaskID(), d.Charged, d.Charged)
 		s.release(e.Tenant, e.TaskID(), d.Released)
 		s.noteRevision()
-		e.StandsForStep = s.isLastWitness(&e)
+		e.StandsForStep, e.IsConfirmed = s.isLastWitness(&e), old.IsConfirmed || old.isConfirmedBy(d)
 		if d.ReleaseKey {
 			s.foldRelease(old, &e)
 		}

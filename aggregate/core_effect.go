@@ -106,6 +106,7 @@ type Effect struct {
 	MayBeReturned bool                      `json:"may_be_returned,omitzero"` // see [events.UnappliedNoReturnRule]
 	ReliedOnBy    []events.EffectID         `json:"relied_on_by,omitempty"`   // the first of the effects that have set ReliedOn
 	UnclearRef    string                    `json:"unclear_ref,omitzero"`     // the effect's first reference, if an unclear return has stated it
+	IsConfirmed   bool                      `json:"confirmed,omitzero"`       // see [Effect.isConfirmedBy]
 	WasUndone     bool                      `json:"was_undone,omitzero"`
 	IsObsolete    bool                      `json:"obsolete,omitzero"`    // it ended while [State.isObsoleteNotice] was true
 	AboutBytes    int64                     `json:"about_bytes,omitzero"` // what [events.About] adds to an event

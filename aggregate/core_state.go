@@ -143,6 +143,8 @@ type Head struct {
 	DenialsDismissed map[string]events.Instant  `json:"denials_dismissed,omitempty"`
 	// KeysDismissed has the same for the keys that were already sent, by "tenant/operation/cause" (since log format 9).
 	KeysDismissed map[string]events.Instant `json:"keys_dismissed,omitempty"`
+	// UnrepeatedKeys counts each operation's listed idempotency keys whose step has no effect from a gap.
+	UnrepeatedKeys map[string]int64 `json:"unrepeated_keys,omitempty"`
 	// SentKeyChanges counts the events that have recorded, removed or reported such keys, apart from revealed ones.
 	SentKeyChanges int64 `json:"sent_key_changes,omitzero"`
 	// Progress and Unpaused, the time at which a pause last stopped holding effects, are keyed by operation.

@@ -516,9 +516,12 @@ func (c Prepare) stopAfterRefusal(tx *draft, first *Causal, refusal *wire.Error)
 	if refusal.Mismatch != nil {
 		explained = *c.mismatchError(tx.s, attempts, tx.in.At)
 	}
-	if tx.s.isDone(e) {
+	switch {
+	case e.IsFromGap():
+		explained.Message += "; the correction is recorded, and may itself be the request that was sent during the gap in the ledger's history"
+	case tx.s.isDone(e):
 		explained.Message += "; the correction is recorded, but came too late"
-	} else {
+	default:
 		explained.Message += "; " + correctionIsRecorded
 	}
 	return &explained

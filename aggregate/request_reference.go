@@ -37,9 +37,8 @@ func (tx *draft) resolveReferences(c Prepare, contract *operation.Contract) (eve
 			refusal.Obsolete = contract.Notice && named.isUndone()
 			return nil, refusal
 		}
-		if relies && !contract.Notice && named.IsFromGap() && !named.hasProvenCost() {
-			return nil, wire.FieldError(wire.ConditionUnmet, "payload/"+r.Field, "the value refers to an effect that was sent during a gap in the "+
-				"ledger's history, perhaps with other values, and neither the service nor an operator has stated its cost, so only a notice can rely on it")
+		if why := tx.s.gapReferenceObstacle(contract, named); why != "" && c.fromGap == nil {
+			return nil, wire.FieldError(wire.ConditionUnmet, "payload/"+r.Field, why)
 		}
 		if !relies && !contract.ReadsReferences() {
 			continue
@@ -84,7 +83,11 @@ func (e *Effect) referenceValues() events.Reference {
 
 // isRevised reports whether the effect has been contradicted, corrected, returned or replaced. That never ends.
 func (e *Effect) isRevised() bool {
-	return len(e.Contradicted)+len(e.Corrections) > 0 || e.Returned != nil || e.MayBeReturned || e.isReplaced()
+	corrections := len(e.Corrections)
+	if e.IsConfirmed {
+		corrections--
+	}
+	return len(e.Contradicted)+corrections > 0 || e.Returned != nil || e.MayBeReturned || e.isReplaced()
 }
 
 // isReplaced reports whether the producer has replaced e, or an operator has reissued it.

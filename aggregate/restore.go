@@ -29,7 +29,8 @@ import (
 // at the gap and has not been made unknown yet.
 //
 // restore_alreadysent.go has those keys, and restore_fromgap.go turns a repeated request with such a
-// key into an unknown effect (A45). restore_unclaimed.go reports the keys that no effect has.
+// key into an unknown effect (A45). restore_reference.go guards references to it (A47), and
+// restore_unclaimed.go reports the keys that no effect has.
 // restore_older.go keeps an older step from being continued, unless lists show that no gap performed
 // it (A46). restore_feed.go gives the feed new numbers after a gap. See "Effects from a gap" in
 // specification section 9, and "Location", "Missing history" and "Keys that were already sent" in

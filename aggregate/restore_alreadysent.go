@@ -29,6 +29,8 @@ type sentKey struct {
 	// The remaining fields are set only for an idempotency key, since log format 9. So is Since.
 	Text   string     `json:"text,omitzero"` // the key as it was listed
 	Report *keyReport `json:"report,omitzero"`
+	// IsUnrepeated is set until the key's step has an effect from a gap.
+	IsUnrepeated bool `json:"unrepeated,omitzero"`
 }
 
 func (k *sentKey) isActive(c Clock, at events.Instant) bool {
@@ -164,7 +166,7 @@ func (s *State) applyAlreadySent(o events.OperationName, d events.AlreadySent, a
 		lapsing = nil
 	}
 	for _, key := range d.IdempotencyKeys {
-		s.updateKeyRecord(sentIdempotencyKeyID(o, key), func(k *businessKey) { k.Sent = s.nextSentKey(k.Sent, key, d, at) })
+		s.updateKeyRecord(sentIdempotencyKeyID(o, key), func(k *businessKey) { s.setSentKey(o, k, s.nextSentKey(k.Sent, key, d, at)) })
 	}
 	if s.Format() >= formatWithGapEffects && d.Tenant == "" {
 		s.head.SentKeyChanges++
@@ -178,6 +180,21 @@ func (s *State) applyAlreadySent(o events.OperationName, d events.AlreadySent, a
 	s.head.Retractions++ // triggers a sweep that ends the unclaimed effects with these keys
 }
 
+// setSentKey changes the record of an idempotency key, and keeps [Head.UnrepeatedKeys] in step. `next` may be nil.
+func (s *State) setSentKey(o events.OperationName, k *businessKey, next *sentKey) {
+	count := s.head.UnrepeatedKeys[string(o)]
+	if k.Sent != nil && k.Sent.IsUnrepeated {
+		count--
+	}
+	if next != nil && next.IsUnrepeated {
+		count++
+	}
+	if count != s.head.UnrepeatedKeys[string(o)] {
+		s.head.UnrepeatedKeys = withEntry(s.head.UnrepeatedKeys, string(o), count)
+	}
+	k.Sent = next
+}
+
 // nextSentKey returns the record of an idempotency key after an event that names it. `old` may be nil.
 func (s *State) nextSentKey(old *sentKey, key string, d events.AlreadySent, at events.Instant) *sentKey {
 	next := sentKey{}
@@ -187,7 +204,7 @@ func (s *State) nextSentKey(old *sentKey, key string, d events.AlreadySent, at e
 	case old != nil:
 		next = *old
 	case s.Format() >= formatWithGapEffects:
-		next.Since, next.Text = at, key
+		next.Since, next.Text, next.IsUnrepeated = at, key, true
 	}
 	next.HasRevealed = d.Tenant != ""
 	return &next

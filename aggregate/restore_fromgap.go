@@ -178,19 +178,24 @@ func (s *State) doubtOfSuccess(e *Effect) string {
 	if !e.IsFromGap() {
 		return ""
 	}
-	keys := s.stepKeysOf(e)
-	if _, other := s.findSentKey(e.Operation(), keys[1:]); other != nil {
+	if _, other := s.findSentKey(e.Operation(), s.stepKeysOf(e)[1:]); other != nil {
 		return "its step has several keys that are listed as already sent"
 	}
-	if _, own := s.findSentKey(e.Operation(), keys[:1]); own != nil && own.Report != nil {
-		return "an earlier webhook for its key may have reported the outcome " + string(own.Report.Outcome)
+	if report := s.reportOfKey(e); report != nil {
+		return "an earlier webhook for its key may have reported the outcome " + string(report.Outcome)
 	}
 	return ""
 }
 
-// hasProvenCost reports whether the evidence for e's outcome, which can be an operator's, states its cost.
-func (e *Effect) hasProvenCost() bool {
-	return e.Settled != nil && (e.Settled.StatedCost != nil || e.hasStatedCost())
+// reportOfKey returns the webhooks that were logged under the key of an effect from a gap, or nil.
+func (s *State) reportOfKey(e *Effect) *keyReport {
+	if !e.IsFromGap() {
+		return nil
+	}
+	if _, own := s.findSentKey(e.Operation(), []string{string(e.Prepared.Binding.IdempotencyKey)}); own != nil {
+		return own.Report
+	}
+	return nil
 }
 
 // A keyReport summarizes the webhooks for a listed key that no effect had.

@@ -263,6 +263,9 @@ func TestLostCorrectionOfAnEffectFromAGapNeedsAttention(t *testing.T) {
 	wantRefusal(t, w.Do(invoiceRequest(50, "01JZ8M6B7C8D9E0F1G2H3J4K5M")), wire.BindingMismatch)
 	w.confirm("a")
 	w.wantCause(w.id, aggregate.Wait{}, wire.AttentionCause(events.ReasonSuperseded))
+	if r := w.view(w.id).Verdict.Remedy(wire.EffectDismiss, false); !slices.Contains(r.Risks, wire.RiskGap) {
+		t.Errorf("the dismissal = %+v, want the risk that the gap has sent the correction", r)
+	}
 	checkAuditAndDigest(t, w.World)
 }
 
@@ -287,24 +290,78 @@ func TestFailedEffectFromAGapContinuesOnlyAfterItsKeysAreRemoved(t *testing.T) {
 	checkAuditAndDigest(t, w.World)
 }
 
+// restoreWithRefund loses a payout and its refund in a gap. It settles the payout's repeat, and returns the refund's key.
+func (w *gapFixture) restoreWithRefund(more string, cost events.Amounts) aggregate.RecordAlreadySent {
+	w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy + `permit(principal in Role::"producer", action == Action::"commit", resource == Operation::"refund");`})
+	w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(rehearsal.Refund().Text, `== "charge"`, `== "bill"`, 1) + more)})
+	backup := len(w.Entries)
+	w.id = w.mustDo(invoiceRequest(90, ""))
+	w.succeed()
+	sent := w.sentStep(w.mustDo(rehearsal.SubmitRefund(w.id, 5, "lost")))
+	sent.Operation = "refund"
+	w.Restore(backup)
+	w.list(0)
+	w.mustDo(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Allowed: []events.OperationName{"bill", "refund"},
+		Lists: []events.SentList{{Operation: "refund"}}}})
+	w.repeat(invoiceRequest(90, ""), 0)
+	w.mustDo(w.SettleAt(rehearsal.Operator, w.id, events.OutcomeSucceeded, cost))
+	return sent
+}
+
+// Invariant A47.
 func TestOnlyANoticeReliesOnAnUnprovenCost(t *testing.T) {
+	correct := func(costs ...int64) func(*gapFixture) {
+		return func(w *gapFixture) {
+			for _, cost := range costs {
+				w.mustDo(w.Correct(rehearsal.Operator, w.id, usdCents(cost), false))
+			}
+		}
+	}
 	for name, c := range map[string]struct {
 		cost     events.Amounts
 		more     string
+		then     func(*gapFixture)
 		isRelied bool
-	}{"a refund": {nil, "", false}, "a notice": {nil, "notice: true\n", true}, "a refund after a stated cost": {usdCents(90), "", true}} {
+	}{
+		"a refund":                    {nil, "", correct(), false},
+		"a notice":                    {nil, "notice: true\n", correct(), true},
+		"after a stated cost":         {usdCents(90), "", correct(), true},
+		"after a confirmation":        {nil, "", correct(80), true},
+		"after a second correction":   {nil, "", correct(80, 70), false},
+		"after a stated cost changes": {usdCents(90), "", correct(80), false},
+	} {
 		t.Run(name, func(t *testing.T) {
 			w := newGapFixture(t)
-			w.mustDo(aggregate.ChangePolicy{Text: rehearsal.BillPolicy + `permit(principal in Role::"producer", action == Action::"commit", resource == Operation::"refund");`})
-			w.mustDo(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(rehearsal.Refund().Text, `== "charge"`, `== "bill"`, 1) + c.more)})
-			w.restore(0)
-			w.mustDo(aggregate.ConfirmPlace{Place: events.PlaceConfirmed{Node: rehearsal.Node, Allowed: []events.OperationName{"refund"}}})
-			w.repeat(invoiceRequest(90, ""), 0)
-			w.mustDo(w.SettleAt(rehearsal.Operator, w.id, events.OutcomeSucceeded, c.cost))
+			w.restoreWithRefund(c.more, c.cost)
+			c.then(w)
 			if d := w.Do(rehearsal.SubmitRefund(w.id, 5, "refund")); c.isRelied {
-				mustSucceed(t, d)
+				w.mustDo(w.Claim(mustSucceed(t, d).EffectID))
 			} else {
 				wantRefusal(t, d, wire.ConditionUnmet)
+			}
+			checkAuditAndDigest(t, w.World)
+		})
+	}
+}
+
+// Invariant A47.
+func TestRefundFromAGapIsNotSentAgainUnderThePayoutsNewID(t *testing.T) {
+	for name, c := range map[string]struct {
+		then func(*gapFixture)
+		code wire.Code
+	}{
+		"while its key is not repeated": {func(*gapFixture) {}, wire.ConditionUnmet},
+		"after its repeat":              {func(w *gapFixture) { w.wantFromGap(w.Do(rehearsal.SubmitRefund(w.id, 5, "lost"))) }, wire.DuplicateEffect},
+		"after an operator's check":     {func(w *gapFixture) { w.mustDo(w.Correct(rehearsal.Operator, w.id, usdCents(90), false)) }, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newGapFixture(t)
+			w.mustDo(w.restoreWithRefund("", usdCents(90)))
+			c.then(w)
+			if d := w.Do(rehearsal.SubmitRefund(w.id, 5, "again")); c.code == "" {
+				mustSucceed(t, d)
+			} else {
+				wantRefusal(t, d, c.code)
 			}
 			checkAuditAndDigest(t, w.World)
 		})

@@ -53,6 +53,9 @@ func (s *State) View(e *Effect, at events.Instant) *wire.Effect {
 	}
 	v.Tool, v.Guarded = s.toolOf(e)
 	v.Returned, v.Deferred, v.FromGap = e.returnView(), e.Deferred, p.Binding.FromGap
+	if report := s.reportOfKey(e); report != nil {
+		v.KeyReported = report.Outcome
+	}
 	v.TokenID, v.StepEnded, v.Unapplied = p.Context.Auth.TokenID, e.StepEnded, s.openWarning(e.ID)
 	if op := s.contract(&p.Binding); op != nil {
 		if sent := op.Contract.KeySent(v.IdempotencyKey); sent != v.IdempotencyKey {

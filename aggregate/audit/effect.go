@@ -356,8 +356,11 @@ func (a *Audit) checkEffectEvent(ev *events.Event, s *eventDigests) {
 	case events.Corroborated:
 		a.checkCorroborated(e, d)
 	case events.Corrected:
+		confirms := e.isConfirmedBy(d)
 		a.checkCorrected(ev, e, d)
-		a.markRevised(e)
+		if !confirms {
+			a.markRevised(e)
+		}
 	case events.Returned:
 		a.checkReturned(e, d)
 		a.markRevised(e)

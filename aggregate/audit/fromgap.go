@@ -75,10 +75,25 @@ func (a *Audit) needsOperator(e *effectRecord, o events.Outcome) bool {
 	return o != events.OutcomeSucceeded || hasOtherKey || own != nil && own.IsReported
 }
 
-// checkRelianceOnGap checks that only a notice relies on an effect from a gap whose cost nobody has stated.
-func (a *Audit) checkRelianceOnGap(c *contract, named *effectRecord) {
-	isStated := named.Settled != nil && named.Settled.StatedCost != nil || named.Completed != nil && named.Completed.StatedCost != nil
-	a.check(ruleContracts, c.Notice || isStated || !named.isFromGap(), ContractMismatch, "the effect relies on one from a gap, whose cost is not proven")
+func (e *effectRecord) hasStatedCost() bool {
+	if e.Completed != nil && e.Completed.StatedCost != nil {
+		return true
+	}
+	return e.Settled != nil && e.Settled.StatedCost != nil
+}
+
+// isConfirmedBy reports whether d is the first correction of an effect from a gap, and changes no stated cost.
+func (e *effectRecord) isConfirmedBy(d events.Corrected) bool {
+	replacesAssumption := !e.hasStatedCost() && !isFree(d.Cost)
+	isHarmless := len(d.Charged)+len(d.Released) == 0 || replacesAssumption
+	return e.isFromGap() && e.Corrections == 0 && !d.ReleaseKey && isHarmless
+}
+
+// checkRelianceOnGap checks that e is a notice or is never sent, if it relies on an effect from a gap whose cost
+// nobody has stated.
+func (a *Audit) checkRelianceOnGap(e *effectRecord, c *contract, named *effectRecord) {
+	isProven := !named.isFromGap() || named.hasStatedCost() || named.Corrections > 0
+	a.check(ruleContracts, isProven || c.Notice || e.isFromGap(), ContractMismatch, "the effect relies on one from a gap, whose cost is not proven")
 }
 
 // checkKeyReported checks that a webhook is logged under a listed key, with the outcome of a rule that is not for a success.

@@ -30,7 +30,7 @@ func (a *Audit) checkReferences(e *effectRecord, c *contract) {
 			want[r.Field] = c.BoundValues(r.Field, named.referenceValues())
 		}
 		if c.ReliesOnReferences() {
-			a.checkRelianceOnGap(c, named)
+			a.checkRelianceOnGap(e, c, named)
 			e.ReliesOn = append(e.ReliesOn, referencedEffect{named.ID, named.Prepared.Context.RunID})
 		}
 	}

@@ -37,7 +37,7 @@ var causes = map[wire.AttentionCause]string{
 
 	wire.AttentionCause(events.ReasonExpired):           "expired",
 	wire.AttentionCause(events.ReasonCredentialChanged): "ended unsent, because the credential changed",
-	wire.AttentionCause(events.ReasonHistoryMissing):    "did not happen according to the log, but the log has a gap",
+	wire.AttentionCause(events.ReasonHistoryMissing):    "did not happen or came back according to the log, but the log has a gap",
 	wire.AttentionCause(events.ReasonPolicyDenied):      "ended without the action, because the rules changed after the request was accepted",
 	wire.AttentionCause(events.ReasonDuplicate):         "ended as the duplicate of a step that now has another business key",
 	wire.AttentionCause(events.ReasonSuperseded):        "got a correction that has not been applied, so nobody can retry the old request",

@@ -86,6 +86,9 @@ func ForecastSettlement(x *wire.Effect, outcome events.Outcome, stated events.Am
 	if len(x.Deferred) > 0 {
 		f.Caution = strings.TrimPrefix(f.Caution+"; "+cautionOnDeferred(x.Deferred), "; ")
 	}
+	if report := KeyReport(x); report != "" && x.State == wire.StateUnknown {
+		f.Caution = strings.TrimPrefix(f.Caution+"; "+report+", so check the service's current records", "; ")
+	}
 	for u, n := range stated {
 		f.NeedsSignature = f.NeedsSignature || n < max(x.MaxCost[u], f.Before[u])
 	}

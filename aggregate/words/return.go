@@ -3,6 +3,7 @@ package words
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/wire"
@@ -23,16 +24,41 @@ func nameDeferred(all []events.EvidenceDeferred) string {
 	switch {
 	case slices.ContainsFunc(all, events.EvidenceDeferred.IsReturn):
 		return "a return"
-	case HasSetback(all):
+	case hasSetback(all):
 		return "an outcome other than a success"
 	}
 	return "a success"
 }
 
-// HasSetback reports whether any of the deferred evidence is not a success.
-func HasSetback(all []events.EvidenceDeferred) bool {
+func hasSetback(all []events.EvidenceDeferred) bool {
 	return slices.ContainsFunc(all, func(d events.EvidenceDeferred) bool { return d.Outcome != events.OutcomeSucceeded })
 }
+
+// KeyReport describes the webhook that was logged under the key of an effect from a gap, or returns "".
+func KeyReport(x *wire.Effect) string {
+	if x.KeyReported == "" {
+		return ""
+	}
+	return "an earlier webhook for its key may have reported the outcome " + string(x.KeyReported)
+}
+
+// Setback describes the evidence against the success of an unknown effect, or returns "".
+func Setback(x *wire.Effect) string {
+	if hasSetback(x.Deferred) {
+		return DeferredReport(x.Deferred)
+	}
+	return KeyReport(x)
+}
+
+// FromGap describes the origin of an effect that stands for a send in a gap, or returns "".
+func FromGap(x *wire.Effect) string {
+	if x.FromGap == nil {
+		return ""
+	}
+	return joinClauses("it repeats a request whose key is listed as already sent, and the values that were sent may differ", KeyReport(x))
+}
+
+func joinClauses(first, second string) string { return strings.TrimSuffix(first+"; "+second, "; ") }
 
 // cautionOnDeferred tells an operator who settles an effect what becomes of its deferred evidence.
 func cautionOnDeferred(all []events.EvidenceDeferred) string {

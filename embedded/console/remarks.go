@@ -32,6 +32,9 @@ func listRemarks(units words.Units, x *wire.Effect) (all []remark) {
 	} else if r != nil {
 		add(false, "The service returned it, and kept a fee of "+units.FormatCost(r.Cost))
 	}
+	if x.FromGap != nil {
+		add(false, capitalize(words.FromGap(x)))
+	}
 	if len(x.Deferred) > 0 {
 		add(true, capitalize(words.DeferredReport(x.Deferred))+", which only an operator can apply")
 	}

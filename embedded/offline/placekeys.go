@@ -50,8 +50,11 @@ func planSentKeys(o PlaceOptions, end *aggregate.State, pending []home.SentKeys,
 // describeLists returns what the log records about the file that [planSentKeys] has read.
 func describeLists(changes []home.SentKeys, summaries []sentkeys.Summary) (all []events.SentList) {
 	for _, s := range summaries {
+		if s.LacksIdempotencyKeys { // the gap may have sent a step with another business key
+			continue
+		}
 		listed := changes[slices.IndexFunc(changes, func(k home.SentKeys) bool { return k.Operation == s.Operation })]
-		all = append(all, events.SentList{Operation: s.Operation, HasBusinessKeys: len(listed.BusinessKeys) > 0})
+		all = append(all, events.SentList{Operation: s.Operation, HasBusinessKeys: len(listed.BusinessKeys) > 0 && !s.LacksBusinessKeys})
 	}
 	return all
 }

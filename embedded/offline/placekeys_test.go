@@ -51,3 +51,27 @@ func TestKeysOfStoppedNodeMatchThoseOfRunningNode(t *testing.T) {
 		}
 	}
 }
+
+func TestListCoversOlderStepsOnlyWithBothKindsOfKeys(t *testing.T) {
+	first, second := "ek_"+strings.Repeat("ab", 32), "ek_"+strings.Repeat("cd", 32)
+	for name, c := range map[string]struct {
+		lines []string
+		want  []events.SentList
+	}{
+		"both kinds":            {[]string{first, "17"}, []events.SentList{{Operation: "bill", HasBusinessKeys: true}}},
+		"an invoice paid again": {[]string{first, "17", second, "17"}, []events.SentList{{Operation: "bill", HasBusinessKeys: true}}},
+		"too few business keys": {[]string{first, "17", second}, []events.SentList{{Operation: "bill"}}},
+		"a heading":             {[]string{"Key", first}, []events.SentList{{Operation: "bill"}}},
+		"only business keys":    {[]string{"17"}, nil},
+	} {
+		w, file := rehearsal.New(), filepath.Join(t.TempDir(), "sent.txt")
+		w.Do(aggregate.RegisterOperation{Contract: rehearsal.Contract(strings.Replace(rehearsal.Bill(3).Text, `key: "account/`, `key: "`, 1))})
+		if err := os.WriteFile(file, []byte(strings.Join(c.lines, "\n")), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		changes, summaries, _, err := planSentKeys(PlaceOptions{Allow: []events.OperationName{"bill"}, AlreadySent: file}, w.State, nil, w.At)
+		if got := describeLists(changes, summaries); err != nil || !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s: lists = %+v, %v; want %+v", name, got, err, c.want)
+		}
+	}
+}

@@ -165,6 +165,8 @@ type Effect struct {
 	// FromGap is set if the effect stands for a request that was sent during a gap in the ledger's history. This
 	// ledger never sends it, and the request that was sent may have differed.
 	FromGap *events.FromGap `json:"from_gap,omitzero"`
+	// KeyReported is the outcome that a webhook may have reported for such an effect's key, before the effect existed.
+	KeyReported events.Outcome `json:"key_reported,omitzero"`
 	// Deferred lists the evidence that waits for an operator to settle the unknown effect. The first is a return,
 	// unless FromGap is set.
 	Deferred []events.EvidenceDeferred `json:"deferred,omitempty"`

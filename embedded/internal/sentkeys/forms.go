@@ -60,6 +60,9 @@ type key struct{ idempotency, business, call string }
 type listedKey struct {
 	key
 	businessKeys, calls []string
+	// copies is the number of its lines, apart from one that may be a heading. An action that was returned and performed
+	// again has one business key for two idempotency keys.
+	copies int
 }
 
 func (f forms) withReadings(k key) (l listedKey, err error) {

@@ -105,7 +105,7 @@ func TestReadingsOfBusinessKey(t *testing.T) {
 	} {
 		w := newKeyWorld(c.templates...)
 		list, got, err := scanAndRead([]byte(c.line), w.State, "pay", w.At)
-		want := Summary{Operation: "pay", New: 1, Recorded: 1, Ambiguous: len(c.want) - 1}
+		want := Summary{Operation: "pay", New: 1, Recorded: 1, Ambiguous: len(c.want) - 1, LacksIdempotencyKeys: true}
 		if err != nil || got != want || !slices.Equal(list.BusinessKeys, c.want) {
 			t.Errorf("%q: keys = %q, summary = %+v, error = %v; want %q and %+v", c.line, list.BusinessKeys, got, err, c.want, want)
 		}

@@ -34,6 +34,8 @@ type Summary struct {
 	// LacksBusinessKeys is set if the operation has business keys, but the file has fewer of them
 	// than idempotency keys.
 	LacksBusinessKeys bool `json:"lacks_business_keys,omitzero"`
+	// LacksIdempotencyKeys is set if the file has only business keys.
+	LacksIdempotencyKeys bool `json:"lacks_idempotency_keys,omitzero"`
 	// KeysLapse is set if the file has only business keys, and the operation has `within`.
 	KeysLapse bool `json:"keys_lapse,omitzero"`
 }
@@ -72,7 +74,7 @@ func Read(saved []byte, s *aggregate.State, o events.OperationName, logged *aggr
 				steps++
 			}
 			if k.business != "" {
-				actions++
+				actions += k.copies
 			}
 			if k.otherReadings() > 0 {
 				summary.Ambiguous++
@@ -82,7 +84,8 @@ func Read(saved []byte, s *aggregate.State, o events.OperationName, logged *aggr
 	record.IdempotencyKeys, record.BusinessKeys = distinct(record.IdempotencyKeys), distinct(record.BusinessKeys)
 	summary.New = len(keys) - summary.Known
 	summary.LacksBusinessKeys = len(f.templates) > 0 && actions < steps
-	summary.KeysLapse = !slices.ContainsFunc(keys, f.namesStep) &&
+	summary.LacksIdempotencyKeys = !slices.ContainsFunc(keys, f.namesStep)
+	summary.KeysLapse = summary.LacksIdempotencyKeys &&
 		slices.ContainsFunc(f.versions, func(c *operation.Contract) bool { return c.Unique != nil && c.Unique.Within > 0 })
 	// Values that lack the rest of their business keys must not pass for the keys of calls.
 	if summary.CallKeys > 0 && len(known.Examples) > 0 && !slices.ContainsFunc(keys, calls.isKnown) {
@@ -122,7 +125,7 @@ func (f forms) readKeys(saved []byte, summary *Summary) (keys []listedKey, err e
 		return nil, errors.New("the file is empty; each line must have " + f.describe() +
 			"; omit --already-sent only if the service has never performed this operation")
 	}
-	isListed, readings := map[key]bool{}, 0
+	indexes, readings := map[key]int{}, 0
 	// Either kind of line may be a value that lacks the rest of its business key.
 	var unexplained, inOtherFormat []line
 	for _, l := range lines {
@@ -143,7 +146,8 @@ func (f forms) readKeys(saved []byte, summary *Summary) (keys []listedKey, err e
 		if k.business == "" && k.call == "" && f.registeredKey(l.text) == "" {
 			inOtherFormat = append(inOtherFormat, l)
 		}
-		if isListed[k] {
+		if i, isListed := indexes[k]; isListed {
+			keys[i].copies++
 			continue
 		}
 		listed, err := f.withReadings(k)
@@ -155,7 +159,10 @@ func (f forms) readKeys(saved []byte, summary *Summary) (keys []listedKey, err e
 			return nil, fmt.Errorf("the lines up to %s have so many separators that they could be more than %d different keys; "+
 				"list the idempotency keys instead, or divide the file while the producers are stopped", l, maxFileReadings)
 		}
-		keys, isListed[k] = append(keys, listed), true
+		if len(keys) > 0 || !f.isHeading(l) {
+			listed.copies = 1
+		}
+		keys, indexes[k] = append(keys, listed), len(keys)
 	}
 	if len(keys) == 0 {
 		return nil, fmt.Errorf("the file has no usable key, so it is probably the wrong column: %s is not %s", lines[len(lines)-1], f.describe())

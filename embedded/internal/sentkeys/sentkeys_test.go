@@ -54,8 +54,8 @@ func TestEveryFormatOfKeyStopsItsRequest(t *testing.T) {
 		}
 		seen[lost] = true
 		w.Do(aggregate.RecordAlreadySent(list))
-		if d := w.Do(bill("lost")); d.Refusal == nil || d.Refusal.Code != wire.DuplicateEffect {
-			t.Errorf("%s: refusal = %v, want duplicate_effect", format, d.Refusal)
+		if d := w.Do(bill("lost")); d.Refusal != nil || !w.State.Effect(d.EffectID).IsFromGap() {
+			t.Errorf("%s: refusal = %v, want an effect from the gap", format, d.Refusal)
 		}
 		if _, _, err := scanAndRead([]byte(old+"\n"+lost[:30]), w.State, "bill", w.At); err == nil {
 			t.Errorf("%s: a truncated key is accepted, want an error", format)
@@ -143,8 +143,8 @@ func TestFormatThatChangedDuringTheGap(t *testing.T) {
 	for _, format := range []string{"${hex32}", "${hex40}", "${uuid}", "${uuid4}"} {
 		w := newWorld("${key}")
 		record(t, w, send(w, "old", events.OutcomeSucceeded)+"\n"+send(newWorld(format), "lost", events.OutcomeSucceeded))
-		if d := w.Do(bill("lost")); d.Refusal == nil || d.Refusal.Code != wire.DuplicateEffect {
-			t.Errorf("%s: refusal = %v, want duplicate_effect", format, d.Refusal)
+		if d := w.Do(bill("lost")); d.Refusal != nil || !w.State.Effect(d.EffectID).IsFromGap() {
+			t.Errorf("%s: refusal = %v, want an effect from the gap", format, d.Refusal)
 		}
 	}
 }

@@ -375,6 +375,7 @@ export interface Decided {
   undone?: boolean;
   returned?: Return;
   from_gap?: FromGap;
+  key_reported?: Outcome;
   deferred?: EvidenceDeferred[];
   relied_on_by?: string[];
   step_ended?: StepEnded;
@@ -590,6 +591,7 @@ export interface Effect {
   undone?: boolean;
   returned?: Return;
   from_gap?: FromGap;
+  key_reported?: Outcome;
   deferred?: EvidenceDeferred[];
   relied_on_by?: string[];
   step_ended?: StepEnded;

@@ -195,6 +195,7 @@ func printReceiptAndEvidence(p *cli.Page, x *wire.Effect, now time.Time) {
 	if r := x.Receipt; r != nil {
 		p.Field("receipt", string(r.ReceiptID)+" at "+r.DurablePosition.String())
 	}
+	p.Field("from a gap", words.FromGap(x))
 	p.Field("reference", x.ProviderRef)
 	p.Field("result", string(x.Result))
 	if x.Evidence != nil && x.State != wire.StateUnknown {

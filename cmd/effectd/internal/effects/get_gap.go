@@ -22,7 +22,7 @@ func printWayPastGap(e *cli.Env, l *client.Client, x *wire.Effect) {
 	}
 	switch {
 	case isStuckBeforeGap(x, gaps):
-		e.Note("  → the step is older than a gap in the ledger's history, and cannot be continued; " + ifNothingStands)
+		e.Note("  → the step began before or during a gap in the ledger's history, and cannot be continued; " + ifNothingStands)
 		e.Note("    an operator closes the step: %s", hint.New("revoke", "%s --release-key", x.EffectID))
 	case mayBeListedReturn(x, gaps):
 		printWayPastListing(e, l, x)

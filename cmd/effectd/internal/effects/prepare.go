@@ -8,6 +8,7 @@ import (
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/base/hint"
 	"github.com/effectd/effectd/events/client"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // PrepareCmd prepares an effect without admitting it.
@@ -26,7 +27,7 @@ func (c *PrepareCmd) Run(e *cli.Env) error {
 		x, err := l.Prepare(ctx, r)
 		err = batch.ExplainMissingTask(ctx, l, r, err)
 		err = showEffect(e, &x, cli.MarkOutcomeUnknown(err), false)
-		if err == nil && !e.JSON && !x.State.Terminal() && !cli.HasFinishedRun(&x) {
+		if err == nil && !e.JSON && !x.State.Terminal() && x.State != wire.StateUnknown && !cli.HasFinishedRun(&x) {
 			e.Note("to admit and send the effect, run: %s", c.addOptionalFlags(hint.New("admit", "%s", x.EffectID)))
 		}
 		return err

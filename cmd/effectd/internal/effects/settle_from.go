@@ -149,8 +149,8 @@ func checkRow(x *wire.Effect, review match.Review, outcome events.Outcome, f wor
 	switch {
 	case review.Position.IsZero():
 		return wire.NewError(wire.IllegalTransition, "the effect was not unknown when the file was written")
-	case words.HasSetback(x.Deferred), len(x.Deferred) > 0 && outcome != events.OutcomeSucceeded:
-		return wire.NewError(wire.IllegalTransition, words.DeferredReport(x.Deferred)+", so review the effect alone: effectd get "+string(x.EffectID))
+	case words.Setback(x) != "", len(x.Deferred) > 0 && outcome != events.OutcomeSucceeded:
+		return wire.NewError(wire.IllegalTransition, cmp.Or(words.Setback(x), words.DeferredReport(x.Deferred))+", so review the effect alone: effectd get "+string(x.EffectID))
 	case !isAsReviewed(x, review):
 		return wire.StaleReview()
 	case freesKey && x.DescribeRunning() != "":

@@ -36,9 +36,7 @@ func (e *Entry) noteReturn(x *wire.Effect, unit events.Unit) {
 	} else if len(x.Corrections) > 0 {
 		e.returnedAt = x.Corrections[0].At
 	}
-	if words.HasSetback(x.Deferred) {
-		e.setback = words.DeferredReport(x.Deferred)
-	}
+	e.setback = words.Setback(x)
 }
 
 // payment returns the charge without the fee.

@@ -186,14 +186,17 @@ func printSentKeys(p *cli.Page, r *confirmPlaceResult) {
 			p.Line("Warning: before the producers resume, make sure that you have passed every business key. Otherwise, a step that was declined or refused " +
 				"during the gap can repeat an action that another step performed.")
 		}
+		if s.LacksBusinessKeys || s.LacksIdempotencyKeys {
+			p.Line("Until a file has both kinds of keys for each action, only an operator can continue a step from before the gap.")
+		}
 	}
 	if len(r.removed) > 0 {
 		heading := "Not sent after all: "
 		if !r.Confirmed {
 			heading = "To remove as not sent: "
 		}
-		p.Line(heading + strings.Join(r.removed, ", ") + ". A step that was refused stays refused, so request its action under a new step. " +
-			"If that is refused too, also remove the action's business key.")
+		p.Line(heading + strings.Join(r.removed, ", ") + ". That changes no effect, so settle any that is unknown. " +
+			"To see how a step's action can be requested again, run effectd get for it.")
 	}
 	if len(r.AlsoRemoved) > 0 {
 		p.Line("Warning: this also frees the other readings " + strings.Join(r.AlsoRemoved, ", ") + ", in which %2f stands for a / inside a value. " +

@@ -77,7 +77,7 @@ func (s *restoreSteps) addResumption(isRunning bool) {
 		s.add("Upgrade the log before the producers start, or payments from the gap are refused and never charged:", "effectd ledger upgrade"+operator)
 	}
 	s.add("Open the tasks from the gap again, and reapply its pauses, revocations and changes to users, budgets and policy.")
-	producers := "Start the producers, and have them repeat their open requests and all others since " + display.Time(s.Since) + ", with the same IDs and payloads."
+	producers := "Start the producers, and have them repeat their open requests and all others since " + display.Time(s.Since) + ", with the same IDs and payloads. For a step that was corrected, repeat only the last correction."
 	if s.HasWebhooks {
 		producers += " After that, have the services redeliver their webhooks."
 	}

@@ -1897,8 +1897,13 @@
       tests:
         - aggregate.TestRepeatWithAListedKeyHoldsItsCostAndIsNeverSent
         - aggregate.TestNextAttemptOfAnOlderStepCanBeFromTheGap
-        - aggregate.TestOnlyANoticeReliesOnAnUnprovenCost
         - aggregate/audit.TestAuditChecksEffectsFromAGap
+
+    - guarantee: No write relies on the unproven cost of an effect from a gap, or repeats one that named its lost ID
+      code: [aggregate/restore_reference.go]
+      tests:
+        - aggregate.TestOnlyANoticeReliesOnAnUnprovenCost
+        - aggregate.TestRefundFromAGapIsNotSentAgainUnderThePayoutsNewID
 
     - guarantee: Without an operator, only a success under its step's only listed key settles an effect from a gap
       code: [aggregate/restore_fromgap.go, aggregate/evidence_return.go, aggregate/unknown_absence.go]

@@ -2711,8 +2711,8 @@ failure settles an effect from a gap:
 webhook for a listed key is forgotten:
   guarantee: Without an operator, only a success under
   file: aggregate/restore_fromgap.go
-  old: 'own != nil && own.Report != nil'
-  new: 'own != nil && false'
+  old: 'return own.Report'
+  new: 'return nil'
   test: aggregate.TestWebhookForAListedKeyLeavesItsEffectToAnOperator
 
 effect from a gap follows a success:
@@ -2763,3 +2763,10 @@ feed keeps its numbers after a gap:
   old: 'if end.Offset != p.offset {'
   new: 'if false {'
   test: projector/feed.TestGapRebuildsFeedWithNewNumbers
+
+refund from a gap is sent again:
+  guarantee: No write relies on the unproven cost
+  file: aggregate/restore_reference.go
+  old: '!c.ReadOnly && s.mayHaveUnrepeatedSends(c.Name)'
+  new: 'false'
+  test: aggregate.TestRefundFromAGapIsNotSentAgainUnderThePayoutsNewID
