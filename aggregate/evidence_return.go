@@ -72,8 +72,12 @@ func (e *Effect) keptCost(r Result) events.Amounts {
 	kept := e.currentCost()
 	for u, charge := range kept {
 		kept[u] = r.Cost[u]
-		if e.isUndone() && kept[u] <= e.unclearFee(u) {
+		switch {
+		case !e.isUndone():
+		case kept[u] <= e.unclearFee(u):
 			kept[u] = charge
+		case e.IsFromGap(): // the fee of a webhook before the effect is not recorded
+			kept[u] = max(kept[u], charge)
 		}
 		if e.Returned != nil {
 			kept[u] = max(kept[u], e.Returned.Cost[u])

@@ -93,15 +93,15 @@ func (s *State) evidenceOwner(e *Effect, r Result) *Effect {
 	return owner
 }
 
-// mayBeEarlierFailure reports whether r, which arrived unasked, may be the failure of a replaced attempt
-// with e's key. Ending e with it would allow a third attempt, although e may have been performed.
+// mayBeEarlierFailure reports whether r, which arrived unasked, may be the failure of a replaced or lost
+// attempt with e's key. Ending e with it would allow a third attempt, although e may have been performed.
 func (s *State) mayBeEarlierFailure(e *Effect, r Result) bool {
 	isFailure := r.Outcome == events.OutcomeFailed || r.Outcome == events.OutcomeNoEffect
-	if !isFailure || e.Prepared.Binding.Retry == nil || e.hasEnded() || isSameReference(r.ProviderRef, e.ProviderRef()) {
+	if !isFailure || e.hasEnded() || isSameReference(r.ProviderRef, e.ProviderRef()) {
 		return false
 	}
 	own := e.causalRecord()
-	return slices.ContainsFunc(s.step(own).replaced().withKeyOf(own), func(c *Causal) bool {
+	return s.mayRepeatLostFailure(e) || slices.ContainsFunc(s.step(own).replaced().withKeyOf(own), func(c *Causal) bool {
 		if earlier := s.Effect(c.EffectID); earlier != nil {
 			return earlier.Claim != nil && !earlier.isSettledAsRetryable()
 		}

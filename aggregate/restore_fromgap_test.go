@@ -78,10 +78,12 @@ func (w *gapFixture) query(o events.Outcome, notFound bool) {
 	w.mustDo(end)
 }
 
-func (w *gapFixture) reportFailure() {
-	w.mustDo(aggregate.ReportWebhook{EffectID: w.id, Result: aggregate.Result{Outcome: events.OutcomeFailed, ProviderRef: "a",
-		Evidence: w.evidence(aggregate.SourceWebhook, "webhook.rules[2]", "a", nil)}})
+func (w *gapFixture) failure() aggregate.ReportWebhook {
+	return aggregate.ReportWebhook{EffectID: w.id, Result: aggregate.Result{Outcome: events.OutcomeFailed, ProviderRef: "a",
+		Evidence: w.evidence(aggregate.SourceWebhook, "webhook.rules[2]", "a", nil)}}
 }
+
+func (w *gapFixture) reportFailure() { w.mustDo(w.failure()) }
 
 func (w *gapFixture) reportKey(changes int) aggregate.Decision {
 	return w.Do(aggregate.ReportKey{Operation: "bill",
@@ -458,4 +460,47 @@ func TestKeyBelongsToTheRetryThatAGapMayHaveSent(t *testing.T) {
 	if got := w.State.KeyOwner(w.State.CausalOf(first)); got != w.id {
 		t.Errorf("the key's owner = %s, want the retry, %s", got, w.id)
 	}
+}
+
+// Invariant A48.
+func TestFailureFromAGapDoesNotSettleItsRepeat(t *testing.T) {
+	keyless := []string{"idempotency: {header: Idempotency-Key, scope: account, retention: 24h, concurrent: true, mismatch_rejected: true}\n", "",
+		"  resubmit_same_key: true\n", ""}
+	for name, c := range map[string]struct {
+		edits     []string
+		gap, wait time.Duration
+		isSettled bool
+	}{
+		"the service enforces the key":    {nil, time.Hour, 0, true},
+		"the service has forgotten it":    {nil, 25 * time.Hour, 0, false},
+		"the service does not enforce it": {keyless, time.Hour, 0, false},
+		"long after the gap":              {keyless, time.Hour, 8 * 24 * time.Hour, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newGapFixture(t, c.edits...)
+			w.Tick(c.gap)
+			w.restore()
+			w.Tick(c.wait)
+			w.openTask("later", time.Hour)
+			w.id = w.lose(w.mustDo(invoiceRequest(90, "", func(r *wire.PrepareRequest) { r.TaskID = "later" })))
+			if got := w.State.QueryFindsOtherAttempts(w.State.Effect(w.id)); got == c.isSettled {
+				t.Errorf("a query can find another attempt = %v, want %v", got, !c.isSettled)
+			}
+			w.Do(w.failure())
+			if got := w.view(w.id).State; (got == wire.StateSettled) != c.isSettled {
+				t.Errorf("state = %s, want settled = %v", got, c.isSettled)
+			}
+			checkAuditAndDigest(t, w.World)
+		})
+	}
+}
+
+func TestDelayedReturnDoesNotLowerTheFeeOfAnEffectFromAGap(t *testing.T) {
+	w := newGapFixture(t)
+	w.restore(0)
+	w.repeat(invoiceRequest(90, ""), 0)
+	mustSucceed(t, w.undo(7))
+	w.giveBack("a", 3)
+	w.wantCharged(w.id, 7)
+	checkAuditAndDigest(t, w.World)
 }

@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"slices"
+	"time"
 
 	"github.com/effectd/effectd/events"
 )
@@ -81,4 +82,23 @@ func (s *State) mayBeReplacedInGap(e *Effect) bool {
 func (s *State) wasCreatedAfterGap(e *Effect) bool {
 	gap := s.head.Gap
 	return e.PreparedIn.IsZero() && gap != nil && gap.Confirmed && e.CreatedAt > gap.Since
+}
+
+// repeatPeriod is how long after a gap a new effect is taken for a possible repeat of a request from that gap.
+const repeatPeriod = 7 * 24 * time.Hour
+
+// mayRepeatLostFailure reports whether a gap may have a failed request with the key of the newer effect e, and the service
+// may have acted on both. A list omits such a request, and its failure must not settle e (invariant A48).
+func (s *State) mayRepeatLostFailure(e *Effect) bool {
+	op := s.contract(&e.Prepared.Binding)
+	if op == nil || e.Claim == nil || e.IsCall() {
+		return false
+	}
+	for g := s.head.Gap; g != nil && e.CreatedAt < g.Since.Add(repeatPeriod); g = g.Before {
+		isRemembered := !s.hasRecordPerAttempt(e) && e.Claim.deadline() < g.From.Add(op.Contract.Idempotency.Retention)
+		if !g.follows(e) && !isRemembered {
+			return true
+		}
+	}
+	return false
 }

@@ -86,7 +86,7 @@ func (s *State) AwaitsWindow(e *Effect, c EndAttempt) bool {
 
 // QueryFindsOtherAttempts reports whether a query about e can find the records of several attempts.
 func (s *State) QueryFindsOtherAttempts(e *Effect) bool {
-	return s.sharesKeyWithEarlierSend(e) || s.mayHaveLostAttempt(e)
+	return s.sharesKeyWithEarlierSend(e) || s.mayHaveLostAttempt(e) || s.mayRepeatLostFailure(e)
 }
 
 func (s *State) sharesKeyWithEarlierSend(e *Effect) bool {
@@ -108,6 +108,9 @@ func (s *State) hasRecordPerAttempt(e *Effect) bool {
 
 // mayBeEarlierRecord reports whether the record that r shows may be that of an earlier attempt with e's key.
 func (s *State) mayBeEarlierRecord(e *Effect, r Result) bool {
+	if s.mayRepeatLostFailure(e) {
+		return !isSameReference(r.ProviderRef, e.ProviderRef())
+	}
 	if e.Prepared.Binding.Retry == nil {
 		return false
 	}

@@ -96,6 +96,8 @@ func (a *Audit) checkReturned(e *effectRecord, d events.Returned) {
 		want[u] = max(r.fee[u], e.Fee[u])
 		if e.KeyOverride == overrideUndone && r.fee[u] <= e.UnclearFee[u] {
 			want[u] = max(e.Fee[u], e.Charged[u])
+		} else if e.KeyOverride == overrideUndone && e.isFromGap() {
+			want[u] = max(want[u], e.Charged[u])
 		}
 	}
 	a.check(ruleBudget, maps.Equal(d.Cost, want), CostMismatch, "the cost of a return must be the highest fee that the service has stated, or an operator's if it states no new one")

@@ -386,8 +386,8 @@ func (l *harmedLedger) fork(work func(dir string)) *harmedLedger {
 
 func wantAlreadySent(t *testing.T, dir, step string) {
 	t.Helper()
-	effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", step, `{"account":"alice","amount":1}`).
-		want(t, 1).wantStderr(t, "already sent")
+	effectd(t, "submit", "--data", dir, "-t", "shop", "-o", "charge", "--run-id", "r", "--causal-id", step, "--json", `{"account":"alice","amount":1}`).
+		wantStdout(t, `"from_gap":`, `"state":"unknown"`)
 }
 
 func TestRetiredCopyHandsOverItsSends(t *testing.T) {

@@ -1911,6 +1911,10 @@
         - aggregate.TestOnlyAClearSuccessSettlesAnEffectFromAGap
         - aggregate.TestWebhookForAListedKeyLeavesItsEffectToAnOperator
 
+    - guarantee: The failure of a request that a gap has lost does not settle its repeat
+      code: [aggregate/restore_older.go, aggregate/evidence_step.go]
+      tests: [aggregate.TestFailureFromAGapDoesNotSettleItsRepeat]
+
     - guarantee: A listed key needs attention until an effect accounts for it, and so does a webhook for it
       code: [embedded/internal/attention/sentkeys.go, embedded/internal/webhook/unapplied.go, projector/sentkeys.go]
       tests:
