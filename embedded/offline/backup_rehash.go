@@ -45,10 +45,10 @@ func DescribeRehashed(r Rehashed) string {
 
 // checkBesideLog makes the checks of [OpenBackup] and [CheckBackup] that need no root key. Unless
 // readsPayloads is set, it leaves out the payloads of a backup that has any.
-func checkBesideLog(ctx context.Context, location string, end *aggregate.State, readsPayloads bool) error {
+func checkBesideLog(ctx context.Context, location string, end *aggregate.State, readsPayloads bool) (BackupReport, error) {
 	store, err := backupstore.Open(location)
 	if err != nil {
-		return err
+		return BackupReport{}, err
 	}
 	hasPayloads := false
 	err = store.Payloads(ctx, func(archive.Message) error {
@@ -59,8 +59,7 @@ func checkBesideLog(ctx context.Context, location string, end *aggregate.State, 
 		return io.EOF
 	})
 	if err != nil && !errors.Is(err, io.EOF) {
-		return fmt.Errorf("check the payloads in %s: %w", location, err)
+		return BackupReport{}, fmt.Errorf("check the payloads in %s: %w", location, err)
 	}
-	_, err = checkBackup(ctx, location, home.RootKeys{}, end, readsPayloads || !hasPayloads)
-	return err
+	return checkBackup(ctx, location, home.RootKeys{}, end, readsPayloads || !hasPayloads)
 }

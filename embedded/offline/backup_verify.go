@@ -5,9 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"time"
 
 	"github.com/effectd/effectd/aggregate"
 	"github.com/effectd/effectd/aggregate/ledger/sealed"
@@ -17,7 +14,6 @@ import (
 	"github.com/effectd/effectd/embedded/internal/keyring"
 	"github.com/effectd/effectd/events"
 	"github.com/effectd/effectd/events/archive"
-	"github.com/effectd/effectd/events/base/wait"
 )
 
 // OpenBackup opens the log of the backup in a directory or at an s3:// URL. It first checks the
@@ -64,13 +60,15 @@ type BackupReport struct {
 	Keyring string `json:"keyring"`
 	// Archived is the last entry of the ledger's archive, if that is ahead of the backup.
 	Archived uint64 `json:"archived,omitzero"`
+	// MissingPayloads lists the effects whose payloads the backup lacks, and the ledger may lack too.
+	MissingPayloads []events.EffectID `json:"missing_payloads,omitempty"`
 	// Rehashed is set by a caller that has resumed an audit.
 	Rehashed Rehashed `json:"rehashed,omitzero"`
 }
 
 // CheckBackup compares the other parts of a backup with the state at the end of its log. It returns
 // an error if nothing saves the keys, if the keyring is damaged or lacks a key, if the root key does not
-// decrypt it or the queue, or if the payload of an unfinished effect is missing.
+// decrypt it or the queue, or if a payload that the ledger must still have is missing or altered.
 func CheckBackup(ctx context.Context, location string, root home.RootKeys, end *aggregate.State) (BackupReport, error) {
 	return checkBackup(ctx, location, root, end, true)
 }
@@ -89,16 +87,17 @@ func checkBackup(ctx context.Context, location string, root home.RootKeys, end *
 	if err != nil {
 		return r, fmt.Errorf("check the queued requests in %s: %w", location, err)
 	}
-	if r.Keyring, err = checkKeyring(ctx, store, root, end, queue); err != nil {
+	var key *sealed.Key
+	if r.Keyring, key, err = checkKeyring(ctx, store, root, end, queue); err != nil {
 		return r, fmt.Errorf("check the keyring in %s: %w", location, err)
-	}
-	if readsPayloads {
-		if err := checkUnfinishedPayloads(ctx, store, end); err != nil {
-			return r, fmt.Errorf("check the payloads in %s: %w", location, err)
-		}
 	}
 	if _, err := store.ExpiredUpTo(ctx, head.LedgerID); err != nil {
 		return r, fmt.Errorf("check the record of expired payloads in %s: %w", location, err)
+	}
+	if readsPayloads {
+		if r.MissingPayloads, err = checkPayloads(ctx, store, end, key); err != nil {
+			return r, fmt.Errorf("check the payloads in %s: %w", location, err)
+		}
 	}
 	if dir := head.Archived.Dir; dir != "" {
 		// The archive need not be reachable from here. A running node may have extended both.
@@ -127,75 +126,49 @@ func CheckKeysAreSaved(ctx context.Context, location string) error {
 		cmp.Or(describeKeyringCopies(ctx, store), "; "+home.BackupKeysRemedy))
 }
 
-func checkKeyring(ctx context.Context, store backupstore.Store, root home.RootKeys, end *aggregate.State, queue backupstore.Queue) (result string, err error) {
+// checkKeyring also returns the payload key, if the root key decrypts one.
+func checkKeyring(ctx context.Context, store backupstore.Store, root home.RootKeys, end *aggregate.State, queue backupstore.Queue) (result string, _ *sealed.Key, err error) {
 	text, err := store.Keyring(ctx)
 	switch {
 	case errors.Is(err, backupstore.ErrAbsent):
-		return "absent", nil
+		return "absent", nil, nil
 	case err != nil:
-		return "", err
+		return "", nil, err
 	}
 	copies, err := store.KeyringCopies(ctx)
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
 	for location, stored := range copies {
 		if err := keyring.Check(stored); err != nil {
-			return "", fmt.Errorf("%w; delete the copy %s", err, location)
+			return "", nil, fmt.Errorf("%w; delete the copy %s", err, location)
 		}
 	}
 	if root.Current == "" {
-		return "encrypted", keyring.Check(text)
+		return "encrypted", nil, keyring.Check(text)
 	}
 	ring, _, err := keyring.Open(text, root.Current, root.Previous)
 	switch head := end.Head(); {
 	case errors.Is(err, keyring.ErrWrongKey):
-		return "", fmt.Errorf("%w; check %s", err, root.Source())
+		return "", nil, fmt.Errorf("%w; check %s", err, root.Source())
 	case err != nil:
-		return "", err
+		return "", nil, err
 	case ring.LedgerID != head.LedgerID:
-		return "", fmt.Errorf("it belongs to ledger %s, but the log belongs to ledger %s", ring.LedgerID, head.LedgerID)
+		return "", nil, fmt.Errorf("it belongs to ledger %s, but the log belongs to ledger %s", ring.LedgerID, head.LedgerID)
 	}
 	ring.AddCopies(copies, root.Current, root.Previous)
 	const remedy = "copy keys/payload.xk to the node that writes this backup, and start that node with the root key"
 	for _, c := range end.Head().Keys {
 		if c.Key == events.KeyOfPayloads && !ring.Has(c.PublicKey) {
-			return "", fmt.Errorf("it lacks the payload key %s; %s", c.PublicKey, remedy)
+			return "", nil, fmt.Errorf("it lacks the payload key %s; %s", c.PublicKey, remedy)
 		}
 	}
 	if end.Protects("") && len(ring.NewestFirst(events.KeyOfPayloads)) == 0 {
-		return "", errors.New("it has no payload key; " + remedy)
+		return "", nil, errors.New("it has no payload key; " + remedy)
 	}
 	key, _ := sealed.ParseKey(keyring.FormatPayloadKeys(ring.NewestFirst(events.KeyOfPayloads))) // nil decrypts nothing
 	if n := queue.Decrypt(key); n > 0 {
-		return "", fmt.Errorf("it cannot decrypt %s; unless the backup's copy of the queue is damaged, %s", words.Count(n, "queued request", "queued requests"), remedy)
+		return "", nil, fmt.Errorf("it cannot decrypt %s; unless the backup's copy of the queue is damaged, %s", words.Count(n, "queued request", "queued requests"), remedy)
 	}
-	return "verified", nil
-}
-
-// checkUnfinishedPayloads looks for the only payloads that cannot have been shredded or collected.
-func checkUnfinishedPayloads(ctx context.Context, store backupstore.Store, end *aggregate.State) error {
-	missing, state := map[string]events.EffectID{}, end.Reading()
-	if state.Protects("") {
-		state.EachEffect(func(e *aggregate.Effect) bool {
-			if e.Prepared != nil && e.Prepared.PayloadRef != "" && !e.State.Terminal() {
-				missing[e.Prepared.PayloadRef] = e.ID
-			}
-			return true
-		})
-	}
-	// A node before version 0.9.0 appends to a directory's payloads just after it has appended to the log.
-	for attempt := 0; attempt < 2 && len(missing) > 0 && wait.For(ctx, time.Duration(attempt)*time.Second); attempt++ {
-		if err := backupstore.AccountedPayloads(ctx, store, func(m archive.Message) error { delete(missing, m.Subject); return nil }); err != nil {
-			return err
-		}
-	}
-	if err := errors.Join(state.Unread(), ctx.Err()); err != nil || len(missing) == 0 {
-		return err
-	}
-	// If the backup has moved on, the effects may have finished since.
-	if now, err := store.End(ctx); err != nil || now.Seq > end.Seq() {
-		return err
-	}
-	return fmt.Errorf("%w: the payload of the unfinished effect %s is missing", backupstore.ErrDamaged, slices.Min(slices.Collect(maps.Values(missing))))
+	return "verified", key, nil
 }

@@ -114,8 +114,12 @@ func (s *spare) update(ctx context.Context, location string, store backupstore.S
 	if err != nil {
 		return r, err
 	}
-	if err := checkBesideLog(ctx, location, p.audit.State(), rehash.Goal == 0); err != nil {
+	checked, err := checkBesideLog(ctx, location, p.audit.State(), rehash.Goal == 0)
+	if err != nil {
 		return r, err
+	}
+	if len(checked.MissingPayloads) > 0 {
+		s.opts.Notice(DescribeMissingPayloads(checked.MissingPayloads))
 	}
 	if err := s.checkArchive(ctx, survey); err != nil && ctx.Err() == nil {
 		s.opts.Notice(fmt.Sprintf("warning: a restore on this machine would read the archived entries from the backup, because the archive cannot be verified: %v", err))

@@ -95,6 +95,9 @@ func (c *VerifyCmd) Run(e *cli.Env) error {
 	if c.Key != "" && c.Head == "" && c.Archive == "" {
 		e.Note("warning: --key was not used, so nothing shows that this log is that ledger's; add --head with a signed head")
 	}
+	if c.backup != nil && len(c.backup.MissingPayloads) > 0 {
+		e.Note("%s", offline.DescribeMissingPayloads(c.backup.MissingPayloads))
+	}
 	if c.verdictErr != nil {
 		_, _ = fmt.Fprintf(e.Err, "warning: a node may not be able to start in this directory: %s\n", cli.Sanitize(c.verdictErr.Error()))
 	}

@@ -329,7 +329,7 @@ func TestVerifyFindsWhatABackupLacks(t *testing.T) {
 	writeFileInDir(t, older, "keyring.json", early)
 	verify(older).want(t, 1).wantStderr(t, "lacks the payload key")
 	os.Remove(filepath.Join(l.backup, "payloads.jsonl"))
-	verify(l.backup).want(t, 1).wantStderr(t, "the payload of the unfinished effect")
+	verify(l.backup).want(t, 1).wantStderr(t, "a restore needs 1 protected payload that is missing")
 }
 
 // The backups of released versions restore with their keys, and their directories keep working.
