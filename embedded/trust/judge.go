@@ -39,7 +39,8 @@ func (v Verdict) Choices() []string {
 	switch {
 	case v.Cause == wire.CauseFork:
 		return []string{"if the other copy is the real ledger: " + strings.TrimSuffix(v.Remedy, "keep") + "retire",
-			"if this copy is, stop the other one, and then: " + v.Remedy}
+			adviceOlderCopy,
+			"if this copy is the real ledger, stop the other one, and then: " + v.Remedy}
 	case strings.HasPrefix(v.Remedy, "effectd ledger forget-mark "):
 		return []string{"make it available again; a waiting node then continues by itself",
 			"only if it is lost or you cannot wait, at the risk of sending effects twice: " + v.Remedy}
@@ -107,15 +108,18 @@ const (
 	adviceAcceptLoss = "if a backup or an export has the missing entries, pass it to recover with --export FILE; otherwise, run"
 	adviceFindStream = "a missing stream may be intact elsewhere, so first check that the servers have the same --account of nats-config, " +
 		"JetStream domain and store_dir as before; if one has changed, only change it back, and restart the servers and the node"
+	adviceOlderCopy = "if no other copy is left, and this directory is from before a restore, restore the backup's newer history into an " +
+		"empty directory: effectd recover --data NEW_DIR --from BACKUP --accept-loss"
 	// The queued requests, and perhaps the newest entries, exist only in the damaged stores.
 	adviceReplaceStores = `otherwise, first back up the streams, then give the servers empty stores, and keep the old ones ` +
 		`(see "Repairing a damaged log" in docs/reference/nats-servers.md)`
 )
 
-// forked names two remedies, because only a person knows which copy is the real ledger.
+// forked names every remedy, because only a person knows which copy is the real ledger. A directory that
+// was rolled back across a restore has the same evidence, and keeping it would drop the newer history.
 func (e *Evidence) forked() Verdict {
 	return advise(wire.CauseFork, e.Fork.Describe(e.Clock), "if the other copy is the real ledger, retire this one: "+e.Commands.Recover("--fork", "retire")+
-		"; if this copy is, first stop the other one, and then keep this one", e.Commands.Recover("--fork", "keep"))
+		"; "+adviceOlderCopy+"; if this copy is the real ledger, first stop the other one, and then keep this one", e.Commands.Recover("--fork", "keep"))
 }
 
 func (e *Evidence) behind() Verdict {

@@ -49,7 +49,7 @@ func TestKeptForkRepeatsNeitherSidesSends(t *testing.T) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			o, clone := newForkedWorld(t, c.layout, c.ownSends)
 			n, cloned := o.nodes[0], o.requests[len(o.requests)-1]
-			reason := o.wantDistrust(n, fmt.Sprintf("this copy has made %d sends", c.ownSends), "the other copy 1 send (charge: 1)", "--fork retire", "--fork keep")
+			reason := o.wantDistrust(n, fmt.Sprintf("this copy has made %d sends", c.ownSends), "the other copy 1 send (charge: 1)", "--fork retire", "into an empty directory", "--fork keep")
 			o.stopAll()
 			if c.ownSends > 0 {
 				_, err := offline.RecoverFromBackup(t.Context(), offline.RecoverOptions{Options: n.Opts, AcceptLoss: true}, n.backup.dir)

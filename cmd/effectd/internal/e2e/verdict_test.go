@@ -280,7 +280,7 @@ func TestRiskyRemedyFollowsItsAlternative(t *testing.T) {
 	tiertest.System(t)
 	t.Parallel()
 	for name, want := range map[string][]string{
-		"backup taken": {"is the real ledger: effectd recover", "--fork retire\n", "if this copy is", "--fork keep\n"},
+		"backup taken": {"is the real ledger: effectd recover", "--fork retire\n", "from before a restore", "--from BACKUP --accept-loss\n", "if this copy is", "--fork keep\n"},
 		"backup lost":  {"continues by itself\n", "only if it is lost", "forget-mark backup"},
 	} {
 		t.Run(name, func(t *testing.T) {
