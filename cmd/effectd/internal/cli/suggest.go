@@ -111,6 +111,7 @@ func (e *Env) formatInheritedFlags(command *kong.Node, role events.Role, hasFlag
 		isCredential := f.Name == "nkey" || f.Name == "creds" || f.Name == "api-token-file"
 		switch {
 		case hasFlag(f.Name) || !slices.ContainsFunc(command.Flags, isSameFlag):
+		case e.isForOwner(command) && !slices.Contains(directoryFlagNames, f.Name):
 		case f.Name == natsContextFlag && hasFlag("nats"):
 		case f.Name == natsContextFlag && needsOtherRole:
 			flags += " --" + f.Name + " " + e.selectContextForRole(role)
@@ -129,6 +130,15 @@ func (e *Env) formatInheritedFlags(command *kong.Node, role events.Role, hasFlag
 		flags += " --nkey FILE"
 	}
 	return flags
+}
+
+// directoryFlagNames lists the inherited flags that select no user or server.
+var directoryFlagNames = []string{"data", "config", "anchor"}
+
+// isForOwner reports whether a user's command suggests one that the owner runs on the node's machine.
+// That command accepts a connection, but needs the owner's.
+func (e *Env) isForOwner(command *kong.Node) bool {
+	return command.Path() == "ledger confirm-place" && e.Command.Tag.Get("users") != "owner"
 }
 
 // signingCommands sign a decision with the user's key.
