@@ -76,8 +76,9 @@ func (c *WitnessCmd) load(key checkpoint.Verifier) (checkpoint.Witness, error) {
 	}
 	w, err := checkpoint.ResumeWitness(key, stored)
 	if err != nil {
-		return w, clierr.Hint(fmt.Errorf("--state: %s: %w", c.State, err), "restore the file from a backup; without the "+
-			"file, the witness cannot detect changes to earlier history")
+		return w, clierr.Hint(fmt.Errorf("--state: %s: %w", c.State, err), "if the owner gave you this key after a restore of the ledger, "+
+			"keep the file with the old key, and pass a new file to --state; otherwise check --key, or restore the file from a backup, because "+
+			"the witness cannot detect changes to earlier history without it")
 	}
 	return w, nil
 }
@@ -100,7 +101,7 @@ func (c *WitnessCmd) poll(e *cli.Env, key checkpoint.Verifier) error {
 	found := WitnessResult{Verdict: d.Verdict, Size: d.Head.Size, Before: w.Request().Size, Position: d.Head.Position, Time: d.Head.Time}
 	if d.Err != nil {
 		found.Says = d.Err.Error()
-		return c.saveContradiction(e, found, reply.Head)
+		return c.saveContradiction(e, found, reply.Head, d.Head.LedgerID != "")
 	}
 	if d.MustStore {
 		if err := verify.SaveHead(c.State, reply); err != nil {
@@ -114,15 +115,21 @@ func (c *WitnessCmd) poll(e *cli.Env, key checkpoint.Verifier) error {
 	return nil
 }
 
-// saveContradiction saves a signed head that contradicts the accepted head. Together, the two heads
-// prove that the ledger signed two different histories.
-func (c *WitnessCmd) saveContradiction(e *cli.Env, found WitnessResult, signed string) error {
+// saveContradiction saves a signed head that contradicts the accepted head. If its signature is
+// valid, the two heads prove that the ledger signed two different histories.
+func (c *WitnessCmd) saveContradiction(e *cli.Env, found WitnessResult, signed string, isSignatureValid bool) error {
 	printWitnessResult(e, found)
 	if err := atomicfile.Write(c.State+".refused", []byte(signed), 0o600); err != nil {
 		return fmt.Errorf("save the conflicting head: %w", err)
 	}
-	e.Note("  → %s was not changed, and the rejected head was saved to %s.refused. Verify the log against the last accepted head, then repeat "+
-		"with --backup or --export to verify a backup: effectd verify --head %s", c.State, c.State, hint.Quote(c.State))
+	e.Note("  → %s was not changed, and the rejected head was saved to %s.refused", c.State, c.State)
+	if !isSignatureValid {
+		e.Note("  → %s. Then keep the old key and %s, and start the witness with the new key and a new file for --state", verify.AdviceAfterRestore, c.State)
+	}
+	if found.Before > 0 {
+		e.Note("  → verify the log against the last accepted head, then repeat with --backup or --export to verify a backup: %s",
+			e.Suggest(hint.New("verify", "--key %s --head %s", c.Key, c.State)))
+	}
 	return cli.ExitRefused
 }
 

@@ -54,11 +54,12 @@ func (t *Target) LoadSignedHead(e *Env, flag, name, key, anchorDir string) (head
 		return head, clierr.Hint(fmt.Errorf("%s latest requires the ledger: %w", flag, err),
 			"specify the ledger with --data or --nats, or give --head a file; %s", adviceForHeadFile)
 	}
-	if err == nil {
-		head, err = verify.OpenHead(signed, keys)
-	}
 	if err != nil {
 		return head, fmt.Errorf("%s: %w", flag, err)
+	}
+	if head, err = verify.OpenHead(signed, keys); err != nil {
+		return head, clierr.Hint(fmt.Errorf("%s: %w", flag, err), "%s. Pass it to --key for later heads, and keep the old key for earlier ones",
+			verify.AdviceAfterRestore)
 	}
 	return head, nil
 }

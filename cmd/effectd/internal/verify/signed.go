@@ -29,6 +29,11 @@ import (
 
 const adviceForKey = "get the key by running this command on the ledger's machine: effectd keys --ledger"
 
+// AdviceAfterRestore explains a head that another key has signed. Only the owner can vouch for that key,
+// because a forged ledger would present one too.
+const AdviceAfterRestore = "one possible cause is a restore, after which heads are signed with a new key; ask the ledger's owner whether " +
+	"there was one, and take the new key only from the owner"
+
 // ParseKey parses the value of --key.
 func ParseKey(key string) (checkpoint.Verifier, error) {
 	parsed, err := checkpoint.ParseVerifier(key)
