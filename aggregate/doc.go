@@ -192,7 +192,7 @@
 //	A46 A producer continues a step from before a gap only if the step had provably not happened by then, has no
 //	    listed key, and each later gap has a list that would have one.
 //	A47 Until an operator confirms an effect from a gap, only a notice relies on it unless its cost was stated, and
-//	    no other write refers to it while the gap may have done that write under the effect's lost ID.
+//	    no write refers to it while the gap may have done that write under the effect's lost ID.
 //	A48 For a week after a gap, a failure that may be that of a lost request with the same key is treated like an
 //	    earlier attempt's, unless the service has enforced the key since the gap began.
 package aggregate

@@ -37,7 +37,7 @@ func (tx *draft) resolveReferences(c Prepare, contract *operation.Contract) (eve
 			refusal.Obsolete = contract.Notice && named.isUndone()
 			return nil, refusal
 		}
-		if why := tx.s.gapReferenceObstacle(contract, named); why != "" && c.fromGap == nil {
+		if why := tx.s.gapReferenceObstacle(contract, c.Request, named); why != "" && c.fromGap == nil {
 			return nil, wire.FieldError(wire.ConditionUnmet, "payload/"+r.Field, why)
 		}
 		if !relies && !contract.ReadsReferences() {

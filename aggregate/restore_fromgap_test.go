@@ -370,6 +370,17 @@ func TestRefundFromAGapIsNotSentAgainUnderThePayoutsNewID(t *testing.T) {
 	}
 }
 
+// Invariant A47.
+func TestNoticeFromAGapIsNotSentAgainUnderThePayoutsNewID(t *testing.T) {
+	w := newGapFixture(t)
+	w.mustDo(w.restoreWithRefund("notice: true\n", nil))
+	named := rehearsal.SubmitRefund(w.id, 5, events.CausalID("tell-"+strings.ToLower(string(w.id))))
+	wantRefusal(t, w.Do(named), wire.ConditionUnmet)
+	w.mustDo(w.Correct(rehearsal.Operator, w.id, usdCents(90), false))
+	w.mustDo(named)
+	checkAuditAndDigest(t, w.World)
+}
+
 func TestRepeatThatLogFormat8RefusedStaysRefused(t *testing.T) {
 	w := newBillFixtureInFormat(t, 8)
 	request := w.newBillCommand(rehearsal.Producer, billRefusesDuplicates, 5)

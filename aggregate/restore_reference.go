@@ -2,9 +2,11 @@ package aggregate
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/effectd/effectd/aggregate/operation"
 	"github.com/effectd/effectd/events"
+	"github.com/effectd/effectd/events/wire"
 )
 
 // This file decides when a request can refer to an effect from a gap (invariant A47).
@@ -12,20 +14,27 @@ import (
 // Such an effect has the values of a repeat, and a new effect ID. For example, a payment was made and refunded in the
 // gap. The refund's business key has the payment's lost ID, so nothing would stop a second refund under the new one.
 
-// gapReferenceObstacle explains why a request of the given version must not refer to `named`, or returns "".
-func (s *State) gapReferenceObstacle(c *operation.Contract, named *Effect) string {
+// gapReferenceObstacle explains why a request of the given version and step must not refer to `named`, or returns "".
+// A notice may, unless its step has that effect's ID, because the gap's notice then had another idempotency key.
+func (s *State) gapReferenceObstacle(c *operation.Contract, step wire.PrepareRequest, named *Effect) string {
 	const fromGap = "the value refers to an effect that was sent during a gap in the ledger's history"
 	confirm := ", and then confirm its cost with effectd correct " + string(named.ID)
 	switch {
-	case !named.IsFromGap(), named.IsConfirmed, c.Notice:
+	case !named.IsFromGap(), named.IsConfirmed, c.Notice && !isNamedAfter(step, named.ID):
 		return ""
 	case !c.ReadOnly && s.mayHaveUnrepeatedSends(c.Name):
 		return fromGap + ", and this operation has listed keys whose requests were not repeated, so it may have acted on that effect under " +
 			"its lost ID; repeat those requests first, or have an operator check that in the service's records" + confirm
-	case c.ReliesOnReferences() && !named.hasProvenCost():
+	case !c.Notice && c.ReliesOnReferences() && !named.hasProvenCost():
 		return fromGap + ", perhaps with other values, and nobody has stated its cost; an operator can check the service's records" + confirm
 	}
 	return ""
+}
+
+// isNamedAfter reports whether the request's run or step contains an effect ID, in any case.
+func isNamedAfter(r wire.PrepareRequest, id events.EffectID) bool {
+	contains := func(name *string) bool { return name != nil && strings.Contains(strings.ToUpper(*name), string(id)) }
+	return contains((*string)(r.RunID)) || contains((*string)(r.CausalID))
 }
 
 // mayHaveUnrepeatedSends reports whether an operation's lists may have a send that no effect from a gap stands for.
