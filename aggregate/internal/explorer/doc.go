@@ -62,7 +62,13 @@
 // TestEveryShortHistoryOfCalls fails if a function can start while an earlier one runs, may have
 // paid, or has left work or a request behind.
 //
-// docs/verification.md says what the searches do not cover.
+// # What the searches omit
+//
+//   - The search of one invoice omits accepted jobs, queries, and a bank that forgets an idempotency key.
+//   - The search of a return omits effects that rely on the payment.
+//   - The search of calls has two producers, and a bank that ignores idempotency keys.
+//   - The search of a step decides queued requests as the leader does, but does not run the leader's
+//     queue. It omits `no_revert` and protected payloads.
 //
 // # Running and extending the searches
 //
