@@ -118,15 +118,13 @@ func (w *world) runRestores() {
 func (w *world) chooseRestoreTraits() {
 	w.traits = traits{hasReturns: true, pace: pick(w, 300*time.Millisecond, 2*time.Second), taskLife: day, jobTime: 10 * time.Second,
 		contract: contractTraits{isProtected: w.chance(0.3), statesCost: w.chance(0.5), isAutomatic: w.chance(0.6), keepsTrying: w.chance(0.3),
-			expires: 40 * time.Second, keyRetention: pick(w, 0, 100*time.Second, day, day, day)},
+			expires: 40 * time.Second, keyRetention: pick(w, 0, 0, 100*time.Second, day, day)},
 		service: serviceTraits{lateness: settlingWindow, omitsSuccesses: w.chance(0.3)},
-		restore: restoreTraits{listsDeclines: w.chance(0.1), omitsBusinessKeys: w.chance(0.3), repeatsOnlyOpen: w.chance(0.4), repeatsVerbatim: w.chance(0.5)}}
+		restore: restoreTraits{listsDeclines: w.chance(0.2), omitsBusinessKeys: w.chance(0.3), repeatsOnlyOpen: w.chance(0.4), repeatsVerbatim: w.chance(0.5)}}
 	for _, f := range []fault{requestLost, requestDelayed, responseLost, responseDelayed, webhookDelayed, webhookDuplicated, slowJob, discount, slowNode} {
 		w.traits.faults[f] = pick(w, 0, 0, 0.1, 0.3)
 	}
 	w.traits.faults[decline], w.traits.faults[rateLimit] = pick(w, 0.15, 0.4), pick(w, 0, 0.15, 0.3)
-	// A service that forgets keys can pay one that it has declined, and the old webhook then looks like the new result.
-	w.traits.restore.listsDeclines = w.traits.restore.listsDeclines || w.traits.contract.keyRetention < day
 	w.tell("the operation has %+v, the service %+v, and the people %+v", w.traits.contract, w.traits.service, w.traits.restore)
 }
 
