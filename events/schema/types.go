@@ -68,6 +68,9 @@ func memberType(t reflect.Type, f reflect.StructField) reflect.Type {
 	if isLaterEvidence && f.Name == "Outcome" {
 		return reflect.TypeFor[evidenceOutcome]()
 	}
+	if f.Name == "KeyReported" {
+		return reflect.TypeFor[evidenceOutcome]()
+	}
 	return f.Type
 }
 

@@ -375,7 +375,7 @@ export interface Decided {
   undone?: boolean;
   returned?: Return;
   from_gap?: FromGap;
-  key_reported?: Outcome;
+  key_reported?: "succeeded" | "failed" | "partial" | "no_effect" | "returned";
   deferred?: EvidenceDeferred[];
   relied_on_by?: string[];
   step_ended?: StepEnded;
@@ -591,7 +591,7 @@ export interface Effect {
   undone?: boolean;
   returned?: Return;
   from_gap?: FromGap;
-  key_reported?: Outcome;
+  key_reported?: "succeeded" | "failed" | "partial" | "no_effect" | "returned";
   deferred?: EvidenceDeferred[];
   relied_on_by?: string[];
   step_ended?: StepEnded;
