@@ -196,7 +196,7 @@ func printSentKeys(p *cli.Page, r *confirmPlaceResult) {
 			heading = "To remove as not sent: "
 		}
 		p.Line(heading + strings.Join(r.removed, ", ") + ". That changes no effect, so settle any that is unknown. " +
-			"To see how a step's action can be requested again, run effectd get for it.")
+			"To see how a step's action can be requested again, run: effectd get EFFECT")
 	}
 	if len(r.AlsoRemoved) > 0 {
 		p.Line("Warning: this also frees the other readings " + strings.Join(r.AlsoRemoved, ", ") + ", in which %2f stands for a / inside a value. " +
