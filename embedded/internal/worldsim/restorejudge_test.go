@@ -34,6 +34,7 @@ var (
 	feeBookedByHand     = expect("an operator booked the fee of a return that had no effect")
 	doubtEnded          = expect("an operator released an old attempt that a webhook from a gap had contradicted")
 	paidAsContradiction = expect("a payment from a gap contradicted an attempt that had no effect")
+	paidAndDoubted      = expect("a decline from a gap contradicted the later payment with its key")
 	movedToNewStep      = expect("an unpaid step from a gap had to be requested under a new name")
 
 	adopted             = expect("a repeated request became unknown because its key was listed")
@@ -282,6 +283,16 @@ func (w *world) isBookedAsContradiction(c *charge) bool {
 	return e != nil && w.history.isListed[e.key] && w.view(e).Outcome == events.OutcomeNoEffect && w.isContradictedBySuccess(e)
 }
 
+// isContradictedByLostDecline reports whether a payment was contradicted by an earlier decline of its key that no effect has.
+func (w *world) isContradictedByLostDecline(c *charge) bool {
+	e := w.attemptFor(c)
+	return e != nil && slices.ContainsFunc(w.view(e).Contradicted, func(d events.Contradicted) bool {
+		return slices.ContainsFunc(e.step.charges, func(other *charge) bool {
+			return other.ref == d.ProviderRef && other.status == statusDeclined && other.effect != e && other.effect.key == e.key
+		})
+	})
+}
+
 func (w *world) checkRow(r *row) {
 	inv := r.step.invoice
 	paid := filter(w.service.charges, func(c *charge) bool { return c.isLive() && c.effect.step.invoice == inv })
@@ -292,6 +303,9 @@ func (w *world) checkRow(r *row) {
 	// The webhook has arrived before the repeat ("Contradictions" in specification section 9).
 	case r.status == rowEscalated && w.isBookedAsContradiction(paid[0]):
 		w.count(paidAsContradiction)
+	// The ledger cannot tell that decline from a reversal ("Effects from a gap" in specification section 9).
+	case r.status == rowEscalated && w.isContradictedByLostDecline(paid[0]):
+		w.count(paidAndDoubted)
 	case r.status != rowPaid:
 		w.violate("X33", "the table has %s as %s, want it paid by %v: %s", inv.id, r.status, paid[0], w.describe(r.step))
 	case r.reference != "" && r.reference != paid[0].ref:
