@@ -61,7 +61,9 @@ func TestKeptForkRepeatsNeitherSidesSends(t *testing.T) {
 			o.confirm(n, "charge")
 			o.start(n)
 			o.repeatRequests()
-			testnode.WantRefusal(t, o.submit(cloned), wire.DuplicateEffect)
+			if err := o.submit(cloned); err == nil || err.Error() != "the effect is unknown" || o.sent(cloned) != 1 {
+				t.Errorf("the clone's request = %v after %d sends, want it unknown and sent once", err, o.sent(cloned))
+			}
 			if c.layout.hasArchive { // the status asks the operator to move the clone's segment away
 				files, _ := filepath.Glob(filepath.Join(o.archive.dir, fmt.Sprintf("%012d*", testnode.FoldAndCheck(t, o.readLog(n)).Head().Archived.Last+1)))
 				for _, file := range files {

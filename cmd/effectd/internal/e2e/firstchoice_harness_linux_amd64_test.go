@@ -229,6 +229,15 @@ func (x scene) get(id string) wire.Effect {
 func (x scene) remember(e wire.Effect) { x.remembered[x.tenant+"/"+x.name] = e }
 func (x scene) recall() wire.Effect    { return x.remembered[x.tenant+"/"+x.name] }
 
+// listKeyOf records a step's first idempotency key as already sent, and returns it.
+func (x scene) listKeyOf(step string) events.IdempotencyKey {
+	status := decodeJSON[wire.Status](x.T, x.owner("ledger", "status", "--json"))
+	named := fmt.Sprintf(`{"causal_id":%q,"ledger_id":%q,"run_id":%q,"tenant":%q,"v":2}`, step, status.LedgerID, x.name, x.tenant)
+	key := fmt.Sprintf("ek_%x", sha256.Sum256([]byte(named)))
+	x.owner("ledger", "confirm-place", "--allow", x.name, "--already-sent", x.write("sent.txt", key))
+	return events.IdempotencyKey(key)
+}
+
 // reportPaid delivers the service's webhook about an effect.
 func (x scene) reportPaid(id string) { x.reportPaidKey(x.get(id).IdempotencyKey) }
 

@@ -306,6 +306,11 @@ var faults = []trouble{
 		x.owner("ledger", "confirm-place", "--take-backup", "--rules", "files", "--allow", x.name)
 		x.startNode()
 	}},
+	{cause: "already_sent", isShared: true, change: func(x scene) { x.listKeyOf("a") }, prepare: func(x scene) { x.send("a", http.StatusCreated) }},
+	{cause: "key_reported", isShared: true, edit: strings.NewReplacer(`"paid", outcome: succeeded, means: completed`, `"paid", outcome: failed, final: true`),
+		change: func(x scene) { x.reportPaidKey(x.listKeyOf("a")) }, prepare: func(x scene) {
+			x.operate(withEvidence("a statement", "settle", x.send("a", http.StatusCreated), "--outcome", "failed", "--yes")...)
+		}},
 }
 
 // listCauses returns the causes that have words or a constant.

@@ -2,8 +2,10 @@ package e2e
 
 import (
 	"net/http"
+	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -75,5 +77,61 @@ func TestNotDoneNamesTheGap(t *testing.T) {
 	r := b.do("list", "--not-done").want(t, 0).wantStderr(t, "omits steps from before the gap", "effectd attention", "--state refused", "--state settled")
 	if got := strings.Count(r.err, "note: this list omits steps"); got != 1 {
 		t.Errorf("list printed %d notes about steps, want 1:\n%s", got, r.err)
+	}
+}
+
+// openBooksWithLostPayments pays the invoices in a gap, and lists their keys after the restore.
+func openBooksWithLostPayments(t *testing.T, invoices ...string) *books {
+	t.Helper()
+	b := &books{t: t, dir: newLedgerDir(t)}
+	b.addService(uniqueInvoice, "")
+	node, export := serve(t, b.dir), filepath.Join(t.TempDir(), "log.jsonl")
+	b.do("task", "open", "shop", "-b", "usd_cents=100000", "--holder", "producer").want(t, 0)
+	b.do("export", "--out", export).want(t, 0)
+	keys := slices.Clone(invoices)
+	for _, invoice := range invoices {
+		keys = append(keys, string(b.get(b.pay(invoice, invoice, http.StatusCreated)).IdempotencyKey))
+	}
+	stopNode(t, node)
+	for _, lost := range []string{"nats", "projection", "anchor"} {
+		if err := os.RemoveAll(filepath.Join(b.dir, lost)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b.do("recover", "--export", export, "--accept-loss").want(t, 0)
+	b.listAsSent(keys...)
+	serve(t, b.dir)
+	return b
+}
+
+func TestOperatorFinishesThePaymentsOfAGap(t *testing.T) {
+	t.Parallel()
+	b := openBooksWithLostPayments(t, "repeated", "forgotten")
+	id := string(decodeJSON[wire.Effect](t, b.do(payArgs("repeated", "repeated", "--wait", "none", "--json")...)).EffectID)
+	b.match("Text,Amount\nrepeated,50.00\n", "--settle", "--yes")
+	if x := b.get(id); x.Fate != wire.FateDone || x.FromGap == nil || x.Charged["usd_cents"] != 5000 {
+		t.Fatalf("the repeat = %+v, want it from the gap, done and charged", x)
+	}
+
+	item := b.do("attention").want(t, 1).wantStdout(t, "already_sent")
+	dismissal := regexp.MustCompile(`effectd (dismiss .*)`).FindStringSubmatch(item.out)
+	if dismissal == nil {
+		t.Fatalf("attention names no dismissal:\n%s", item.out)
+	}
+	effectd(t, splitLikeShell(t, strings.Replace(dismissal[1], "TEXT", "forgotten --yes", 1))...).want(t, 0)
+	b.do("attention").want(t, 0)
+
+	// The bank returns the payment, and the printed commands pay the invoice again.
+	b.recordReturn(id)
+	way := gapCommand.FindAllStringSubmatch(b.do("get", id).wantStderr(t, "cannot be continued").err, -1)
+	if len(way) != 3 {
+		t.Fatalf("commands = %q, want a revocation, a removal and a request", way)
+	}
+	effectd(t, append(splitLikeShell(t, way[0][1]), "--yes")...).want(t, 0)
+	effectd(t, splitLikeShell(t, way[1][1])...).want(t, 0)
+	b.pay("again", "repeated", http.StatusCreated)
+	b.do(payArgs("other", "forgotten", "--wait", "terminal")...).want(t, 1)
+	if got := b.paid.Load(); got != 3 {
+		t.Errorf("payments = %d, want 3: two in the gap, and one for the return", got)
 	}
 }

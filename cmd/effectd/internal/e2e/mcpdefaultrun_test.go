@@ -202,6 +202,6 @@ func TestStepThatARestoreLostIsNotPaidOnTheNextTask(t *testing.T) {
 	k.do("recover", "--accept-loss").want(t, 0)
 	k.listAsSent(string(key))
 	serve(t, k.dir)
-	k.agentOn("feb").payInvoice(t, "lost", 1).wantText(t, "already")
+	k.agentOn("feb").payInvoice(t, "lost", 1).wantText(t, "the action may have happened", "Do not do it again")
 	k.wantPaid(1)
 }

@@ -104,6 +104,7 @@ func TestOwedCallRunsAfterARestore(t *testing.T) {
 			"once", "--data", data, "--nothing-done", "75", "job", key, "--", "sh", "-c", "read code; echo ran; exit $code")
 	}
 	once(original, "owed").want(t, 75)
+	once(original, "also owed").want(t, 75)
 	once(original, "paid in the gap").want(t, 75)
 	stopNode(t, node)
 	data := filepath.Join(t.TempDir(), "restored")
@@ -111,24 +112,28 @@ func TestOwedCallRunsAfterARestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	do := func(args ...string) cmdResult { return effectd(t, append(args, "--data", data)...) }
-	writeFileInDir(t, original, "sent", "paid in the gap\nbegun in the gap\n")
-	do("ledger", "confirm-place", "--allow", "job", "--already-sent", filepath.Join(original, "sent")).want(t, 0)
+	do("ledger", "confirm-place", "--allow", "job").want(t, 0)
 	serve(t, data)
 
 	do("list", "--search", "begun").wantStderr(t, "history was lost")
 	do("diff", "1").wantStdout(t, "was lost")
 	do("list", "--until", "1h").wantStdout(t, "no effects")
-	for _, key := range []string{"paid in the gap", "begun in the gap"} {
-		once(data, key).want(t, 1).wantStderr(t, "already done", "already sent")
-		do("get", "--run-id", "once:job", "--step", key).wantStderr(t, "already sent")
-	}
 	id := string(decodeJSON[wire.Effect](t, do("get", "--json", "--run-id", "once:job", "--step", "owed")).EffectID)
 	remedy := id + " --replace"
 	once(data, "owed").want(t, 3).wantStderr(t, remedy)
 	do("get", id).wantStderr(t, remedy)
-	do("attention").wantStdout(t, "free its key", "--replace --operation job")
+	do("attention").wantStdout(t, "free each key", "--replace --operation job")
 	do("retry", id, "--replace", "--yes").want(t, 0)
 	once(data, "owed").want(t, 0).wantStdout(t, "ran")
+
+	// A list stops the calls that it has, and clears the others.
+	writeFileInDir(t, original, "sent", "paid in the gap\nbegun in the gap\n")
+	do("ledger", "confirm-place", "--allow", "job", "--already-sent", filepath.Join(original, "sent")).want(t, 0)
+	for _, key := range []string{"paid in the gap", "begun in the gap"} {
+		once(data, key).want(t, 1).wantStderr(t, "already done", "already sent")
+		do("get", "--run-id", "once:job", "--step", key).wantStderr(t, "already sent")
+	}
+	once(data, "also owed").want(t, 0).wantStdout(t, "ran")
 }
 
 // A node that rejects signs of life and a report's ending still records the call, which runs once.
