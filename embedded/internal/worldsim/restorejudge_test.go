@@ -253,7 +253,8 @@ func (w *world) checkTruth() {
 			w.count(repeatDiffered)
 			cost = charged
 		}
-		if want[s.task] += cost; charged != cost {
+		want[s.task] += cost
+		if charged != cost {
 			w.violate("X33", "the ledger has charged %d for %v, want the service's %d: %s", charged, s, cost, w.describe(s))
 		}
 	}
