@@ -349,6 +349,16 @@ permit (principal in Role::"producer", action == Action::"request_approval", res
 	}
 }
 
+// replicasAgreeOnCreation fails if another leader of the log's stream reports another creation time, as it does after
+// a restore with several replicas. A node would then take the stream for a replacement.
+const replicasAgreeOnCreation = `
+info() { nats $cluster $key stream info EFFECTS --json; }
+until info | jq -e '[.cluster.replicas[]? | select(.current)] | length == 2'; do sleep 0.2; done
+created=$(info | jq -e .created)
+nats $cluster $key stream cluster step-down EFFECTS --force
+test "$(info | jq -e .created)" = "$created"
+`
+
 // The runbook's commands migrate an existing ledger from the embedded server to a cluster without
 // repeating any effect.
 func TestMigrateToCluster(t *testing.T) {
@@ -391,6 +401,7 @@ func TestMigrateToCluster(t *testing.T) {
 				for _, s := range cluster {
 					s.run(t, dir)
 				}
+				b.text += replicasAgreeOnCreation
 			}
 			docShellBlock{mark: strings.TrimPrefix(mark, ": "), text: b.text}.run(t, dir)
 		}
