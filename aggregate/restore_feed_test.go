@@ -27,11 +27,11 @@ func TestGapGivesTheFeedUnusedNumbers(t *testing.T) {
 		t.Errorf("number of the gap = %d, want its time, %d", last, want)
 	}
 	for range 3 { // ledger time stands still while the clock is behind
-		used, first := last, uint64(0)
-		first, last = recordPlace(s, at, true)
-		if first != used+1 {
-			t.Errorf("first number after a gap at the same time = %d, want %d", first, used+1)
+		first, next := recordPlace(s, at, true)
+		if first != last+1 {
+			t.Errorf("first number after a gap at the same time = %d, want %d", first, last+1)
 		}
+		last = next
 	}
 	at = at.Add(time.Second)
 	if _, last := recordPlace(s, at, true); last != uint64(at.Time().UnixMicro()) {
