@@ -77,7 +77,8 @@ func startScriptedClient(t *testing.T, command []string) *scriptedClient {
 	c := &scriptedClient{t: t, dir: t.TempDir()}
 	ctx, cancel := context.WithTimeout(context.Background(), 3*waitTimeout)
 	c.cmd = exec.CommandContext(ctx, "node", append([]string{"testdata/mcp-session.mjs", installedPath(t, "mcp/node_modules"), c.dir}, command...)...)
-	c.cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + c.dir, "AWS_PROFILE=staging", "MEMORY_FILE_PATH=" + c.dir + "/memory.jsonl"}
+	c.cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + c.dir, "AWS_PROFILE=staging", "MEMORY_FILE_PATH=" + c.dir + "/memory.jsonl",
+		"EFFECTD_MARKS=off"} // the node's mark would be among the files that are compared
 	c.cmd.Stderr, c.cmd.WaitDelay = t.Output(), time.Second
 	c.in, c.out = must(c.cmd.StdinPipe())(t), bufio.NewReader(must(c.cmd.StdoutPipe())(t))
 	check(t, c.cmd.Start())
