@@ -289,7 +289,7 @@ func (w *world) isContradictedByLostDecline(c *charge) bool {
 	e := w.attemptFor(c)
 	return e != nil && slices.ContainsFunc(w.view(e).Contradicted, func(d events.Contradicted) bool {
 		return slices.ContainsFunc(e.step.charges, func(other *charge) bool {
-			return other.ref == d.ProviderRef && other.status == statusDeclined && other.effect != e && other.effect.key == e.key
+			return other.ref == d.ProviderRef && !other.isLive() && !other.isReturned() && other.effect != e && other.effect.key == e.key
 		})
 	})
 }
