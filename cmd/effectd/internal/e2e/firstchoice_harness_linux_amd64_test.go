@@ -231,11 +231,21 @@ func (x scene) recall() wire.Effect    { return x.remembered[x.tenant+"/"+x.name
 
 // listKeyOf records a step's first idempotency key as already sent, and returns it.
 func (x scene) listKeyOf(step string) events.IdempotencyKey {
-	status := decodeJSON[wire.Status](x.T, x.owner("ledger", "status", "--json"))
+	status := decodeJSON[wire.Status](x.T, x.run("ledger", "status", "--json", "--data", x.data)) // exits with 1 while operations are blocked
 	named := fmt.Sprintf(`{"causal_id":%q,"ledger_id":%q,"run_id":%q,"tenant":%q,"v":2}`, step, status.LedgerID, x.name, x.tenant)
 	key := fmt.Sprintf("ek_%x", sha256.Sum256([]byte(named)))
 	x.owner("ledger", "confirm-place", "--allow", x.name, "--already-sent", x.write("sent.txt", key))
 	return events.IdempotencyKey(key)
+}
+
+// repeatFromGap requests a step whose key is listed, and returns its effect's ID.
+func (x scene) repeatFromGap(step string) string {
+	r := x.request(step, http.StatusCreated)
+	e := decodeJSON[wire.Effect](x.T, r)
+	if e.FromGap == nil {
+		x.Fatalf("the repeat = %s%s, want an effect from the gap", r.out, r.err)
+	}
+	return string(e.EffectID)
 }
 
 // reportPaid delivers the service's webhook about an effect.

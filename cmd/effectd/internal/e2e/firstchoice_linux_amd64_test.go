@@ -303,13 +303,14 @@ var faults = []trouble{
 		x.owner("recover", "--from", x.backup, "--accept-loss")
 		x.owner("user", "rotate", "operator")
 		x.owner("user", "rotate", "olga", "--tenant", "eu")
+		x.owner("user", "rotate", "producer", "--tenant", "eu")
 		x.owner("ledger", "confirm-place", "--take-backup", "--rules", "files", "--allow", x.name)
 		x.startNode()
 	}},
-	{cause: "already_sent", isShared: true, change: func(x scene) { x.listKeyOf("a") }, prepare: func(x scene) { x.send("a", http.StatusCreated) }},
+	{cause: "already_sent", isShared: true, change: func(x scene) { x.listKeyOf("a") }, prepare: func(x scene) { x.repeatFromGap("a") }},
 	{cause: "key_reported", isShared: true, edit: strings.NewReplacer(`"paid", outcome: succeeded, means: completed`, `"paid", outcome: failed, final: true`),
 		change: func(x scene) { x.reportPaidKey(x.listKeyOf("a")) }, prepare: func(x scene) {
-			x.operate(withEvidence("a statement", "settle", x.send("a", http.StatusCreated), "--outcome", "failed", "--yes")...)
+			x.operate(withEvidence("a statement", "settle", x.repeatFromGap("a"), "--outcome", "failed", "--yes")...)
 		}},
 }
 
