@@ -724,7 +724,7 @@ a gap hides no attempt:
   guarantee: An absence frees a step only
   file: aggregate/unknown_absence.go
   old: 'return isHidden &&'
-  new: 'return false &&'
+  new: 'return false && isHidden &&'
   test: reconciler.TestRecordFromBeforeAGapHidesNoLostAttempt
 
 key is resent without a margin:
