@@ -238,6 +238,10 @@ func TestNextAttemptOfAnOlderStepCanBeFromTheGap(t *testing.T) {
 		"a success": {func(w *gapFixture) events.EffectID {
 			return w.end(w.mustDo(invoiceRequest(9, "")), events.OutcomeSucceeded, -1)
 		}, 1, correct, false},
+		"a success with another business key": {func(w *gapFixture) events.EffectID {
+			other := invoiceRequest(9, "", func(r *wire.PrepareRequest) { r.Payload = events.Raw(`{"account":"Secret-8","amount":9}`) })
+			return w.end(w.mustDo(other), events.OutcomeSucceeded, -1)
+		}, 1, correct, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newGapFixture(t)

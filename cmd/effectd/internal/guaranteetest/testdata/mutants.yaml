@@ -2719,7 +2719,7 @@ effect from a gap follows a success:
   guarantee: A repeat with a listed key becomes
   file: aggregate/restore_fromgap.go
   old: 'case !s.hasComeToNothing(e, attempts), '
-  new: 'case '
+  new: 'case !s.hasComeToNothing(e, attempts): return true; case '
   test: aggregate.TestNextAttemptOfAnOlderStepCanBeFromTheGap
 
 newest list covers earlier gaps:
