@@ -100,7 +100,8 @@ func (s *State) ownStanding(e *Effect, attempts step, at events.Instant) standin
 			st.State = wire.StateRefused
 		}
 	}
-	st.inDoubt = st.Disputed || s.mayBeDoneInGap(e) && s.hasRetryableOutcome(e, at) || s.isContradicted(attempts)
+	mayBeRetriedInGap := s.mayBeDoneInGap(e) && s.hasRetryableOutcome(e, at)
+	st.inDoubt = st.Disputed || mayBeRetriedInGap || s.isContradicted(attempts)
 	if e.isRevoked() {
 		st.reason = events.ReasonRevoked
 	} else if e.isStopped() && st.reason == events.ReasonPolicyDenied && !e.wasDeniedOutright() && !s.wasDeadEnd(e) {

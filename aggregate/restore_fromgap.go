@@ -124,7 +124,8 @@ func (s *State) isSettledSinceGap(c *Causal) bool {
 	if e == nil {
 		return c.FromGap != nil
 	}
-	return e.MayHaveBeenSent() && (s.head.Gap == nil || !s.head.Gap.beganAfterEndOf(e))
+	endedBeforeGap := s.head.Gap != nil && s.head.Gap.beganAfterEndOf(e)
+	return e.MayHaveBeenSent() && !endedBeforeGap
 }
 
 // bindListedKey marks a binding as from the gap, and gives it the listed key.

@@ -33,7 +33,10 @@ func (g *Gap) follows(e *Effect) bool {
 
 // beganAfterEndOf reports whether the ended effect e has had no news since the gap began.
 func (g *Gap) beganAfterEndOf(e *Effect) bool {
-	return e.UpdatedAt < g.From || e.UpdatedAt == g.From && e.Position.Less(g.Position)
+	if e.UpdatedAt == g.From {
+		return e.Position.Less(g.Position)
+	}
+	return e.UpdatedAt < g.From
 }
 
 // mayBeDoneInGap reports whether a gap keeps e's producer from continuing its step.
@@ -58,11 +61,13 @@ func (s *State) mayCollectedBeDoneInGap(n *NotDone, c *Causal) bool {
 // would have one of e's keys if the gap had performed its action.
 func (s *State) isCoveredByLists(e *Effect, businessKey string) bool {
 	needsBusinessKeys := s.countKeyedVersions(e.Operation()) > 0
-	if e.IsFromGap() || e.PreparedIn.IsZero() || needsBusinessKeys && businessKey == "" {
+	lacksBusinessKey := needsBusinessKeys && businessKey == ""
+	if e.IsFromGap() || e.PreparedIn.IsZero() || lacksBusinessKey {
 		return false
 	}
 	fits := func(l events.SentList) bool {
-		return l.Operation == e.Operation() && (l.HasBusinessKeys || !needsBusinessKeys)
+		isComplete := l.HasBusinessKeys || !needsBusinessKeys
+		return l.Operation == e.Operation() && isComplete
 	}
 	for g := s.head.Gap; g != nil && g.follows(e); g = g.Before {
 		if !g.beganAfterEndOf(e) || !slices.ContainsFunc(g.Lists, fits) {

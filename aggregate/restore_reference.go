@@ -40,7 +40,8 @@ func isNamedAfter(r wire.PrepareRequest, id events.EffectID) bool {
 // mayHaveUnrepeatedSends reports whether an operation's lists may have a send that no effect from a gap stands for.
 func (s *State) mayHaveUnrepeatedSends(o events.OperationName) bool {
 	namesSteps := s.head.Gap != nil && slices.ContainsFunc(s.head.Gap.Lists, func(l events.SentList) bool { return l.Operation == o })
-	return s.hasSentKeys(o) && (!namesSteps || s.head.UnrepeatedKeys[string(o)] > 0)
+	areAllRepeated := namesSteps && s.head.UnrepeatedKeys[string(o)] <= 0
+	return s.hasSentKeys(o) && !areAllRepeated
 }
 
 // markKeysRepeated notes that e stands for the keys of its step. One file can list them for several operations.
@@ -58,7 +59,10 @@ func (s *State) markKeysRepeated(e *Effect) {
 
 // hasProvenCost reports whether the evidence for e's outcome, which can be an operator's, states its cost.
 func (e *Effect) hasProvenCost() bool {
-	return e.Settled != nil && (e.Settled.StatedCost != nil || e.hasStatedCost())
+	if e.Settled == nil {
+		return false
+	}
+	return e.Settled.StatedCost != nil || e.hasStatedCost()
 }
 
 // isConfirmedBy reports whether a correction only confirms the effect e from a gap, and so is not a revision. It must be

@@ -53,10 +53,12 @@ func (a *Audit) checkFromGap(e *effectRecord) {
 func (a *Audit) checkSuccessorFromGap(e, previous *effectRecord, want *events.Retry) {
 	changes, own := e.Prepared.Binding.FromGap.KeyChanges, want.KeyChanges
 	isUndone := a.isKeyUndone(previous)
-	a.requireOfAttempt(previous.hasEnded() && (isUndone || previous.outcomeObstacle() == ""), "the previous attempt may still stand")
+	hasNoAction := isUndone || previous.outcomeObstacle() == ""
+	a.requireOfAttempt(previous.hasEnded() && hasNoAction, "the previous attempt may still stand")
 	a.requireOfAttempt(e.Prepared.Binding.Operation == previous.Prepared.Binding.Operation, "the replacement has another operation than its step")
-	isSpent := isUndone || previous.Settled != nil && previous.Settled.Outcome != events.OutcomeNoEffect
-	a.requireOfAttempt(changes > own || changes == own && !isSpent && !previous.isFromGap(), "an earlier attempt accounts for the listed key")
+	hadEffect := previous.Settled != nil && previous.Settled.Outcome != events.OutcomeNoEffect
+	reusesFreeKey := changes == own && !isUndone && !hadEffect && !previous.isFromGap()
+	a.requireOfAttempt(changes > own || reusesFreeKey, "an earlier attempt accounts for the listed key")
 	want.Replaces = true
 	if changes > own {
 		want.KeyChanges, want.KeyEffectID, want.FirstClaimAt = changes, e.ID, 0
@@ -72,7 +74,8 @@ func (a *Audit) needsOperator(e *effectRecord, o events.Outcome) bool {
 	b := &e.Prepared.Binding
 	own := a.listedKey(b.Operation, string(b.IdempotencyKey))
 	hasOtherKey := slices.ContainsFunc(a.listedStepKeys(e), func(changes int) bool { return changes != b.FromGap.KeyChanges })
-	return o != events.OutcomeSucceeded || hasOtherKey || own != nil && own.IsReported
+	isReported := own != nil && own.IsReported
+	return o != events.OutcomeSucceeded || hasOtherKey || isReported
 }
 
 func (e *effectRecord) hasStatedCost() bool {

@@ -46,14 +46,17 @@ func (a *Audit) noteConfirmation(d *events.PlaceConfirmed) {
 func (a *Audit) isClearedByLists(e *effectRecord) bool {
 	b := &e.Prepared.Binding
 	needsBusinessKeys := slices.ContainsFunc(a.rules.versions[b.Operation], func(c *operation.Contract) bool { return c.Unique != nil })
-	if len(a.head.Periods) == 0 || e.isFromGap() || e.KeyOverride == overrideUndone || needsBusinessKeys && b.BusinessKey == "" || a.isAlreadySent(e) {
+	lacksBusinessKey := needsBusinessKeys && b.BusinessKey == ""
+	if len(a.head.Periods) == 0 || e.isFromGap() || e.KeyOverride == overrideUndone || lacksBusinessKey || a.isAlreadySent(e) {
 		return false
 	}
 	return !slices.ContainsFunc(a.head.Periods, func(p gapPeriod) bool {
 		hasList := slices.ContainsFunc(p.Lists, func(l events.SentList) bool {
-			return l.Operation == b.Operation && (l.HasBusinessKeys || !needsBusinessKeys)
+			isComplete := l.HasBusinessKeys || !needsBusinessKeys
+			return l.Operation == b.Operation && isComplete
 		})
-		return p.Gaps > e.Gaps && (!hasList || e.EndedIn >= p.Seq)
+		isCovered := hasList && e.EndedIn < p.Seq
+		return p.Gaps > e.Gaps && !isCovered
 	})
 }
 

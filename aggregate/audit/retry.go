@@ -100,7 +100,8 @@ func (a *Audit) checkLaterAttempt(e *effectRecord) {
 	previous.Retried = true
 	require(*link == want, "the link to the previous attempt is incorrect")
 	require(!a.isStepContradicted(e), "new evidence contradicts the recorded outcome of an earlier attempt of this step")
-	mayCrossGap := link.Reissues || e.isFromGap() || link.By == "" && a.isClearedByLists(previous)
+	isClearedForProducer := link.By == "" && a.isClearedByLists(previous)
+	mayCrossGap := link.Reissues || e.isFromGap() || isClearedForProducer
 	require(!a.precedesGap(previous) || mayCrossGap, "the step cannot have another attempt, because it began before a gap in the ledger's history")
 	hasRetriesLeft := e.Retries < events.MaxStepAttempts || a.keepsTrying(e) || link.Reissues
 	require(hasRetriesLeft && link.Number <= events.MaxAttemptNumber, "the step has too many attempts")
