@@ -26,7 +26,7 @@ func TestGapGivesTheFeedUnusedNumbers(t *testing.T) {
 	if want := uint64(at.Time().UnixMicro()); last != want {
 		t.Errorf("number of the gap = %d, want its time, %d", last, want)
 	}
-	for range 3 { // ledger time stands still while the clock is behind
+	for range 3 { // ledger time does not advance while the clock is behind
 		first, next := recordPlace(s, at, true)
 		if first != last+1 {
 			t.Errorf("first number after a gap at the same time = %d, want %d", first, last+1)

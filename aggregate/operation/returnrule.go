@@ -124,7 +124,7 @@ func (r *rule) mayMatch(request *WebhookRequest) bool {
 	return match == types.True || needsEffect || v.abort.cause != ""
 }
 
-// alwaysMatches reports whether the rule matches the request for every effect.
+// alwaysMatches reports whether the rule matches the request, regardless of the effect.
 func (r *rule) alwaysMatches(request *WebhookRequest) bool {
 	v := &scope{response: &request.vars, collected: true}
 	match, _ := r.when.eval(v)

@@ -17,7 +17,7 @@ type Resumption struct {
 	LogFormat int
 	// Blocked lists the operations that refuse new effects, or will.
 	Blocked []events.OperationName
-	// NeedsQuery is set if an operation has a query that the node does not run by itself.
+	// NeedsQuery is set if an operation has a query that only an operator can start.
 	NeedsQuery  bool
 	HasWebhooks bool
 	// Operators lists the operators of the tenants that have effects, or else of all tenants.

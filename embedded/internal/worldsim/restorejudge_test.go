@@ -168,7 +168,7 @@ func (w *world) checkSettledByEvidence(e *effect, d events.Settled) {
 	}
 }
 
-// checkOperatorNeeded checks that the node could not have settled a payment from a gap by itself (invariant X34).
+// checkOperatorNeeded checks that a payment from a gap could not have been settled automatically (invariant X34).
 func (w *world) checkOperatorNeeded(e *effect) {
 	isPlain := len(e.step.charges) == 1 && e.step.charges[0].status == statusPaid
 	if e.isAdopted && isPlain && w.isIn(wire.StateUnknown)(e) && w.traits.contract.isAutomatic && e.prepared > w.history.calmSince && w.isCalm {
